@@ -65,7 +65,7 @@ COMMANDS = {
     "txn": Entry("cli.commands.txn", "txn", "Transactions: state, and the end of those that hang."),
     "config": Entry("cli.commands.config", "config", "Show and change settings, check files."),
     "quota": Entry("cli.commands.quota", "quota", "Limit what clients may send and receive."),
-    "acl": Entry("cli.commands.acl", "acl", "Access rules: who may do what."),
+    "acl": Entry("cli.commands.acl", "acl", "ACLs: who may do what."),
     "user": Entry("cli.commands.user", "user", "Users who log in, and their passwords."),
     "security": Entry("cli.commands.security", "security", "Find security problems."),
     "cluster": Entry(

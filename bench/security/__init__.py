@@ -1,1 +1,1 @@
-"""What TLS, access rules and quotas cost."""
+"""What TLS, ACLs and quotas cost."""

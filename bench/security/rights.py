@@ -1,4 +1,4 @@
-"""What access rules and quotas cost: small requests to two brokers in turn. One has both."""
+"""What ACLs and quotas cost: small requests to two brokers in turn. One has both."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ ROUNDS: Final = 7
 REQUESTS: Final = 20_000
 UNDER_WAY: Final = 50
 TOPIC: Final = "orders"
-RULES: Final = 100
+ACLS: Final = 100
 COMMANDS: Final = (
     ("acl", "add", "everybody", "--produce", TOPIC, "--consume", TOPIC, "--group", "billing"),
     ("quota", "set", "--user-default", "producer_byte_rate=1GB/s", "request_percentage=100000"),
 )
 
 
-class Ruled(Quorate):
-    """A broker that checks access rules."""
+class WithAcls(Quorate):
+    """A broker that checks ACLs."""
 
     def settings(self, node: int) -> dict[str, str | int]:
         return super().settings(node) | {
@@ -42,25 +42,25 @@ def bench_rights() -> None:
     """Processor time of the brokers for each request."""
     with ExitStack() as stack:
         sides = {}
-        for side, kind in (("open", Quorate), ("ruled", Ruled)):
+        for side, kind in (("open", Quorate), ("ruled", WithAcls)):
             directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="quorate-bench-"))
             sides[side] = system = kind(Path(directory), nodes=(1,))
             stack.callback(system.stop)
             system.start()
             topic_on(system.bootstrap(), TOPIC, 1, 1)
-        _rule(sides["ruled"].bootstrap())
+        _acl(sides["ruled"].bootstrap())
         for name, request in (("produce, 100 B", _produce()), ("metadata", _metadata())):
             costs = {side: list[float]() for side in sides}
             for _ in range(ROUNDS):
                 for side, system in sides.items():
                     costs[side].append(_cost_us(system, request))
-            plain, ruled = (median(each) for each in costs.values())
-            say(name, open_cpu_us=plain, ruled_cpu_us=ruled, ratio=ruled / plain)
+            plain, with_acls = (median(each) for each in costs.values())
+            say(name, open_cpu_us=plain, ruled_cpu_us=with_acls, ratio=with_acls / plain)
 
 
-def _rule(bootstrap: str) -> None:
-    """Rules for the clients, among many others, and quotas that are never reached."""
-    others = [("acl", "add", f"user-{number}", "--produce", TOPIC) for number in range(RULES)]
+def _acl(bootstrap: str) -> None:
+    """ACLs for the clients, among many others, and quotas that are never reached."""
+    others = [("acl", "add", f"user-{number}", "--produce", TOPIC) for number in range(ACLS)]
     for command in (*COMMANDS, *others):
         run = [sys.executable, "-m", "cli.main", *command, "--bootstrap", bootstrap]
         subprocess.run(run, check=True, stdout=subprocess.DEVNULL)

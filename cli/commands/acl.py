@@ -19,7 +19,7 @@ from cli.shared_options import (
     target_options,
 )
 from cli.terminal.output import emit_rows, note
-from metadata.cluster.access_rules import (
+from metadata.cluster.acls import (
     MATCH,
     AclFilter,
     Operation,
@@ -66,15 +66,15 @@ class Right(NamedTuple):
 
 @click.group()
 def acl() -> None:
-    """Who may do what: access rules.
+    """Who may do what: access control lists (ACLs).
 
     They apply when the brokers' `authorizer.class.name` is set. Then only `super.users` may do what
-    no rule allows. A rule that denies wins over those that allow.
+    no ACL allows. An ACL that denies wins over those that allow.
     """
 
 
-def rule_options(command: Command) -> Command:
-    """Add the options that select rights, passed on as `rights`, and those of all rules."""
+def acl_options(command: Command) -> Command:
+    """Add the options that select rights, passed on as `rights`, and those of all ACLs."""
 
     def rights(given: dict[str, Any]) -> list[Right]:
         produce, consume, operations = map(given.pop, ("produce", "consume", "operations"))
@@ -160,13 +160,13 @@ _OPTIONS: Final = (
 
 @acl.command(epilog="Example: quorate acl create billing --consume orders --group billing")
 @click.argument("principal")
-@rule_options
+@acl_options
 @output_option
 @target_options
-def create(principal: str, output: str, target: Target, **rule: Any) -> None:
+def create(principal: str, output: str, target: Target, **options: Any) -> None:
     """Allow or deny something to PRINCIPAL: a user, or `everybody`.
 
-    The names are literal, and `*` means all. Rules apply at once on all brokers.
+    The names are literal, and `*` means all. ACLs apply at once on all brokers.
 
     \b
     quorate acl create alice --produce orders
@@ -175,52 +175,52 @@ def create(principal: str, output: str, target: Target, **rule: Any) -> None:
     quorate acl create everybody --deny --produce orders --host 10.0.0.9
     """
     from partitions.tools.admin.connecting import run
-    from partitions.tools.security import access_rules
+    from partitions.tools.security import acls
 
-    rules = _rules(principal, **rule)
-    run(target, access_rules.add, rules)
-    _show(output, rules)
-    rights = rule["rights"]
+    new = _acls(principal, **options)
+    run(target, acls.add, new)
+    _show(output, new)
+    rights = options["rights"]
     read = any(each.operation == "read" and each.kind == "TOPIC" for each in rights)
-    if read and not rule["deny"] and not any(each.kind == "GROUP" for each in rights):
+    if read and not options["deny"] and not any(each.kind == "GROUP" for each in rights):
         note("quorate: consumers with a group.id also need --group")
 
 
 @acl.command(epilog="Example: quorate acl delete alice --produce orders")
 @click.argument("principal")
-@rule_options
-@dry_run_option("Only show the rules.")
+@acl_options
+@dry_run_option("Only show the ACLs.")
 @output_option
 @target_options
-def delete(principal: str, dry_run: bool, output: str, target: Target, **rule: Any) -> None:
-    """Delete the rules that `create` makes with the same options, or else all of PRINCIPAL."""
+def delete(principal: str, dry_run: bool, output: str, target: Target, **options: Any) -> None:
+    """Delete the ACLs that `create` makes with the same options, or else all of PRINCIPAL."""
     from partitions.tools.admin.connecting import run
-    from partitions.tools.security import access_rules
+    from partitions.tools.security import acls
 
-    is_narrowed = rule["rights"] or any(map(is_given, ("operations", "prefix", "deny", "host")))
-    rules = _rules(principal, **rule) if is_narrowed else []
-    wanted = [AclFilter(*each) for each in rules] or [AclFilter(principal=_principal(principal))]
+    is_narrowed = options["rights"] or any(map(is_given, ("operations", "prefix", "deny", "host")))
+    named = _acls(principal, **options) if is_narrowed else []
+    wanted = [AclFilter(*each) for each in named] or [AclFilter(principal=_principal(principal))]
     if dry_run:
-        removed = run(target, access_rules.matching, wanted)
+        removed = run(target, acls.matching, wanted)
     else:
-        removed = run(target, access_rules.remove, principal, wanted)
+        removed = run(target, acls.remove, principal, wanted)
     _show(output, removed)
     if not removed:
-        raise NotFound(f"{principal} has no such rule; `quorate acl list` shows all")
+        raise NotFound(f"{principal} has no such ACL; `quorate acl list` shows all")
 
 
 @acl.command("list", epilog="Example: quorate acl list --topic orders")
-@click.option("--principal", help="Only the rules for a user, or for `everybody`.")
-@click.option("--topic", shell_complete=complete_topics, help="Only the rules that apply to it.")
-@click.option("--group", shell_complete=complete_groups, help="Only the rules that apply to it.")
+@click.option("--principal", help="Only the ACLs for a user, or for `everybody`.")
+@click.option("--topic", shell_complete=complete_topics, help="Only the ACLs that apply to it.")
+@click.option("--group", shell_complete=complete_groups, help="Only the ACLs that apply to it.")
 @output_option
 @target_options
 def list_(
     principal: str | None, topic: str | None, group: str | None, output: str, target: Target
 ) -> None:
-    """List access rules: all, or those that apply to a principal, a topic or a group."""
+    """List ACLs: all, or those that apply to a principal, a topic or a group."""
     from partitions.tools.admin.connecting import run
-    from partitions.tools.security import access_rules
+    from partitions.tools.security import acls
 
     if topic is not None and group is not None:
         raise Invalid("give --topic or --group, not both")
@@ -228,7 +228,7 @@ def list_(
     wanted = AclFilter() if name is None else AclFilter(kind, name, MATCH)
     if principal is not None:
         wanted = wanted._replace(principal=_principal(principal))
-    _show(output, run(target, access_rules.listed, wanted))
+    _show(output, run(target, acls.listed, wanted))
 
 
 def _principal(text: str) -> str:
@@ -237,7 +237,7 @@ def _principal(text: str) -> str:
     return text if text.startswith("User:") else f"User:{text}"
 
 
-def _rules(
+def _acls(
     principal: str, rights: Sequence[Right], prefix: bool, deny: bool, host: str
 ) -> list[Acl]:
     if not rights:
@@ -257,10 +257,10 @@ def _rules(
     ]
 
 
-def _show(output: str, rules: Sequence[Acl]) -> None:
-    from partitions.tools.security.access_rules import described
+def _show(output: str, acls: Sequence[Acl]) -> None:
+    from partitions.tools.security.acls import described
 
-    rows = [described(rule) for rule in rules]
+    rows = [described(acl) for acl in acls]
     emit_rows(output, sorted(rows, key=lambda row: [*row.values()]), COLUMNS)
 
 

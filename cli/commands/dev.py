@@ -65,7 +65,7 @@ PORT = click.IntRange(0, 65535)
 @click.option(
     "--secure",
     is_flag=True,
-    help="Clients log in over TLS, access rules apply, and brokers have certificates of a new CA. "
+    help="Clients log in over TLS, ACLs apply, and brokers have certificates of a new CA. "
     "There are two users, whose settings are printed.",
 )
 @click.option(

@@ -133,7 +133,7 @@ def run(
 ) -> None:
     """Copy a running Kafka or quorate into this cluster, and keep following it.
 
-    Records keep their offsets. Topics with their settings, schemas, offsets of groups, access rules
+    Records keep their offsets. Topics with their settings, schemas, offsets of groups, ACLs
     and quotas are copied too. The copies refuse producers until `quorate mirror promote`. The
     source is only read, and a topic that this cluster has already is never written to.
 
@@ -173,7 +173,7 @@ def status(output: str, pair: Pair) -> None:
     """Show how far each mirrored partition is behind its source, and what else differs.
 
     SOURCE and COPY are the next offsets. Without --from, only this cluster is asked. Exits with 1
-    if a topic is stopped, and with 7 if a topic, group, rule, quota or user is missing or differs.
+    if a topic is stopped, and with 7 if a topic, group, ACL, quota or user is missing or differs.
     Lag alone is no failure: `quorate mirror promote --dry-run` asks for equality.
     """
     from cli.copying import mirrors, running
@@ -218,7 +218,7 @@ def promote(
 
     Stop the source's producers and consumers first. It waits until the source stands still, without
     open transactions and members of groups. Then it compares the ends and last records of all
-    partitions, and all topics, groups, rules, quotas and users of the source.
+    partitions, and all topics, groups, ACLs, quotas and users of the source.
 
     Exits with 0 if they are equal and open. Exits with 1 if a topic is stopped or a dry run finds a
     difference, and with 4 if the source is still in use or differs after --wait; nothing is opened

@@ -51,7 +51,7 @@ def serve(
     it has read them; its log goes to stderr.
 
     If its client settings have a login, that is the registry's own. Its users then log in with
-    their Kafka names and passwords, and the access rules of a subject's topic apply to them.
+    their Kafka names and passwords, and the ACLs of a subject's topic apply to them.
     """
     extras.require("The schema registry", "registry", extras.REGISTRY)
     from cli.servers.registry import serving

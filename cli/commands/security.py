@@ -21,11 +21,11 @@ def security() -> None:
 def check(ctx: click.Context, output: str, target: Target) -> None:
     """List the security problems of a running cluster, the most dangerous first, with what to do.
 
-    Looks at the settings of every broker, the certificates of its ports, the access rules and the
+    Looks at the settings of every broker, the certificates of its ports, the ACLs and the
     users. Ports on loopback addresses count as protected. Exits with 1 if it finds a problem, or if
     something cannot be checked.
 
-    With access rules, it needs the rights to describe the cluster and its settings. To see the
+    With ACLs, it needs the rights to describe the cluster and its settings. To see the
     brokers' certificates, it connects without one of its own, which their logs report as refused.
     """
     from partitions.tools.admin.connecting import run

@@ -118,7 +118,7 @@ def passwd(name: str, generate: bool, output: str, target: Target) -> None:
 def delete(name: str, dry_run: bool, output: str, target: Target) -> None:
     """Delete a user. Its clients are disconnected after a moment.
 
-    Access rules and quotas of the user stay.
+    ACLs and quotas of the user stay.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.security.users import remove

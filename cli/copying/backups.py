@@ -339,7 +339,7 @@ async def restore(
         ],
         "groups": [group.name for group in description.groups],
         "schemas": len({each.schema.id for each in work.additions.versions}),
-        "rules": len(description.rules),
+        "rules": len(description.acls),
         "quotas": len(description.quotas),
         "users": len({each.user for each in description.users}),
         "store": snapshot is not None and not faults,

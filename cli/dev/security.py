@@ -12,7 +12,7 @@ from typing import Final
 
 from cli.dev.plan import BrokerPlan, Plan
 from cli.offline.first_users import first_users
-from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
+from metadata.cluster.acls import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl, AclSet, FirstUser
 from metadata.cluster.scram_credentials import Mechanism
 from metadata.input import files

@@ -336,7 +336,7 @@ COPIES: Final = (
         WARNING,
         "quorate_copy_refused_changes{} > 0",
         "5m",
-        f"The target of the mirror {_AT} refuses offsets, settings, rules, quotas or users.",
+        f"The target of the mirror {_AT} refuses offsets, settings, ACLs, quotas or users.",
         "a-backup-or-a-mirror-fails",
     ),
     Alert(

@@ -20,7 +20,7 @@ class Meaning(NamedTuple):
 
 _CLIENT = "Nothing: clients handle it."
 _BUG_OF_CLIENT = "Report it to the client's authors."
-_DENIED = "Add an access rule for the client with `quorate acl create`."
+_DENIED = "Add an ACL for the client with `quorate acl create`."
 _AGAIN = "Nothing: clients rejoin."
 
 MEANINGS: dict[E, Meaning] = {
@@ -144,10 +144,10 @@ MEANINGS: dict[E, Meaning] = {
     ),
     E.TOPIC_AUTHORIZATION_FAILED: Meaning(
         "The client may not do this to the topic.",
-        "Add an access rule for the client with `quorate acl create`.",
+        "Add an ACL for the client with `quorate acl create`.",
     ),
     E.SECURITY_DISABLED: Meaning(
-        "A request about access rules, while no authorizer is configured.",
+        "A request about ACLs, while no authorizer is configured.",
         "Set `authorizer.class.name` on all brokers.",
     ),
     E.GROUP_AUTHORIZATION_FAILED: Meaning("The client may not do this to the group.", _DENIED),

@@ -9,7 +9,7 @@ Until then, brokers only write what the release of the present level reads.
 | 2 | `PartitionHistory` (reassignments), `VotersSet`, compacted files in snapshots |
 | 3 | `AclSet`, `ScramCredentialSet`, `QuotaSet`, groups of the new protocols |
 | 4 | streams groups, dead letters of share groups |
-| 5 | the leader's clock in logs, checked times in sidecars, address ranges in access rules |
+| 5 | the leader's clock in logs, checked times in sidecars, address ranges in ACLs |
 | | `StoreFoundersSet`, a store that follows the voters, and its own level 2 |
 | 6 | references in the write-ahead log |
 | 7 | tiered storage: its settings, and entries and snapshots that name objects |

@@ -271,7 +271,7 @@ class ConfigSet:
 
 
 class Acl(NamedTuple):
-    """An access rule. The numbers are Kafka's (ResourceType, PatternType, AclOperation,
+    """An ACL. The numbers are Kafka's (ResourceType, PatternType, AclOperation,
     AclPermissionType)."""
 
     resource_type: int
@@ -287,7 +287,7 @@ class Acl(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class AclSet:
-    """An access rule was added, or removed if not `exists`."""
+    """An ACL was added, or removed if not `exists`."""
 
     acl: Acl
     exists: bool

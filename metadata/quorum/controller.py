@@ -540,12 +540,12 @@ class Controller:
         self._each(arguments["items"], on_answer, alter)
 
     def _create_acls(self, arguments: Any, on_answer: OnAnswer) -> None:
-        rules = [item["acl"] for item in arguments["items"]]
-        outcomes = _Outcomes(len(rules), self._app, on_answer)
+        acls = [item["acl"] for item in arguments["items"]]
+        outcomes = _Outcomes(len(acls), self._app, on_answer)
         self._deciding.decide(
-            partial(decide.create_acls, rules=rules),
+            partial(decide.create_acls, acls=acls),
             partial(_tell_errors, outcomes, 0),
-            partial(_fail_all, outcomes, 0, len(rules)),
+            partial(_fail_all, outcomes, 0, len(acls)),
         )
 
     def _delete_acls(self, arguments: Any, on_answer: OnAnswer) -> None:
@@ -553,8 +553,8 @@ class Controller:
         outcomes = _Outcomes(len(filters), self._app, on_answer)
 
         def tell(found: Sequence[Sequence[Acl]]) -> None:
-            for at, rules in enumerate(found):
-                outcomes.put(at, [None, None, {"removed": [list(rule) for rule in rules]}])
+            for at, acls in enumerate(found):
+                outcomes.put(at, [None, None, {"removed": [list(acl) for acl in acls]}])
 
         self._deciding.decide(
             partial(decide.delete_acls, filters=filters),

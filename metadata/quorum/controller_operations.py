@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from metadata import rpc
-from metadata.cluster.access_rules import AclFilter
+from metadata.cluster.acls import AclFilter
 from metadata.cluster.codec import FEATURE, OWNER_TOKEN_FIELDS, STOPPING_MAX
 from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.records import (
@@ -62,7 +62,7 @@ ALTER_CREDENTIALS: Final = "alter_scram_credentials"
 ALTER_QUOTAS: Final = "alter_client_quotas"
 CREATE_ACLS: Final = "create_acls"
 DELETE_ACLS: Final = "delete_acls"
-"""Values of an outcome: removed, a list of rules."""
+"""Values of an outcome: removed, a list of ACLs."""
 REASSIGN: Final = "reassign_partitions"
 REMOVE_BROKER: Final = "remove_broker"
 ADD_VOTER: Final = "add_voter"

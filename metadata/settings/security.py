@@ -1,4 +1,4 @@
-"""Settings of TLS, logins, access rules and quotas.
+"""Settings of TLS, logins, ACLs and quotas.
 
 Those in `LISTENER_CONFIGS` can also be set for a single listener, with the prefix
 `listener.name.NAME.`, the name in lower case.
@@ -442,7 +442,7 @@ AUTHORIZATION: Final = (
         ConfigType.STRING,
         "",
         OneOf(("", *AUTHORIZERS)),
-        "Empty: every client may do everything. With one of Kafka's authorizers, access rules "
+        "Empty: every client may do everything. With one of Kafka's authorizers, ACLs "
         "apply (`quorate acl`).",
     ),
     _setting(
@@ -457,7 +457,7 @@ AUTHORIZATION: Final = (
         ConfigType.BOOLEAN,
         "false",
         Boolean(),
-        "Whether everybody may access a resource that has no access rules.",
+        "Whether everybody may access a resource that has no ACLs.",
     ),
 )
 SECURITY: Final = (*TLS, *SASL, *KERBEROS, *LDAP, *OAUTH, *FAILED_LOGINS, *AUTHORIZATION)

@@ -74,7 +74,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.replicas.watchers import Watchers
-from partitions.security import AllowAll, AuditLog, Authorizer, RuleAuthorizer
+from partitions.security import AclAuthorizer, AllowAll, AuditLog, Authorizer
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.login import LoginRules
 from partitions.security.sasl.logins import Logins
@@ -511,4 +511,4 @@ def _authorizer(settings: LiveSettings, acls: Callable[[], Mapping[Acl, bool]]) 
     if not settings.text("authorizer.class.name"):
         return AllowAll()
     everyone = settings.switch("allow.everyone.if.no.acl.found")
-    return RuleAuthorizer(acls, settings.items("super.users"), everyone)
+    return AclAuthorizer(acls, settings.items("super.users"), everyone)

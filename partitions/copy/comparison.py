@@ -1,6 +1,6 @@
 """Compares a copy with what was asked for. Every command that reports success asks here.
 
-Each topic, partition, group, setting, rule, quota and user of the source gets a verdict. Topics are
+Each topic, partition, group, setting, ACL, quota and user of the source gets a verdict. Topics are
 matched by name, because a copy has ids of its own.
 """
 
@@ -250,7 +250,7 @@ def _surplus(
         elif entry.name not in foreign:
             text = f"{entry.name} {entries.change_text(False, True)}"
             yield Finding(subject, Verdict.DIFFERENT, text)
-        elif subject in (Subject.RULE, Subject.USER):
+        elif subject in (Subject.ACL, Subject.USER):
             yield Finding(
                 subject, Verdict.NOTICE, f"{entry.name} is only in this cluster, and stays"
             )

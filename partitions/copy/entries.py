@@ -1,4 +1,4 @@
-"""Gives settings, access rules, quotas and users one form, in which they are compared and copied.
+"""Gives settings, ACLs, quotas and users one form, in which they are compared and copied.
 
 Journals of mirrors store the keys and values, so their form stays.
 """
@@ -11,8 +11,8 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec import json
 
-from metadata.cluster.access_rules import Operation, ResourceType
-from partitions.copy.model import ClusterDescription, Quota, Rule, Subject, User
+from metadata.cluster.acls import Operation, ResourceType
+from partitions.copy.model import AclBinding, ClusterDescription, Quota, Subject, User
 
 T_co = TypeVar("T_co", covariant=True)
 
@@ -47,18 +47,18 @@ def of_settings(by_group: Mapping[str, Mapping[str, str]]) -> dict[str, Entry[tu
     }
 
 
-def of_rules(rules: Iterable[Rule]) -> dict[str, Entry[Rule]]:
-    """A rule is its own key, and has no value."""
-    return {_key(rule): Entry(_rule_name(rule), "", rule) for rule in rules}
+def of_acls(acls: Iterable[AclBinding]) -> dict[str, Entry[AclBinding]]:
+    """An ACL is its own key, and has no value."""
+    return {_key(acl): Entry(_acl_name(acl), "", acl) for acl in acls}
 
 
-def _rule_name(rule: Rule) -> str:
-    verb = "allows" if rule.permission == _ALLOW else "denies"
-    operation = _OPERATIONS.get(rule.operation, f"operation {rule.operation}")
-    kind = _RESOURCES.get(rule.resource_type, "resource")
-    name = rule.resource_name + "*" * (rule.pattern_type == _PREFIXED)
-    host = "" if rule.host == "*" else f" from {rule.host}"
-    return f"the access rule that {verb} {rule.principal} {operation} on {kind} {name}{host}"
+def _acl_name(acl: AclBinding) -> str:
+    verb = "allows" if acl.permission == _ALLOW else "denies"
+    operation = _OPERATIONS.get(acl.operation, f"operation {acl.operation}")
+    kind = _RESOURCES.get(acl.resource_type, "resource")
+    name = acl.resource_name + "*" * (acl.pattern_type == _PREFIXED)
+    host = "" if acl.host == "*" else f" from {acl.host}"
+    return f"the ACL that {verb} {acl.principal} {operation} on {kind} {name}{host}"
 
 
 def of_quotas(quotas: Iterable[Quota]) -> dict[str, Entry[Quota]]:
@@ -90,7 +90,7 @@ def of_description(description: ClusterDescription) -> dict[Subject, Mapping[str
         ),
         Subject.USER: of_users(description.users),
         Subject.QUOTA: of_quotas(description.quotas),
-        Subject.RULE: of_rules(description.rules),
+        Subject.ACL: of_acls(description.acls),
     }
 
 

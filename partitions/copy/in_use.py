@@ -1,6 +1,6 @@
 """Decides what a mirror leaves alone in its target, although it has made it.
 
-A promotion ends a mirror's authority. Users, quotas, rules and defaults belong to the whole
+A promotion ends a mirror's authority. Users, quotas, ACLs and defaults belong to the whole
 cluster, so they reach a promoted topic although the mirror no longer writes to that topic itself.
 """
 
@@ -10,10 +10,10 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
-from metadata.cluster.access_rules import WILDCARD, PatternType, Permission, ResourceType
+from metadata.cluster.acls import WILDCARD, PatternType, Permission, ResourceType
 from partitions.copy import entries
 from partitions.copy.entries import Entry, Made
-from partitions.copy.model import Quota, Rule, Subject, User
+from partitions.copy.model import AclBinding, Quota, Subject, User
 
 _EVERYBODY: Final = f"User:{WILDCARD}"
 _SETTINGS: Final = (Subject.SETTING, Subject.GROUP_SETTING, Subject.QUOTA)
@@ -27,19 +27,19 @@ class InUse:
         promoted: Collection[str] = (),
         *,
         has_open_topics: bool = False,
-        rules: Iterable[Rule] = (),
+        acls: Iterable[AclBinding] = (),
         groups: Mapping[str, Collection[str]] | None = None,
     ) -> None:
-        """`rules` are the target's. `groups` has the topics in which its groups have offsets."""
+        """`acls` are the target's. `groups` has the topics in which its groups have offsets."""
         self._promoted = sorted(promoted)
         self._has_open_topics = has_open_topics
         self._groups = groups or {}
-        matching = [(rule, topic) for rule in rules if (topic := self._matched_by(rule))]
-        self._principals = {rule.principal: topic for rule, topic in matching}
-        """Has a promoted topic for each principal that the rules of one name."""
+        matching = [(acl, topic) for acl in acls if (topic := self._matched_by(acl))]
+        self._principals = {acl.principal: topic for acl, topic in matching}
+        """Has a promoted topic for each principal that the ACLs of one name."""
         allowed = {r.principal: topic for r, topic in matching if r.permission == Permission.ALLOW}
         self._open_to_all = allowed.get(_EVERYBODY)
-        """A promoted topic to which a rule admits every user."""
+        """A promoted topic to which an ACL admits every user."""
 
     def kept(
         self,
@@ -72,11 +72,11 @@ class InUse:
             return None
         any_topic = self._promoted[0]
         match thing:
-            case Rule() if thing.resource_type == ResourceType.TOPIC:
+            case AclBinding() if thing.resource_type == ResourceType.TOPIC:
                 return self._matched_by(thing)
-            case Rule() if not is_present and thing.permission == Permission.ALLOW:
+            case AclBinding() if not is_present and thing.permission == Permission.ALLOW:
                 return None
-            case Rule():  # Clients also need their groups and transactional ids.
+            case AclBinding():  # Clients also need their groups and transactional ids.
                 if thing.principal == _EVERYBODY and self._principals:
                     return any_topic
                 return self._principals.get(thing.principal) or self._principals.get(_EVERYBODY)
@@ -92,11 +92,11 @@ class InUse:
                 return next(filter(self._is_promoted, self._groups.get(group, ())), None)
         return any_topic
 
-    def _matched_by(self, rule: Rule) -> str | None:
-        name = rule.resource_name
-        if rule.resource_type != ResourceType.TOPIC:
+    def _matched_by(self, acl: AclBinding) -> str | None:
+        name = acl.resource_name
+        if acl.resource_type != ResourceType.TOPIC:
             return None
-        if rule.pattern_type == PatternType.PREFIXED:
+        if acl.pattern_type == PatternType.PREFIXED:
             return self._first_with_prefix(name)
         if name == WILDCARD:
             return self._first_with_prefix("")

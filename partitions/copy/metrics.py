@@ -48,7 +48,7 @@ SECTION: Final = Section(
             "quorate_copy_refused_changes",
             Kind.GAUGE,
             (),
-            "Changes of groups, settings, rules, quotas or users that a mirror's target refuses.",
+            "Changes of groups, settings, ACLs, quotas or users that a mirror's target refuses.",
         ),
     ),
 )

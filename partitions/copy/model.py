@@ -78,7 +78,7 @@ class Subject(StrEnum):
     GROUP = "groups"
     GROUP_SETTING = "group_settings"
     SETTING = "settings"
-    RULE = "rules"
+    ACL = "rules"
     QUOTA = "quotas"
     USER = "users"
 
@@ -187,8 +187,8 @@ class Group(Struct, frozen=True, omit_defaults=True):
     settings: dict[str, str] = {}
 
 
-class Rule(Struct, frozen=True, order=True):
-    """An access rule, with Kafka's numbers."""
+class AclBinding(Struct, frozen=True, order=True):
+    """An ACL, with Kafka's numbers."""
 
     resource_type: int
     resource_name: str
@@ -227,7 +227,7 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     """Every record that consumers could see at this time is below the ends of the partitions."""
     topics: list[Topic]
     groups: list[Group] = []
-    rules: list[Rule] = []
+    acls: list[AclBinding] = field(default_factory=list, name="rules")
     quotas: list[Quota] = []
     settings: dict[str, str] = {}
     """The dynamic defaults of all brokers."""

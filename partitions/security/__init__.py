@@ -3,7 +3,7 @@
 Every handler asks `partitions.api.framework.authorization` once per resource, before it accesses
 it: refusals are logged there. Lists leave out resources that the caller may not describe; other
 requests are refused with the resource's own error code. `AllowAll` is the authorizer of clusters
-that only their network protects, and `RuleAuthorizer` has Kafka's access rules. `AuditLog` records
+that only their network protects, and `AclAuthorizer` has Kafka's ACLs. `AuditLog` records
 refusals, failed logins and administrative requests. `ldap_server` and `kerberos` check logins and
 block, so the host runs them in threads; the others do no I/O. Start reading at
 `authorizer.Authorizer`.
@@ -11,7 +11,7 @@ block, so the host runs them in threads; the others do no I/O. Start reading at
 
 from __future__ import annotations
 
-from partitions.security.access_rules import RuleAuthorizer
+from partitions.security.acls import AclAuthorizer
 from partitions.security.audit import AuditLog
 from partitions.security.authorizer import (
     ANONYMOUS,
@@ -31,6 +31,7 @@ from partitions.security.authorizer import (
 __all__ = [
     "ANONYMOUS",
     "CLUSTER",
+    "AclAuthorizer",
     "AllowAll",
     "AuditLog",
     "Authorizer",
@@ -39,7 +40,6 @@ __all__ = [
     "Principal",
     "Resource",
     "ResourceKind",
-    "RuleAuthorizer",
     "group_resource",
     "topic_resource",
     "transaction_resource",

@@ -1,6 +1,6 @@
 """The interface of authorizers, and the one that allows everything.
 
-Operations and kinds of resources are those of access rules.
+Operations and kinds of resources are those of ACLs.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import NamedTuple, Protocol
 
-from metadata.cluster import access_rules
+from metadata.cluster import acls
 
 
 class Principal(NamedTuple):
@@ -25,8 +25,8 @@ ANONYMOUS = Principal("User", "ANONYMOUS")
 """The principal of a connection that did not authenticate (Kafka's name)."""
 
 
-Operation = access_rules.Operation
-ResourceKind = access_rules.ResourceType
+Operation = acls.Operation
+ResourceKind = acls.ResourceType
 
 
 class Resource(NamedTuple):
@@ -78,8 +78,8 @@ class Authorizer(Protocol):
     """Decides at once, without I/O: handlers cannot wait for it."""
 
     @property
-    def has_rules(self) -> bool:
-        """Does it apply the access rules in the metadata?"""
+    def has_acls(self) -> bool:
+        """Does it apply the ACLs in the metadata?"""
 
     def authorize(self, caller: Caller, operation: Operation, resource: Resource) -> bool:
         """May `caller` do `operation` to `resource`?"""
@@ -88,17 +88,17 @@ class Authorizer(Protocol):
         """May `caller` do `operation` to a resource of this kind, whether it exists or not?"""
 
     def is_super_user(self, caller: Caller) -> bool:
-        """May `caller` do everything, whatever the rules say?"""
+        """May `caller` do everything, whatever the ACLs say?"""
 
     def scope(self, caller: Caller) -> Hashable:
-        """Callers with equal scopes have the same rights, until the rules change."""
+        """Callers with equal scopes have the same rights, until the ACLs change."""
 
 
 class AllowAll:
     """Allows everything: for clusters that are protected by their network only."""
 
     __slots__ = ()
-    has_rules = False
+    has_acls = False
 
     def authorize(self, caller: Caller, operation: Operation, resource: Resource) -> bool:
         return True

@@ -1,6 +1,6 @@
 """Names of clients that present a certificate: the subject, and rules that shorten it.
 
-Kafka's access rules name such clients by the certificate's subject as Java writes it
+Kafka's ACLs name such clients by the certificate's subject as Java writes it
 (`raftlog.engine.network.certificates`): `User:CN=alice,OU=Team A,C=CH`.
 """
 

@@ -39,7 +39,7 @@ def filter_for(template: str, name: str) -> str:
 
 def is_spelled_so(template: str, user: str, attributes: Mapping[str, Sequence[bytes]]) -> bool:
     """Do the attributes of an entry that the filter has found spell the name like `user`? Servers
-    take `josé` for `jose`, or a ligature for its letters, and access rules do not."""
+    take `josé` for `jose`, or a ligature for its letters, and ACLs do not."""
     values = {spelling(each.decode(errors="replace")) for v in attributes.values() for each in v}
     wanted = {spelling(value.replace("{}", user)) for _, value in _COMPARISON.findall(template)}
     return bool(values & wanted) or all(each.isascii() for each in (user, *values))

@@ -20,8 +20,8 @@ from tests.cli.commands import OF_CLUSTERS
 from tests.cli.conftest import send_commands_to
 from tests.partitions.storage.kit import batch
 
-RULES = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-ALL_RIGHTS = {**RULES, "super.users": "User:ANONYMOUS"}
+ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+ALL_RIGHTS = {**ACLS, "super.users": "User:ANONYMOUS"}
 
 NAMED = {
     "topic add-partitions": "t --total 9",
@@ -107,7 +107,7 @@ def clusters():
     """One in which commands may do nothing, and one in which they may do everything."""
     with quiet_logs():
         found = {
-            "closed": SimCluster(1, settings=RULES),
+            "closed": SimCluster(1, settings=ACLS),
             "open": SimCluster(1, settings=ALL_RIGHTS),
         }
         for cluster in found.values():
@@ -189,7 +189,7 @@ def test_a_topic_that_librdkafka_does_not_list(cluster, kind, clusters, quiet, m
 
 
 @pytest.mark.parametrize(
-    "simulated", [{**RULES, "allow.everyone.if.no.acl.found": "true"}], indirect=True
+    "simulated", [{**ACLS, "allow.everyone.if.no.acl.found": "true"}], indirect=True
 )
 def test_hidden_topics_are_neither_missing_nor_moved(quorate, simulated):
     client = simulated.client()

@@ -10,14 +10,14 @@ from metadata.input.partition_names import some_of
 from partitions.client import Client, configs, pending_operations
 from partitions.health_causes import Cause, HealthWarning, of_partitions, told
 from raftlog.boundary import watching
-from tests.cli.test_failures import RULES
+from tests.cli.test_failures import ACLS
 from tests.cli.test_pending_operations import level, scene
 from tests.partitions.kit import batch_of
 
 __all__ = ["level", "scene"]
 
-OPEN_UNLESS_RULED = {**RULES, "allow.everyone.if.no.acl.found": "true"}
-with_rules = pytest.mark.parametrize("simulated", [OPEN_UNLESS_RULED], indirect=True)
+OPEN_WITHOUT_ACLS = {**ACLS, "allow.everyone.if.no.acl.found": "true"}
+with_acls = pytest.mark.parametrize("simulated", [OPEN_WITHOUT_ACLS], indirect=True)
 
 
 def health(quorate):
@@ -101,7 +101,7 @@ def test_two_replicas_by_default_are_a_warning_too(quorate, simulated, tmp_path)
         assert "tolerate no failure" in quorate(*words.split()).err
 
 
-@with_rules
+@with_acls
 def test_hidden_topics_count_without_their_names(quorate, simulated):
     client = simulated.client()
     for name, brokers in (("payroll", "3"), ("salaries", "1,2")):
@@ -144,7 +144,7 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
     assert "payroll" not in said and "salaries" not in said
 
 
-@with_rules
+@with_acls
 def test_the_verdict_needs_no_right_to_details(quorate, simulated):
     words = "acl create ANONYMOUS --operation describe --cluster"
     assert quorate(*words.split()).code == 0

@@ -56,7 +56,7 @@ RULES = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
 }
-"""Settings of both clusters: access rules apply, but not to the clients here."""
+"""Settings of both clusters: ACLs apply, but not to the clients here."""
 
 
 def is_installed(what: str, install: Callable[[], None]) -> bool:

@@ -102,7 +102,7 @@ READING = {"list", "describe", "get", "stats", "status", "health"}
 
 
 def run(settings: Mapping[str, str]) -> Iterator[tuple[str, list[Result]]]:
-    """One row, which has what the failed steps have printed. `settings` turn access rules on."""
+    """One row, which has what the failed steps have printed. `settings` turn ACLs on."""
     with tempfile.TemporaryDirectory(prefix="quorate-interop-") as name:
         kafka = Kafka(Path(name), nodes=(1,), settings=settings)
         try:

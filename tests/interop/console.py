@@ -22,7 +22,7 @@ PAGES = {
     "/transactions": "till",
     "/reassignments": "Reassignments",
     "/users": "Users",
-    "/rules": "Access rules",
+    "/rules": "ACLs",
     "/quotas": "Quotas",
     "/store": "Store",
 }

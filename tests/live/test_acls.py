@@ -1,4 +1,4 @@
-"""Access rules with real clients: what `quorate acl create` allows is what they need."""
+"""ACLs with real clients: what `quorate acl create` allows is what they need."""
 
 from __future__ import annotations
 
@@ -146,7 +146,7 @@ def test_denied_to_one_address(broker: LoginBroker) -> None:
 
 def test_the_admin_client_of_confluent_kafka(broker: LoginBroker) -> None:
     client = AdminClient({"bootstrap.servers": broker.closed, **login("admin")})
-    rule = AclBinding(
+    acl = AclBinding(
         ResourceType.GROUP,
         "reports",
         ResourcePatternType.PREFIXED,
@@ -155,9 +155,9 @@ def test_the_admin_client_of_confluent_kafka(broker: LoginBroker) -> None:
         AclOperation.READ,
         AclPermissionType.ALLOW,
     )
-    for future in client.create_acls([rule]).values():
+    for future in client.create_acls([acl]).values():
         future.result(PATIENCE_S)
-    assert rule in client.describe_acls(EVERYTHING).result(PATIENCE_S)
+    assert acl in client.describe_acls(EVERYTHING).result(PATIENCE_S)
     carols = AclBindingFilter(
         ResourceType.ANY,
         None,  # type: ignore[arg-type]
@@ -168,8 +168,8 @@ def test_the_admin_client_of_confluent_kafka(broker: LoginBroker) -> None:
         AclPermissionType.ANY,
     )
     (future,) = client.delete_acls([carols]).values()
-    assert future.result(PATIENCE_S) == [rule]
-    assert rule not in client.describe_acls(EVERYTHING).result(PATIENCE_S)
+    assert future.result(PATIENCE_S) == [acl]
+    assert acl not in client.describe_acls(EVERYTHING).result(PATIENCE_S)
 
 
 def test_the_commands(broker: LoginBroker) -> None:
@@ -182,7 +182,7 @@ def test_the_commands(broker: LoginBroker) -> None:
     assert "User:dave" in quorate(broker, "acl", "list", "--topic", "orders").out
     assert quorate(broker, "acl", "remove", "dave", "--group", "dave").code == 0
     assert quorate(broker, "acl", "remove", "dave").code == 0
-    assert "no such rule" in quorate(broker, "acl", "remove", "dave").err
+    assert "no such ACL" in quorate(broker, "acl", "remove", "dave").err
     refused = quorate(broker, "acl", "list", user="alice")
     assert (refused.code, refused.out) == (1, "")
     assert "you may not describe the cluster" in refused.err

@@ -131,7 +131,7 @@ def test_clients_write_while_the_cluster_is_closed(tmp_path: Path) -> None:
         with producing(cluster.bootstrap, {}) as before:
             found = json.loads(closing.quorate("security", "check", "--output", "json").out)
             assert [each["problem"] for each in found] == [
-                "every client may do everything: access rules are off"
+                "every client may do everything: ACLs are off"
             ]
             admin, shop = closing.login("admin"), closing.login("shop")
             closing.change(second_listener)

@@ -1,4 +1,4 @@
-"""`quorate dev --secure --registry`: the registry as a process, with TLS, logins and rules."""
+"""`quorate dev --secure --registry`: the registry as a process, with TLS, logins and ACLs."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.live, pytest.mark.guard]
 PATIENCE_S = 120
 
 
-def test_users_of_a_secure_cluster_register_what_their_rules_allow(tmp_path: Path) -> None:
+def test_users_of_a_secure_cluster_register_what_their_acls_allow(tmp_path: Path) -> None:
     words = ["dev", "--secure", "--registry", "--nodes=1", "--port=0", f"--data={tmp_path}"]
     command = launcher.quorate(*words, "--stop-with-stdin", "--output=json")
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as dev:

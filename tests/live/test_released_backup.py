@@ -72,7 +72,7 @@ def state(broker, topic, delay_topic):
 
 
 @pytest.mark.parametrize(("commit", "has_state"), [("857b1237", False), ("0a0a19cc", True)])
-def test_rules_and_a_half_delivered_delay_topic_are_restored_and_continued(
+def test_acls_and_a_half_delivered_delay_topic_are_restored_and_continued(
     tmp_path, commit, has_state
 ):
     source, target = (Broker(tmp_path / name, 9) for name in ("source", "target"))

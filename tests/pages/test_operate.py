@@ -116,7 +116,7 @@ def test_certificates_and_quotas(site):
     tls = "-X security.protocol=SSL -X ssl.ca.location=ca.pem"
     desk.run(f"until quorate cluster status {tls}; do sleep 1; done")
     desk.run("export QUORATE_BOOTSTRAP=broker1.example:9092")
-    follow(block_of("operate/access-rules.md", "quota set"), desk)
+    follow(block_of("operate/acls.md", "quota set"), desk)
 
 
 def test_tiered_storage(site):

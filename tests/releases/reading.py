@@ -159,10 +159,10 @@ def _group(broker: Broker, listed: dict[str, Any]) -> dict[str, Any]:
 
 
 def _security(broker: Broker) -> dict[str, Any]:
-    any_rule = dict.fromkeys(
+    any_acl = dict.fromkeys(
         ("resource_type_filter", "pattern_type_filter", "operation", "permission_type"), 1
     ) | dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
-    rules = broker.ask(ApiKey.DESCRIBE_ACLS, 3, lambda m: m.DescribeAclsRequest(**any_rule))
+    acls = broker.ask(ApiKey.DESCRIBE_ACLS, 3, lambda m: m.DescribeAclsRequest(**any_acl))
     users = broker.ask(
         ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS,
         0,
@@ -171,9 +171,9 @@ def _security(broker: Broker) -> dict[str, Any]:
     quotas = broker.ask(ApiKey.DESCRIBE_CLIENT_QUOTAS, 1, lambda m: m.DescribeClientQuotasRequest())
     return {
         "rules": sorted(
-            repr([each["resource_type"], each["resource_name"], each["pattern_type"], rule])
-            for each in rules["resources"]
-            for rule in each["acls"]
+            repr([each["resource_type"], each["resource_name"], each["pattern_type"], acl])
+            for each in acls["resources"]
+            for acl in each["acls"]
         ),
         "users": users["results"],
         "quotas": sorted(quotas["entries"], key=repr),

@@ -16,7 +16,7 @@ from typing import Any, Final
 import trio
 
 from cli.servers.console.cache import FRESH_S
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions import wire
 from partitions.client import Address, Client, ClientError, Failure
 from partitions.errors import ErrorCode

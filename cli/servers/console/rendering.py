@@ -28,7 +28,7 @@ NAVIGATION: Final = {
         "/transactions": "Transactions",
         "/store": "Store",
     },
-    "Access": {"/users": "Users", "/rules": "Access rules", "/quotas": "Quotas"},
+    "Access": {"/users": "Users", "/rules": "ACLs", "/quotas": "Quotas"},
 }
 _OWN_ADDRESS: Final = re.compile(
     r' (?:href|src|action|formaction|data-next|data-status-url)="(?=/)'

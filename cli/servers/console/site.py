@@ -15,7 +15,7 @@ from cli.servers.console.metrics import UNWATCHED_S, Metrics
 from cli.servers.console.routes import Refused
 from cli.servers.console.sessions import Session, Sessions, secret
 from cli.servers.web.logins import Logins, User
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 
 UNUSED_S: Final = 300.0
 """After this time without a page, a user's connections are closed."""

@@ -20,7 +20,7 @@ from cli.servers.console.routes import Refused
 from cli.servers.console.sessions import Session
 from cli.servers.console.site import Site
 from cli.servers.web.logins import User
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions import wire
 from partitions.client import ANY, Client, ClientError, Retry
 from partitions.errors import ErrorCode

@@ -25,7 +25,7 @@ from partitions.registry.codes import Code, Refusal
 from partitions.registry.reader import SILENCE_S
 
 KEPT_S: Final = 5.0
-"""A change of access rules takes this long. While no broker responds, the last answer counts."""
+"""A change of ACLs takes this long. While no broker responds, the last answer counts."""
 TOPICS_MAX: Final = 50_000
 """Answers that are kept for one user."""
 _TOPICS_AT_ONCE: Final = 1000
@@ -54,7 +54,7 @@ class Rights:
         """By topic: the bits of the operations, and until when they count."""
 
     def topic_of(self, subject: str | None) -> str:
-        """The topic whose rules decide."""
+        """The topic whose ACLs decide."""
         topic, _, part = names.split(subject or "")[1].rpartition("-")
         return topic if part in ("key", "value") and not name_fault(topic) else self._own_topic
 

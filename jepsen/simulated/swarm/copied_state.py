@@ -1,4 +1,4 @@
-"""What a copied cluster has besides records and offsets: users, access rules and delay topics.
+"""What a copied cluster has besides records and offsets: users, ACLs and delay topics.
 
 The checks ask the brokers, and use nothing of the comparison that is under test.
 """
@@ -12,7 +12,7 @@ from typing import Final
 from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.delay_topics import waiting_in
 from jepsen.simulated.swarm.findings import Findings
-from metadata.cluster.access_rules import Operation, ResourceType
+from metadata.cluster.acls import Operation, ResourceType
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
 from partitions.client import CONTROLLER, Client, ClientError, delays, users
@@ -30,7 +30,7 @@ _ANY, _LITERAL, _ALLOW, _SHA_256 = 1, 3, 3, 1
 
 
 async def change_access(client: Client, random: Random) -> None:
-    """Give a user a new password and a rule, or revoke both. Faults may leave that half done."""
+    """Give a user a new password and an ACL, or revoke both. Faults may leave that half done."""
     name = random.choice(_NAMES)
     with suppress(ClientError):
         await (
@@ -42,7 +42,7 @@ async def change_access(client: Client, random: Random) -> None:
 
 async def _grant(client: Client, name: str, key: bytes) -> None:
     await users.import_credentials(client, [users.Credential(name, _SHA_256, 4096, key, key, key)])
-    rule = wire.create_acls.AclCreation(
+    acl = wire.create_acls.AclCreation(
         resource_type=ResourceType.TOPIC,
         resource_name=name,
         resource_pattern_type=_LITERAL,
@@ -51,11 +51,11 @@ async def _grant(client: Client, name: str, key: bytes) -> None:
         operation=Operation.READ,
         permission_type=_ALLOW,
     )
-    await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule]))
+    await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
 
 
 async def _revoke(client: Client, name: str) -> None:
-    rules = wire.delete_acls.DeleteAclsFilter(
+    acls = wire.delete_acls.DeleteAclsFilter(
         resource_type_filter=_ANY,
         resource_name_filter=name,
         pattern_type_filter=_ANY,
@@ -64,15 +64,15 @@ async def _revoke(client: Client, name: str) -> None:
         operation=_ANY,
         permission_type=_ANY,
     )
-    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[rules]))
+    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[acls]))
     schema = wire.alter_user_scram_credentials
     deletion = schema.ScramCredentialDeletion(name=name, mechanism=_SHA_256)
     await client.request(CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion]))
 
 
 async def compare_access(source: Client, target: Client, findings: Findings) -> None:
-    """Both clusters must have the same users and rules."""
-    for read in (users.export_credentials, describing.rules):
+    """Both clusters must have the same users and ACLs."""
+    for read in (users.export_credentials, describing.list_acls):
         old, new = {*await read(source)}, {*await read(target)}
         findings.checked["copied users and rules"] += len(old)
         if old != new:

@@ -10,7 +10,7 @@ from random import Random
 from typing import Final
 
 from jepsen.simulated.swarm.findings import Findings
-from metadata.cluster.access_rules import (
+from metadata.cluster.acls import (
     MATCH,
     WILDCARD,
     Operation,
@@ -32,7 +32,7 @@ State = dict[str, object]
 
 
 async def furnish(client: Client, topic: str, random: Random) -> None:
-    """Give a cluster a user with a rule for a topic, a quota and a default, all with new values.
+    """Give a cluster a user with an ACL for a topic, a quota and a default, all with new values.
     None of them hinders the other clients of the run."""
     key = random.randbytes(32)
     await users.import_credentials(client, [users.Credential(OWNER, _SHA_256, 4096, key, key, key)])
@@ -43,7 +43,7 @@ async def furnish(client: Client, topic: str, random: Random) -> None:
             (topic[:2], PatternType.PREFIXED),
         ]
     )
-    rule = wire.create_acls.AclCreation(
+    acl = wire.create_acls.AclCreation(
         resource_type=ResourceType.TOPIC,
         resource_name=name,
         resource_pattern_type=pattern,
@@ -52,7 +52,7 @@ async def furnish(client: Client, topic: str, random: Random) -> None:
         operation=random.choice([Operation.READ, Operation.WRITE, Operation.DELETE]),
         permission_type=random.choice(list(Permission)),
     )
-    await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule]))
+    await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
     await _set_quota(client, random.randrange(10**9, 10**10))
     retention_ms = str(random.randrange(30, 3000) * _DAY_MS)
     await configs.alter(
@@ -63,7 +63,7 @@ async def furnish(client: Client, topic: str, random: Random) -> None:
 
 async def clear_out(client: SimClient, topic: str, group: str) -> None:
     """Remove what `furnish` has made, a topic's records, and the offset of its group."""
-    rules = wire.delete_acls.DeleteAclsFilter(
+    acls = wire.delete_acls.DeleteAclsFilter(
         resource_type_filter=_ANY,
         resource_name_filter=None,
         pattern_type_filter=_ANY,
@@ -72,7 +72,7 @@ async def clear_out(client: SimClient, topic: str, group: str) -> None:
         operation=_ANY,
         permission_type=_ANY,
     )
-    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[rules]))
+    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[acls]))
     schema = wire.alter_user_scram_credentials
     deletion = schema.ScramCredentialDeletion(name=OWNER, mechanism=_SHA_256)
     await client.request(CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion]))
@@ -111,7 +111,7 @@ async def state_of(client: Client, topics: Collection[str], read: str, group: st
             operation=_ANY,
             permission_type=_ANY,
         )
-        found[f"the rules of {name}"] = sorted(
+        found[f"the ACLs of {name}"] = sorted(
             (on.resource_name, on.pattern_type, a.principal, a.operation, a.permission_type)
             for on in (await client.request(CONTROLLER, request)).resources
             for a in on.acls

@@ -1,4 +1,4 @@
-"""Adding and removing access rules (Kafka's CreateAcls and DeleteAcls)."""
+"""Adding and removing ACLs (Kafka's CreateAcls and DeleteAcls)."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from ipaddress import ip_address
 from typing import Final
 
-from metadata.cluster.access_rules import (
+from metadata.cluster.acls import (
     WILDCARD,
     AclFilter,
     Operation,
@@ -22,82 +22,82 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import Acl, AclSet
 
 ACLS_MAX: Final = 10_000
-"""Access rules of a cluster. Every broker has an index of them in memory."""
+"""ACLs of a cluster. Every broker has an index of them in memory."""
 TEXT_CHARACTERS_MAX: Final = 1_000
 """Of a resource's name and of a principal."""
 COMPARISONS_MAX: Final = 1_000_000
-"""Rules times filters of one request, which takes a few tenths of a second on the event loop.
-Filters for a single rule do not count."""
+"""ACLs times filters of one request, which takes a few tenths of a second on the event loop.
+Filters for a single ACL do not count."""
 CLUSTER_NAME: Final = "kafka-cluster"
 
 
-def create_acls(image: MetadataImage, rules: Sequence[Acl]) -> Decision[list[MetadataError | None]]:
-    """Add the valid ones of `rules`, with one entry; the error of each. A rule that exists already
+def create_acls(image: MetadataImage, acls: Sequence[Acl]) -> Decision[list[MetadataError | None]]:
+    """Add the valid ones of `acls`, with one entry; the error of each. An ACL that exists already
     is no error."""
-    require_level(image, SECURITY, "access rules")
+    require_level(image, SECURITY, "ACLs")
     added: dict[Acl, None] = {}
     errors: list[MetadataError | None] = []
-    for rule in rules:
+    for acl in acls:
         try:
-            _check(image, rule)
-            if rule not in image.acls and rule not in added:
+            _check(image, acl)
+            if acl not in image.acls and acl not in added:
                 if len(image.acls) + len(added) >= ACLS_MAX:
-                    fault = f"a cluster has at most {ACLS_MAX} access rules: use prefixes"
+                    fault = f"a cluster has at most {ACLS_MAX} ACLs: use prefixes"
                     raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
-                added[rule] = None
+                added[acl] = None
         except MetadataError as error:
             errors.append(error.with_traceback(None))  # it would hold the request
         else:
             errors.append(None)
-    return Decision(tuple([AclSet(rule, exists=True) for rule in added]), errors)
+    return Decision(tuple([AclSet(acl, exists=True) for acl in added]), errors)
 
 
 def delete_acls(image: MetadataImage, filters: Sequence[AclFilter]) -> Decision[list[list[Acl]]]:
-    """Remove the rules that the filters select, with one entry; the removed rules of each filter.
-    A rule that several filters select belongs to the first one."""
-    require_level(image, SECURITY, "access rules")
+    """Remove the ACLs that the filters select, with one entry; the removed ACLs of each filter.
+    An ACL that several filters select belongs to the first one."""
+    require_level(image, SECURITY, "ACLs")
     scans = sum(not each.is_exact for each in filters)
     if scans * len(image.acls) > COMPARISONS_MAX:
-        text = f"{scans} filters are too many for {len(image.acls)} rules: send several requests"
+        text = f"{scans} filters are too many for {len(image.acls)} ACLs: send several requests"
         raise MetadataError(ErrorCode.INVALID_REQUEST, text)
     removed: dict[Acl, None] = {}
     found: list[list[Acl]] = []
     for each in filters:
-        found.append([rule for rule in each.select(image.acls) if rule not in removed])
+        found.append([acl for acl in each.select(image.acls) if acl not in removed])
         removed.update(dict.fromkeys(found[-1]))
-    return Decision(tuple([AclSet(rule, exists=False) for rule in removed]), found)
+    return Decision(tuple([AclSet(acl, exists=False) for acl in removed]), found)
 
 
-def _check(image: MetadataImage, rule: Acl) -> None:
-    fault = _fault(rule)
+def _check(image: MetadataImage, acl: Acl) -> None:
+    fault = _fault(acl)
     if fault is not None:
         raise MetadataError(ErrorCode.INVALID_REQUEST, fault)
-    if rule.host != WILDCARD and not _is_plain_address(rule.host):
-        # Brokers of earlier releases would store such a rule, and never apply it.
-        require_level(image, ADDRESS_RANGES, f"hosts such as {rule.host}")
+    if acl.host != WILDCARD and not _is_plain_address(acl.host):
+        # Brokers of earlier releases would store such an ACL, and never apply it.
+        require_level(image, ADDRESS_RANGES, f"hosts such as {acl.host}")
 
 
-def _fault(rule: Acl) -> str | None:
-    """What is wrong with a new rule."""
+def _fault(acl: Acl) -> str | None:
+    """What is wrong with a new ACL."""
     for name, value, allowed in (
-        ("resource_type", rule.resource_type, tuple(ResourceType)),
-        ("pattern_type", rule.pattern_type, tuple(PatternType)),
-        ("operation", rule.operation, tuple(Operation)),
-        ("permission_type", rule.permission, tuple(Permission)),
+        ("resource_type", acl.resource_type, tuple(ResourceType)),
+        ("pattern_type", acl.pattern_type, tuple(PatternType)),
+        ("operation", acl.operation, tuple(Operation)),
+        ("permission_type", acl.permission, tuple(Permission)),
     ):
         if value not in allowed:
-            return f"{name} {value} is not possible in a rule"
-    for name, text in (("resource_name", rule.resource_name), ("principal", rule.principal)):
+            return f"{name} {value} is not possible in an ACL"
+    for name, text in (("resource_name", acl.resource_name), ("principal", acl.principal)):
         if not 0 < len(text) <= TEXT_CHARACTERS_MAX:
             return f"{name} has {len(text)} characters, not 1 to {TEXT_CHARACTERS_MAX}"
-    if rule.resource_type == ResourceType.CLUSTER and rule.resource_name != CLUSTER_NAME:
+    if acl.resource_type == ResourceType.CLUSTER and acl.resource_name != CLUSTER_NAME:
         return f"the only cluster is called {CLUSTER_NAME}"
-    if ":" not in rule.principal:
-        return f"principal {rule.principal[:80]!r} has no type: did you mean User:NAME?"
-    if rule.host != WILDCARD and (len(rule.host) > 80 or network_of(rule.host) is None):
+    if ":" not in acl.principal:
+        return f"principal {acl.principal[:80]!r} has no type: did you mean User:NAME?"
+    if acl.host != WILDCARD and (len(acl.host) > 80 or network_of(acl.host) is None):
         return (
-            f"host {rule.host[:80]!r} is neither an IP address nor {WILDCARD} nor a range such as "
-            "10.0.0.0/8: the rule would never apply"
+            f"host {acl.host[:80]!r} is neither an IP address nor {WILDCARD} nor a range such as "
+            "10.0.0.0/8: the ACL would never apply"
         )
     return None
 

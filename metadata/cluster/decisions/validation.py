@@ -42,7 +42,7 @@ def validated(image: MetadataImage, records: Sequence[Record]) -> Validated:
     if after.users_bytes > max(image.users_bytes, USERS_BYTES_MAX):
         raise MetadataError(
             ErrorCode.POLICY_VIOLATION,
-            f"the cluster's settings, users, access rules and quotas would have more than "
+            f"the cluster's settings, users, ACLs and quotas would have more than "
             f"{USERS_BYTES_MAX} bytes, which every broker keeps in memory: delete some first",
         )
     return Validated(payload, after)

@@ -47,7 +47,7 @@ class ImageDelta:
     configs_changed: tuple[ConfigResource, ...]
     """Includes the resources of deleted topics that had a configuration."""
     security: bool = False
-    """Access rules, credentials or quotas changed. Compare the images' mappings by identity."""
+    """ACLs, credentials or quotas changed. Compare the images' mappings by identity."""
     owner_token: bool = False
     """The cluster has a new token for the object store."""
 

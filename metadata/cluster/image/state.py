@@ -138,7 +138,7 @@ class MetadataImage:
     configured_groups: int = 0
     """Groups in `configs`; derived, for their limit."""
     acls: Mapping[Acl, bool] = field(default_factory=dict)
-    """Access rules; the value is always True."""
+    """ACLs; the value is always True."""
     credentials: Mapping[tuple[str, int], ScramCredential] = field(default_factory=dict)
     """By user and number of the mechanism."""
     quotas: Mapping[tuple[QuotaEntity, str], str] = field(default_factory=dict)

@@ -33,7 +33,7 @@ logins:
   # Clients log in with SCRAM. The user below is created when the cluster is bootstrapped, in any case.
   enabled: false
   admin: admin
-  # With logins, others than the admin may do only what access rules allow (`quorate acl`).
+  # With logins, others than the admin may do only what ACLs allow (`quorate acl`).
   accessRules: true
 
 tls:

@@ -1,7 +1,7 @@
-"""CreateAcls (30), DescribeAcls (29) and DeleteAcls (31): access rules.
+"""CreateAcls (30), DescribeAcls (29) and DeleteAcls (31).
 
 The controller decides on changes, and an item that is listed twice is asked once. Without an
-authorizer all three answer SECURITY_DISABLED: rules that do not apply would be misleading.
+authorizer all three answer SECURITY_DISABLED: ACLs that do not apply would be misleading.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from metadata.cluster.access_rules import AclFilter, rule_text
+from metadata.cluster.acls import AclFilter, acl_text
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
 from partitions.api.framework.context import Answer, RequestContext
@@ -21,8 +21,8 @@ from partitions.security import CLUSTER, Operation
 from partitions.wire import create_acls, delete_acls, describe_acls
 
 
-def _require_rules(services: SecurityServices) -> None:
-    if not services.access.authorizer.has_rules:
+def _require_acls(services: SecurityServices) -> None:
+    if not services.access.authorizer.has_acls:
         raise KafkaError(
             ErrorCode.SECURITY_DISABLED,
             "no authorizer is configured: set authorizer.class.name to "
@@ -33,14 +33,14 @@ def _require_rules(services: SecurityServices) -> None:
 def create(
     services: SecurityServices, context: RequestContext, request: create_acls.CreateAclsRequest
 ) -> Answer[create_acls.CreateAclsResponse]:
-    """Add rules; those that exist already are no error."""
+    """Add ACLs; those that exist already are no error."""
     services.access.require(context, Operation.ALTER, CLUSTER)
-    _require_rules(services)
+    _require_acls(services)
     items = Items[create_acls.AclCreationResult]()
     answers: dict[Acl, create_acls.AclCreationResult] = {}
     results = []
     for each in request.creations:
-        rule = Acl(
+        acl = Acl(
             each.resource_type,
             each.resource_name,
             each.resource_pattern_type,
@@ -49,10 +49,10 @@ def create(
             each.operation,
             each.permission_type,
         )
-        if rule not in answers:
-            answers[rule] = create_acls.AclCreationResult(error_code=0)
-            items.ask(answers[rule], {"acl": list(rule)}, rule_text(rule))
-        results.append(answers[rule])
+        if acl not in answers:
+            answers[acl] = create_acls.AclCreationResult(error_code=0)
+            items.ask(answers[acl], {"acl": list(acl)}, acl_text(acl))
+        results.append(answers[acl])
     body = create_acls.CreateAclsResponse(results=results)
     return services.calls.forward(context, CREATE_ACLS, {}, items, body, TIMEOUT_MS_MAX)
 
@@ -60,7 +60,7 @@ def create(
 def refuse_create(
     context: RequestContext, request: create_acls.CreateAclsRequest, error: KafkaError
 ) -> create_acls.CreateAclsResponse:
-    """The error for every rule."""
+    """The error for every ACL."""
     return create_acls.CreateAclsResponse(
         results=[
             create_acls.AclCreationResult(error_code=error.code.value, error_message=error.message)
@@ -88,18 +88,18 @@ def _filter(request: describe_acls.DescribeAclsRequest | delete_acls.DeleteAclsF
 def describe(
     services: SecurityServices, context: RequestContext, request: describe_acls.DescribeAclsRequest
 ) -> Answer[describe_acls.DescribeAclsResponse]:
-    """The rules that match a filter, by resource pattern."""
+    """The ACLs that match a filter, by resource pattern."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
-    _require_rules(services)
+    _require_acls(services)
     found: dict[tuple[int, str, int], list[describe_acls.AclDescription]] = {}
-    for rule in sorted(_filter(request).select(services.image().acls)):
+    for acl in sorted(_filter(request).select(services.image().acls)):
         shown = describe_acls.AclDescription(
-            principal=rule.principal,
-            host=rule.host,
-            operation=rule.operation,
-            permission_type=rule.permission,
+            principal=acl.principal,
+            host=acl.host,
+            operation=acl.operation,
+            permission_type=acl.permission,
         )
-        pattern = (rule.resource_type, rule.resource_name, rule.pattern_type)
+        pattern = (acl.resource_type, acl.resource_name, acl.pattern_type)
         found.setdefault(pattern, []).append(shown)
     resources = [
         describe_acls.DescribeAclsResource(
@@ -113,9 +113,9 @@ def describe(
 def delete(
     services: SecurityServices, context: RequestContext, request: delete_acls.DeleteAclsRequest
 ) -> Answer[delete_acls.DeleteAclsResponse]:
-    """Remove the rules that match each filter, and return them."""
+    """Remove the ACLs that match each filter, and return them."""
     services.access.require(context, Operation.ALTER, CLUSTER)
-    _require_rules(services)
+    _require_acls(services)
     items = Items[delete_acls.DeleteAclsFilterResult]()
     answers: dict[AclFilter, delete_acls.DeleteAclsFilterResult] = {}
     results = []
@@ -127,7 +127,7 @@ def delete(
             wanted = _filter(each)
             if wanted not in answers:
                 answers[wanted] = answer
-                items.ask(answer, {"filter": list(wanted)}, rule_text(wanted))
+                items.ask(answer, {"filter": list(wanted)}, acl_text(wanted))
             results.append(answers[wanted])
         except KafkaError as error:
             fail(answer, error.code, error.message)
@@ -143,15 +143,15 @@ def _show_removed(answer: delete_acls.DeleteAclsFilterResult, values: Mapping[st
         delete_acls.DeleteAclsMatchingAcl(
             error_code=0,
             error_message=None,
-            resource_type=rule.resource_type,
-            resource_name=rule.resource_name,
-            pattern_type=rule.pattern_type,
-            principal=rule.principal,
-            host=rule.host,
-            operation=rule.operation,
-            permission_type=rule.permission,
+            resource_type=acl.resource_type,
+            resource_name=acl.resource_name,
+            pattern_type=acl.pattern_type,
+            principal=acl.principal,
+            host=acl.host,
+            operation=acl.operation,
+            permission_type=acl.permission,
         )
-        for rule in (Acl(*fields) for fields in values.get("removed", ()))
+        for acl in (Acl(*fields) for fields in values.get("removed", ()))
     ]
 
 

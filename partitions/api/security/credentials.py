@@ -87,7 +87,7 @@ def export_keys(
     context: RequestContext,
     request: exporting.ExportScramCredentialsRequest,
 ) -> exporting.ExportScramCredentialsResponse:
-    """ExportScramCredentials. No access rule grants it: the keys may fit other systems too."""
+    """ExportScramCredentials. No ACL grants it: the keys may fit other systems too."""
     access = services.access
     access.require(context, Operation.ALTER, CLUSTER)
     if not access.authorizer.is_super_user(context):

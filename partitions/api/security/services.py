@@ -1,4 +1,4 @@
-"""What the handlers of logins, credentials, access rules and quotas use of the broker."""
+"""What the handlers of logins, credentials, ACLs and quotas use of the broker."""
 
 from __future__ import annotations
 

@@ -70,7 +70,7 @@ class RestorePlan:
     """The source of a restore."""
 
     point: Point
-    """The one whose settings, rules and files count."""
+    """The one whose settings, ACLs and files count."""
     description: ClusterDescription
     """With the new names, and the offsets to restore."""
     origins: dict[str, Origin] = field(default_factory=dict)
@@ -125,7 +125,7 @@ async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -
     if after is None and choice.time_ms != point.description.taken_ms:
         await _look_for_accidents(Accidents(repository, keys, index, point), plan, choice)
     if choice.topics:
-        plan.description = replace(plan.description, rules=[], quotas=[], settings={})
+        plan.description = replace(plan.description, acls=[], quotas=[], settings={})
     else:
         _name_omissions(plan)
     plan.description = replace(plan.description, omitted=[], denied=[], unreadable=[])

@@ -1,6 +1,6 @@
 """A live cluster as the source and as the target of a copy.
 
 `source` and `target` move the records. `describing` reads all else that a cluster has, `settings`
-decides which settings a target gets, `state` writes groups, rules, quotas and users, and `schemas`
+decides which settings a target gets, `state` writes groups, ACLs, quotas and users, and `schemas`
 adds schemas to a registry that has some already. `copy_states` says of what a topic is the copy.
 """

@@ -33,11 +33,11 @@ from partitions.copy.cluster import delay_topics
 from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.model import (
     JOURNAL,
+    AclBinding,
     ClusterDescription,
     Committed,
     Group,
     Quota,
-    Rule,
     Selection,
     Span,
     Subject,
@@ -52,7 +52,7 @@ T = TypeVar("T")
 Listed = wire.metadata.MetadataResponseTopic
 Entries = Mapping[str, wire.describe_configs.DescribeConfigsResourceResult]
 
-NO_RULES: Final = "this user may not read the access rules"
+NO_ACLS: Final = "this user may not read the ACLs"
 HIDDEN_GROUPS: Final = (
     "groups may be hidden from this user, and their offsets are not copied: it needs DESCRIBE on "
     "all groups"
@@ -62,9 +62,9 @@ HIDDEN_TOPICS: Final = (
 )
 """As `ClusterDescription.omitted` has them."""
 _ANY_NAME: Final = "quorate-copy-any-name"
-"""A name that no rule is meant for."""
+"""A name that no ACL is meant for."""
 _ANY_VALUE: Final = 1
-"""In each field of a filter for access rules."""
+"""In each field of a filter for ACLs."""
 _TOPIC_RESOURCE: Final = 2
 _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
@@ -133,7 +133,7 @@ async def describe_cluster(
 async def with_entries(
     client: Client, found: ClusterDescription, *, with_users: bool
 ) -> ClusterDescription:
-    """Return the cluster description with the settings, rules, quotas and users that the cluster
+    """Return the cluster description with the settings, ACLs, quotas and users that the cluster
     has now."""
     omitted, unseen = list(found.omitted), []
 
@@ -145,7 +145,7 @@ async def with_entries(
     settings = await read(Subject.SETTING, "the cluster's settings", cluster_settings(client)) or {}
     omitted += [f"{_SECRET} {k} cannot be read" for k, v in settings.items() if v is None]
     users = await read(Subject.USER, "the users", _users(client, omitted, with_users))
-    access_rules = await read(Subject.RULE, "the access rules", rules(client))
+    acls = await read(Subject.ACL, "the ACLs", list_acls(client))
     limits = await read(Subject.QUOTA, "the quotas", quotas(client))
     of_groups = await read(Subject.GROUP_SETTING, "the settings of groups", group_settings(client))
     groups = {each.name: replace(each, settings={}) for each in found.groups if each.offsets}
@@ -154,7 +154,7 @@ async def with_entries(
     return replace(
         found,
         groups=[groups[name] for name in sorted(groups)],
-        rules=access_rules or [],
+        acls=acls or [],
         quotas=limits or [],
         settings={key: value for key, value in settings.items() if value is not None},
         users=users or [],
@@ -167,9 +167,9 @@ async def _with_doubts(
     client: Client, found: ClusterDescription, wanted: Callable[[str], bool], *, sees_groups: bool
 ) -> ClusterDescription:
     """Say what brokers may have left out of their lists. They list all groups for a user who may
-    describe the cluster, which is also the right to read the rules."""
-    is_restricted = NO_RULES in found.omitted
-    if is_restricted or await _hide_topics(client, found.rules, wanted):
+    describe the cluster, which is also the right to read the ACLs."""
+    is_restricted = NO_ACLS in found.omitted
+    if is_restricted or await _hide_topics(client, found.acls, wanted):
         found = replace(found, omitted=[HIDDEN_TOPICS, *found.omitted])
     if is_restricted and await _optional(progress.positions(client, _ANY_NAME), "", []) is None:
         denied = found.denied if sees_groups else [*found.denied, HIDDEN_GROUPS]
@@ -222,10 +222,12 @@ async def hidden(client: Client, names: Iterable[str]) -> list[str]:
     return found
 
 
-async def _hide_topics(client: Client, given: list[Rule], wanted: Callable[[str], bool]) -> bool:
+async def _hide_topics(
+    client: Client, given: list[AclBinding], wanted: Callable[[str], bool]
+) -> bool:
     """Brokers leave hidden topics out of their lists, but refuse them by name. So this asks for
-    the names and prefixes of the rules, and for one that has no rule."""
-    names = {rule.resource_name for rule in given if rule.resource_type == _TOPIC_RESOURCE}
+    the names and prefixes of the ACLs, and for one that has no ACL."""
+    names = {acl.resource_name for acl in given if acl.resource_type == _TOPIC_RESOURCE}
     return bool(given and await hidden(client, {_ANY_NAME, *filter(wanted, names - {"*"})}))
 
 
@@ -470,8 +472,8 @@ async def group_settings(client: Client) -> dict[str, dict[str, str]]:
 # --- security
 
 
-async def rules(client: Client) -> list[Rule]:
-    """All access rules. The error is SECURITY_DISABLED if the cluster has them turned off."""
+async def list_acls(client: Client) -> list[AclBinding]:
+    """All ACLs. The error is SECURITY_DISABLED if the cluster has them turned off."""
     request = wire.describe_acls.DescribeAclsRequest(
         resource_type_filter=_ANY_VALUE,
         resource_name_filter=None,
@@ -482,23 +484,23 @@ async def rules(client: Client) -> list[Rule]:
         permission_type=_ANY_VALUE,
     )
     return sorted(
-        Rule(
+        AclBinding(
             resource_type=on.resource_type,
             resource_name=on.resource_name,
             pattern_type=on.pattern_type,
-            principal=rule.principal,
-            host=rule.host,
-            operation=rule.operation,
-            permission=rule.permission_type,
+            principal=acl.principal,
+            host=acl.host,
+            operation=acl.operation,
+            permission=acl.permission_type,
         )
         for on in (await client.request(ANY, request)).resources
-        for rule in on.acls
+        for acl in on.acls
     )
 
 
-async def rules_if_readable(client: Client) -> list[Rule]:
-    """Return no rules if they are turned off, or if this user may not read them."""
-    return await _optional(rules(client), "", []) or []
+async def acls_if_readable(client: Client) -> list[AclBinding]:
+    """Return no ACLs if they are turned off, or if this user may not read them."""
+    return await _optional(list_acls(client), "", []) or []
 
 
 async def quotas(client: Client) -> list[Quota]:

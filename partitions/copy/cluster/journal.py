@@ -50,7 +50,7 @@ INHERITED: Final = "inherited"
 The empty key stays, so that this happens once."""
 
 DENIED: Final = (
-    f"this user lacks CREATE, READ or WRITE on the topic {JOURNAL}, so rules, quotas and resets of "
+    f"this user lacks CREATE, READ or WRITE on the topic {JOURNAL}, so ACLs, quotas and resets of "
     "groups follow the source only while the mirror runs: grant these rights, and start it again"
 )
 REPLICAS: Final = 3

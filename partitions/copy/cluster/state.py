@@ -1,4 +1,4 @@
-"""Writes settings, access rules, quotas and users to a cluster."""
+"""Writes settings, ACLs, quotas and users to a cluster."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from partitions.copy.cluster import describing, settings
 from partitions.copy.cluster.journal import INHERITED, Journal
 from partitions.copy.entries import Entry
 from partitions.copy.in_use import InUse
-from partitions.copy.model import ClusterDescription, Quota, Rule, Subject, User, pages
+from partitions.copy.model import AclBinding, ClusterDescription, Quota, Subject, User, pages
 from partitions.errors import ErrorCode
 
 T = TypeVar("T")
@@ -217,7 +217,7 @@ class StateWriter:
     # --- security
 
     async def security(self, source: ClusterDescription) -> None:
-        """Write the source's users, quotas and rules."""
+        """Write the source's users, quotas and ACLs."""
         client = self._client
 
         async def read_users() -> dict[str, Entry[User]]:
@@ -228,8 +228,8 @@ class StateWriter:
         async def read_quotas() -> dict[str, Entry[Quota]]:
             return entries.of_quotas(await describing.quotas(client))
 
-        async def read_rules() -> dict[str, Entry[Rule]]:
-            return entries.of_rules(await describing.rules(client))
+        async def read_acls() -> dict[str, Entry[AclBinding]]:
+            return entries.of_acls(await describing.list_acls(client))
 
         logins = entries.of_users(source.users)
         work = self._reconcile(source, Subject.USER, logins, read_users, self._write_users)
@@ -237,9 +237,9 @@ class StateWriter:
         quotas = entries.of_quotas(source.quotas)
         work = self._reconcile(source, Subject.QUOTA, quotas, read_quotas, self._write_quotas)
         await self.attempt("the quotas", work)
-        rules = entries.of_rules(source.rules)
-        work = self._reconcile(source, Subject.RULE, rules, read_rules, self._write_rules)
-        await self.attempt("the access rules", work)
+        acls = entries.of_acls(source.acls)
+        work = self._reconcile(source, Subject.ACL, acls, read_acls, self._write_acls)
+        await self.attempt("the ACLs", work)
 
     async def _write_users(self, changes: list[Entry[User]], removals: list[Entry[User]]) -> None:
         credentials = [users.Credential(*astuple(each.thing)) for each in changes]
@@ -267,34 +267,36 @@ class StateWriter:
                 request = schema.AlterClientQuotasRequest(entries=[entry])
                 await self._client.request(CONTROLLER, request, idempotent=True)
 
-    async def _write_rules(self, changes: list[Entry[Rule]], removals: list[Entry[Rule]]) -> None:
+    async def _write_acls(
+        self, changes: list[Entry[AclBinding]], removals: list[Entry[AclBinding]]
+    ) -> None:
         for some in pages([each.thing for each in changes]):
             creations = [
                 wire.create_acls.AclCreation(
-                    resource_type=rule.resource_type,
-                    resource_name=rule.resource_name,
-                    resource_pattern_type=rule.pattern_type,
-                    principal=rule.principal,
-                    host=rule.host,
-                    operation=rule.operation,
-                    permission_type=rule.permission,
+                    resource_type=acl.resource_type,
+                    resource_name=acl.resource_name,
+                    resource_pattern_type=acl.pattern_type,
+                    principal=acl.principal,
+                    host=acl.host,
+                    operation=acl.operation,
+                    permission_type=acl.permission,
                 )
-                for rule in some
+                for acl in some
             ]
             creation = wire.create_acls.CreateAclsRequest(creations=creations)
             await self._client.request(CONTROLLER, creation, idempotent=True)
         for some in pages([each.thing for each in removals]):
             filters = [
                 wire.delete_acls.DeleteAclsFilter(
-                    resource_type_filter=rule.resource_type,
-                    resource_name_filter=rule.resource_name,
-                    pattern_type_filter=rule.pattern_type,
-                    principal_filter=rule.principal,
-                    host_filter=rule.host,
-                    operation=rule.operation,
-                    permission_type=rule.permission,
+                    resource_type_filter=acl.resource_type,
+                    resource_name_filter=acl.resource_name,
+                    pattern_type_filter=acl.pattern_type,
+                    principal_filter=acl.principal,
+                    host_filter=acl.host,
+                    operation=acl.operation,
+                    permission_type=acl.permission,
                 )
-                for rule in some
+                for acl in some
             ]
             deletion = wire.delete_acls.DeleteAclsRequest(filters=filters)
             await self._client.request(CONTROLLER, deletion, idempotent=True)

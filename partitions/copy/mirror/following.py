@@ -50,7 +50,7 @@ from partitions.copy.model import (
 from partitions.internal_topics import INTERNAL_TOPICS
 
 STALE_MS: Final = 5000
-"""After a longer cycle, rules and users are read again, so that no revoked one comes back."""
+"""After a longer cycle, ACLs and users are read again, so that no revoked one comes back."""
 
 
 class NothingToMirror(Exists):
@@ -133,7 +133,7 @@ class MirrorTarget(ClusterTarget):
             raise NothingToMirror(
                 "the target has all these topics already, and they are open for producers"
             )
-        # A rule that hides a topic in the source is copied, and may then hide it here too.
+        # An ACL that hides a topic in the source is copied, and may then hide it here too.
         self._held = {*await describing.hidden(self._client, self._held - present.keys()), *own}
         await self._load_journal(source, has_copies=bool(own))
         for topic in source.topics:
@@ -331,7 +331,7 @@ class MirrorTarget(ClusterTarget):
         positions: Mapping[SourcePartition, Position],
         faults: list[Fault],
     ) -> None:
-        """Write the groups, rules, quotas and users. The groups of a topic that was promoted during
+        """Write the groups, ACLs, quotas and users. The groups of a topic that was promoted during
         this cycle keep the offsets that they have here."""
         filled = await imports.sources(self._client, [t.name for t in self._topics.values()])
         self._topics = {id: each for id, each in self._topics.items() if each.name in filled}

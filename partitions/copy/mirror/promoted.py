@@ -40,7 +40,7 @@ async def open_topics(target: Client, journal: Journal, source: ClusterDescripti
     ):
         copies |= others  # A mirror has run without a journal, and may have promoted any of them.
     promoted = {id: name for id, name in ids.items() if id in copies and not texts[name]}
-    # A topic that a rule hides from this login is not deleted.
+    # A topic that an ACL hides from this login is not deleted.
     unlisted = {name: id for id, own in opened.items() if id not in ids for name in own}
     promoted |= {unlisted[name]: name for name in await describing.hidden(target, unlisted)}
     return OpenTopics(promoted, bool(others))
@@ -57,7 +57,7 @@ async def in_use(
         positions = (await describing.group_positions(target)).positions
         groups = {name: [each.topic for each in own] for (name, _), own in positions.items()}
         return InUse(promoted.values(), groups=groups)
-    return InUse(promoted.values(), rules=await describing.rules_if_readable(target))
+    return InUse(promoted.values(), acls=await describing.acls_if_readable(target))
 
 
 async def in_use_as_described(
@@ -75,7 +75,7 @@ async def in_use_as_described(
         g.name: [names[each.topic_id] for each in g.offsets] for g in here.groups if g.offsets
     }
     return InUse(
-        {*promoted.values(), *presumed}, has_open_topics=has_any, rules=here.rules, groups=groups
+        {*promoted.values(), *presumed}, has_open_topics=has_any, acls=here.acls, groups=groups
     )
 
 

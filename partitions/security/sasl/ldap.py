@@ -1,7 +1,7 @@
 """PLAIN with the users of an LDAP server: the broker logs in there with the client's password.
 
 To LDAP, `Alice` and `alice` are one user, as are names that differ by spaces or invisible
-characters. To access rules they would be several. So names are in lower case here, with single
+characters. To ACLs they would be several. So names are in lower case here, with single
 spaces between words and no invisible characters.
 """
 

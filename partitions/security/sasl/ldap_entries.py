@@ -39,7 +39,7 @@ class Directory(Protocol):
 
 
 def spelling(name: str) -> str:
-    """A name as access rules have it."""
+    """A name as ACLs have it."""
     return unicodedata.normalize("NFC", name.lower())
 
 

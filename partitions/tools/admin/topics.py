@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
 from partitions.client.configs import ResourceType, describe

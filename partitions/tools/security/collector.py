@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-from metadata.cluster.access_rules import AclFilter
+from metadata.cluster.acls import AclFilter
 from metadata.cluster.records import Acl
 from metadata.settings import BROKER_CONFIGS, BrokerSettings, ConfigType, broker_definition
 from metadata.settings.addresses import Endpoint
@@ -21,8 +21,8 @@ from partitions.client.dialing import dial, reason_of
 from partitions.tools.admin.configs import SOURCES
 from partitions.tools.admin.connecting import doing
 from partitions.tools.notices import note
-from partitions.tools.security.access_rules import AUTHORIZER, described, listed
-from partitions.tools.security.facts import AccessRule, Broker, Facts
+from partitions.tools.security.acls import AUTHORIZER, described, listed
+from partitions.tools.security.facts import AllowingAcl, Broker, Facts
 from partitions.tools.security.users import credentials
 from partitions.tools.target import step_s
 from raftlog.addresses import Address, join
@@ -44,7 +44,7 @@ class _Port(NamedTuple):
 
 
 async def collect(client: Client) -> Facts:
-    """Everything that the rules look at. Raises Failed if a broker does not answer."""
+    """Everything that the checks look at. Raises Failed if a broker does not answer."""
     settings = {node: await _settings(client, node) for node in sorted(await client.brokers())}
     certificates = _certificates(settings, step_s(CONNECT_S, client.timeout_s))
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
@@ -82,11 +82,11 @@ def settings_of(
     return BrokerSettings(MappingProxyType({}), MappingProxyType({}), MappingProxyType(values))
 
 
-def _allowing(rules: Iterable[Acl]) -> Iterator[AccessRule]:
-    for row in map(described, rules):
+def _allowing(acls: Iterable[Acl]) -> Iterator[AllowingAcl]:
+    for row in map(described, acls):
         if row["permission"] == "allow":
             prefix = row["pattern"] == "prefixed"
-            yield AccessRule(
+            yield AllowingAcl(
                 row["principal"], row["operation"], row["resource"], row["name"], prefix
             )
 

@@ -11,8 +11,8 @@ from metadata.settings import BrokerSettings
 from raftlog.engine.network.certificates import Certificate
 
 
-class AccessRule(NamedTuple):
-    """A rule that allows something, in the words of `quorate acl`."""
+class AllowingAcl(NamedTuple):
+    """An ACL that allows something, in the words of `quorate acl`."""
 
     principal: str
     operation: str
@@ -36,6 +36,6 @@ class Facts(NamedTuple):
 
     now: datetime
     brokers: Mapping[int, Broker]
-    rules: tuple[AccessRule, ...] = ()
+    acls: tuple[AllowingAcl, ...] = ()
     users: Mapping[str, int] = MappingProxyType({})
     """The lowest number of SCRAM iterations of each user."""

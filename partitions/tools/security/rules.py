@@ -11,7 +11,7 @@ from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE
 from metadata.settings.security import cipher_suites
-from partitions.tools.security.facts import AccessRule, Broker, Facts
+from partitions.tools.security.facts import AllowingAcl, Broker, Facts
 from raftlog.addresses import is_loopback
 from raftlog.engine.network.certificates import EXPIRES_SOON
 
@@ -161,7 +161,7 @@ def _authorizer(broker: Broker, _: datetime) -> Open:
     values = broker.settings.values
     if not values["authorizer.class.name"]:
         yield (
-            "every client may do everything: access rules are off",
+            "every client may do everything: ACLs are off",
             "set authorizer.class.name and super.users",
         )
         return
@@ -174,33 +174,33 @@ def _authorizer(broker: Broker, _: datetime) -> Open:
         )
     if values["allow.everyone.if.no.acl.found"]:
         yield (
-            "topics and groups without access rules are open to everybody",
-            "add rules, then remove allow.everyone.if.no.acl.found",
+            "topics and groups without ACLs are open to everybody",
+            "add ACLs, then remove allow.everyone.if.no.acl.found",
         )
 
 
-def _rules_for_everybody(facts: Facts) -> Iterator[Finding]:
-    given = [f"{r.operation} on {_resource(r)}" for r in facts.rules if _is_wide(r)]
+def _acls_for_everybody(facts: Facts) -> Iterator[Finding]:
+    given = [f"{r.operation} on {_resource(r)}" for r in facts.acls if _is_wide(r)]
     if given:
         yield Finding(
-            f"access rules give everybody {_some(given)}",
+            f"ACLs give everybody {_some(given)}",
             "`quorate acl list --principal everybody` (or ANONYMOUS) shows them, `quorate acl "
             "delete` removes them",
         )
 
 
-def _is_wide(rule: AccessRule) -> bool:
+def _is_wide(acl: AllowingAcl) -> bool:
     """Whether everybody may do everything with something, or something with everything."""
-    if rule.principal not in EVERYBODY or rule.operation in HARMLESS:
+    if acl.principal not in EVERYBODY or acl.operation in HARMLESS:
         return False
-    wide = rule.name == "*" or rule.resource == "cluster"
-    return rule.operation == "all" or (wide and rule.operation != "idempotent-write")
+    wide = acl.name == "*" or acl.resource == "cluster"
+    return acl.operation == "all" or (wide and acl.operation != "idempotent-write")
 
 
-def _resource(rule: AccessRule) -> str:
-    if rule.resource == "cluster":
+def _resource(acl: AllowingAcl) -> str:
+    if acl.resource == "cluster":
         return "the cluster"
-    return f"{rule.resource} {rule.name}{'...' if rule.prefix else ''}"
+    return f"{acl.resource} {acl.name}{'...' if acl.prefix else ''}"
 
 
 # --- certificates and passwords
@@ -260,7 +260,7 @@ RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _each_broker(_peers),
     _each_broker(_no_login),
     _each_broker(_authorizer),
-    _rules_for_everybody,
+    _acls_for_everybody,
     _each_broker(_store),
     _each_broker(_no_encryption),
     _each_broker(_no_certificates),

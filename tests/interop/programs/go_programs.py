@@ -17,7 +17,7 @@ PROGRAM = Path(__file__).parents[3] / "build" / "kafka-go" / "copy"
 
 
 class KafkaGo(Program):
-    """Manages a topic and lists access rules. Then its first group copies to a topic that the
+    """Manages a topic and lists ACLs. Then its first group copies to a topic that the
     brokers create on demand."""
 
     name = "kafka-go, with a broker down"

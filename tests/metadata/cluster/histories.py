@@ -21,7 +21,7 @@ class Oracle:
         self.topics: dict[bytes, dict[str, Any]] = {}
         self.configs: dict[tuple[int, str, str], str] = {}
         self.security: dict[Any, Any] = {}
-        """Access rules, credentials and quotas."""
+        """ACLs, credentials and quotas."""
         self.next_group = 1
         self.next_producer = 0
         self.next_epoch = 0

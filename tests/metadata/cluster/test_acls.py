@@ -1,10 +1,10 @@
-"""Decisions on access rules, and the filters that select them."""
+"""Decisions on ACLs, and the filters that select them."""
 
 from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.access_rules import MATCH, AclFilter, rule_text
+from metadata.cluster.acls import MATCH, AclFilter, acl_text
 from metadata.cluster.decisions import acls as decisions
 from metadata.cluster.decisions import create_acls, delete_acls
 from metadata.cluster.errors import ErrorCode, MetadataError
@@ -19,17 +19,17 @@ READ_ORDERS = Acl(TOPIC, "orders", LITERAL, "User:alice", "*", 3, ALLOW)
 WRITE_ORD = Acl(TOPIC, "ord", PREFIXED, "User:bob", "*", 4, ALLOW)
 NO_DELETE = Acl(TOPIC, "*", LITERAL, "User:*", "10.0.0.1", 6, DENY)
 BILLING = Acl(GROUP, "billing", LITERAL, "User:alice", "*", 3, ALLOW)
-RULES = (READ_ORDERS, WRITE_ORD, NO_DELETE, BILLING)
+ACLS = (READ_ORDERS, WRITE_ORD, NO_DELETE, BILLING)
 
 
-def image(*rules: Acl, level: int = 3) -> MetadataImage:
-    return MetadataImage(cluster=Cluster("c", level), acls=dict.fromkeys(rules, True))
+def image(*acls: Acl, level: int = 3) -> MetadataImage:
+    return MetadataImage(cluster=Cluster("c", level), acls=dict.fromkeys(acls, True))
 
 
 @pytest.mark.parametrize(
     ("wanted", "found"),
     [
-        (AclFilter(), RULES),
+        (AclFilter(), ACLS),
         (AclFilter(TOPIC), (READ_ORDERS, WRITE_ORD, NO_DELETE)),
         (AclFilter(TOPIC, "orders"), (READ_ORDERS,)),
         (AclFilter(TOPIC, "orders", MATCH), (READ_ORDERS, WRITE_ORD, NO_DELETE)),
@@ -48,7 +48,7 @@ def image(*rules: Acl, level: int = 3) -> MetadataImage:
     ],
 )
 def test_filters(wanted: AclFilter, found: tuple[Acl, ...]) -> None:
-    assert tuple(wanted.select(image(*RULES).acls)) == found
+    assert tuple(wanted.select(image(*ACLS).acls)) == found
     assert wanted.fault is None
 
 
@@ -59,13 +59,11 @@ def test_unknown_numbers_in_filters(field: str) -> None:
         assert fault == f"{field} {number} is unknown"
 
 
-def test_rules_are_added_and_removed_once() -> None:
+def test_acls_are_added_and_removed_once() -> None:
     made = create_acls(image(BILLING), [READ_ORDERS, BILLING, READ_ORDERS])
     assert made.records == (AclSet(READ_ORDERS, exists=True),)
     assert made.result == [None, None, None]
-    gone = delete_acls(
-        image(*RULES), [AclFilter(*BILLING), AclFilter(GROUP), AclFilter(TOPIC, "*")]
-    )
+    gone = delete_acls(image(*ACLS), [AclFilter(*BILLING), AclFilter(GROUP), AclFilter(TOPIC, "*")])
     assert gone.records == (AclSet(BILLING, exists=False), AclSet(NO_DELETE, exists=False))
     assert gone.result == [[BILLING], [], [NO_DELETE]]
 
@@ -86,7 +84,7 @@ def test_rules_are_added_and_removed_once() -> None:
         ({"resource_type": CLUSTER}, "the only cluster is called kafka-cluster"),
     ],
 )
-def test_rules_that_could_never_apply(fields: dict[str, object], reason: str) -> None:
+def test_acls_that_could_never_apply(fields: dict[str, object], reason: str) -> None:
     wrong = READ_ORDERS._replace(**fields)  # type: ignore[arg-type]
     made = create_acls(image(), [wrong, BILLING])
     refused, accepted = made.result
@@ -96,7 +94,7 @@ def test_rules_that_could_never_apply(fields: dict[str, object], reason: str) ->
     assert made.records == (AclSet(BILLING, exists=True),)
 
 
-def test_the_number_of_rules_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_acls_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(decisions, "ACLS_MAX", 2)
     refused = create_acls(image(BILLING), [READ_ORDERS, WRITE_ORD, BILLING, READ_ORDERS]).result
     assert [error is not None for error in refused] == [False, True, False, False]
@@ -104,26 +102,26 @@ def test_the_number_of_rules_is_limited(monkeypatch: pytest.MonkeyPatch) -> None
 
 def test_the_work_of_a_deletion_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(decisions, "COMPARISONS_MAX", 4)
-    assert delete_acls(image(*RULES), [AclFilter(GROUP), *[AclFilter(*each) for each in RULES]])
+    assert delete_acls(image(*ACLS), [AclFilter(GROUP), *[AclFilter(*each) for each in ACLS]])
     with pytest.raises(MetadataError, match="send several requests"):
-        delete_acls(image(*RULES), [AclFilter(GROUP), AclFilter(CLUSTER)])
+        delete_acls(image(*ACLS), [AclFilter(GROUP), AclFilter(CLUSTER)])
 
 
 def test_they_need_their_feature_level() -> None:
     for decide in (create_acls, delete_acls):
-        with pytest.raises(MetadataError, match="access rules need feature level 3"):
+        with pytest.raises(MetadataError, match="ACLs need feature level 3"):
             decide(image(level=2), [])
 
 
 def test_in_words() -> None:
-    assert rule_text(WRITE_ORD) == "acl:allow User:bob WRITE topic:ord (prefix) from *"
-    assert rule_text(AclFilter()) == "acl:any anybody ANY any:any from any"
+    assert acl_text(WRITE_ORD) == "acl:allow User:bob WRITE topic:ord (prefix) from *"
+    assert acl_text(AclFilter()) == "acl:any anybody ANY any:any from any"
 
 
 @pytest.mark.parametrize("host", ["10.0.0.0/8", "2001:db8::/32", "[::1]"])
 def test_hosts_that_earlier_releases_would_ignore_need_their_feature_level(host: str) -> None:
-    rule = NO_DELETE._replace(host=host)
-    refused, accepted = create_acls(image(level=4), [rule, NO_DELETE]).result
+    acl = NO_DELETE._replace(host=host)
+    refused, accepted = create_acls(image(level=4), [acl, NO_DELETE]).result
     assert refused is not None and refused.code is ErrorCode.UNSUPPORTED_VERSION
     assert accepted is None
-    assert create_acls(image(level=5), [rule]).records == (AclSet(rule, exists=True),)
+    assert create_acls(image(level=5), [acl]).records == (AclSet(acl, exists=True),)

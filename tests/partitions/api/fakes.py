@@ -339,7 +339,7 @@ class Denying(AllowAll):
 class AllowNothing(AllowAll):
     """For a client without rights."""
 
-    has_rules = True
+    has_acls = True
 
     def authorize(self, caller: Caller, operation: Operation, resource: Resource) -> bool:
         return False

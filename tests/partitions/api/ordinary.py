@@ -11,7 +11,7 @@ from partitions.api import APIS, BY_KEY, ControllerReply, ItemOutcome, ProducerI
 from partitions.api.rights import DELEGATION_TOKENS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome, EpochEnd, TrimOutcome
-from partitions.security import ANONYMOUS, RuleAuthorizer
+from partitions.security import ANONYMOUS, AclAuthorizer
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import (
     MEMBER,
@@ -264,7 +264,7 @@ def broker() -> tuple[FakeServices, bytes]:
     services, _ = coordinating(
         group_record("g"), offset_record("empty", 0, 7), *consumer_group_records("new")
     )
-    services.authorizer = RuleAuthorizer(lambda: services.image().acls, [str(ANONYMOUS)])
+    services.authorizer = AclAuthorizer(lambda: services.image().acls, [str(ANONYMOUS)])
     coordinate(services, transaction_record(OPEN))
     replica = services.replicas[services.topics["t"].topic_id, 0]
     replica.store(3)

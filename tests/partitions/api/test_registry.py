@@ -190,7 +190,7 @@ def test_after_a_bug_only_a_read_is_answered(api: Api) -> None:
 class Asked(AllowAll):
     """Which rights the handlers ask for."""
 
-    has_rules = True
+    has_acls = True
 
     def __init__(self) -> None:
         self.rights: set[Right] = set()

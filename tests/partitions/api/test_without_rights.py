@@ -11,7 +11,7 @@ import pytest
 
 from partitions import wire
 from partitions.api import APIS, Api
-from partitions.security import RuleAuthorizer
+from partitions.security import AclAuthorizer
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.ordinary import broker, complete, request
@@ -49,7 +49,7 @@ def test_the_same_as_from_an_empty_broker(api: Api) -> None:
         full, topic_id = broker()
         empty = FakeServices()
         for services in (full, empty):
-            services.authorizer = RuleAuthorizer(dict)
+            services.authorizer = AclAuthorizer(dict)
         body = request(api.key, version, topic_id)
         ordinary = ("nothing odd", None)
         odd = oddities(schema, schema.request, version, body)

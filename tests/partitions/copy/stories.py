@@ -41,7 +41,7 @@ from tests.partitions.copy.kit import (
 )
 
 T0 = TopicPartition("t", 0)
-RULES_ON = {
+ACLS_ON = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:ANONYMOUS",
 }
@@ -102,11 +102,11 @@ async def all_else_comes_back(site):
     commit = offsets.commit_request("g", {T0: 1})
     commit.topics[0].partitions[0].committed_metadata = "kept"
     await site.old.request(site.source.bootstrap[0], commit)
-    rule = wire.create_acls.AclCreation(
+    acl = wire.create_acls.AclCreation(
         resource_type=2, resource_name="t", resource_pattern_type=3, principal="User:a", host="*",
         operation=3, permission_type=3,
     )  # fmt: skip
-    await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule]))
+    await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
     quotas = wire.alter_client_quotas
     entry = quotas.RequestEntryData(
         entity=[quotas.EntityData(entity_type="user", entity_name=None)],
@@ -133,7 +133,7 @@ async def all_else_comes_back(site):
     assert (await progress.positions(site.new, "q", GroupKind.SHARE))[T0].offset == 2
     assert [g.settings for g in new.groups] == [g.settings for g in old.groups]
     assert new.topics == [replace(old.topics[0], id=new.topics[0].id)]
-    for part in ("rules", "quotas", "settings", "users"):
+    for part in ("acls", "quotas", "settings", "users"):
         assert getattr(new, part) == getattr(old, part) and getattr(old, part)
 
 

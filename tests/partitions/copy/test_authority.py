@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions import wire
 from partitions.client import CONTROLLER, ClientError, configs, offsets, topics
 from partitions.client.configs import ResourceType
@@ -21,7 +21,7 @@ from partitions.copy.mirror.following import Mirror, MirrorTarget, NothingToMirr
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
 from partitions.copy.mirror.topic_settings import TopicSettings
-from partitions.copy.model import JOURNAL, Quota, Rule, Selection, Subject, User
+from partitions.copy.model import JOURNAL, AclBinding, Quota, Selection, Subject, User
 from partitions.errors import ErrorCode
 from tests.partitions.copy.kit import committed, mutate
 from tests.partitions.copy.test_hidden import show
@@ -34,7 +34,7 @@ DEFAULT = "log.retention.ms"
 
 
 class Move(Standby):
-    """Besides `t`, the topic `u` is mirrored. `app` has a password, and a rule for each topic."""
+    """Besides `t`, the topic `u` is mirrored. `app` has a password, and an ACL for each topic."""
 
     def __init__(self, settings=SECURE):
         super().__init__(settings)
@@ -70,8 +70,10 @@ class Move(Standby):
         return self.passwords(), self.allowed(), self.default()
 
 
-def rule(name, kind=TOPIC, pattern=LITERAL, principal="User:other", permission=ALLOW):
-    return entries.of_rules([Rule(kind, name, pattern, principal, "*", Operation.READ, permission)])
+def acl(name, kind=TOPIC, pattern=LITERAL, principal="User:other", permission=ALLOW):
+    return entries.of_acls(
+        [AclBinding(kind, name, pattern, principal, "*", Operation.READ, permission)]
+    )
 
 
 def user(name, mechanism=1):
@@ -89,15 +91,15 @@ def group_setting(name):
 @pytest.mark.parametrize(
     "subject, thing, is_added, is_removed",
     [
-        (Subject.RULE, rule("orders"), False, False),
-        (Subject.RULE, rule("*"), False, False),
-        (Subject.RULE, rule("ord", pattern=PREFIXED), False, False),
-        (Subject.RULE, rule("ord"), True, True),
-        (Subject.RULE, rule("orders-2", pattern=PREFIXED), True, True),
-        (Subject.RULE, rule("clicks", principal="User:shop"), True, True),
-        (Subject.RULE, rule("orders", GROUP), True, True),
-        (Subject.RULE, rule("g", GROUP, principal="User:shop"), True, False),
-        (Subject.RULE, rule("g", GROUP, principal="User:*", permission=DENY), False, False),
+        (Subject.ACL, acl("orders"), False, False),
+        (Subject.ACL, acl("*"), False, False),
+        (Subject.ACL, acl("ord", pattern=PREFIXED), False, False),
+        (Subject.ACL, acl("ord"), True, True),
+        (Subject.ACL, acl("orders-2", pattern=PREFIXED), True, True),
+        (Subject.ACL, acl("clicks", principal="User:shop"), True, True),
+        (Subject.ACL, acl("orders", GROUP), True, True),
+        (Subject.ACL, acl("g", GROUP, principal="User:shop"), True, False),
+        (Subject.ACL, acl("g", GROUP, principal="User:*", permission=DENY), False, False),
         (Subject.USER, user("other"), True, False),
         (Subject.USER, user("shop"), False, False),
         (Subject.QUOTA, quota("other"), True, False),
@@ -113,11 +115,11 @@ def group_setting(name):
     ids=lambda each: next(iter(each.values())).name if isinstance(each, dict) else "",
 )
 def test_what_may_change_beside_a_promoted_topic(subject, thing, is_added, is_removed):
-    rules = [each.thing for each in rule("orders", principal="User:shop").values()]
+    acls = [each.thing for each in acl("orders", principal="User:shop").values()]
     readers = {"packers": ["clicks", "orders"], "counters": ["clicks"]}
     made = {key: [each.value] for key, each in thing.items()}
     for names, expected in (["audit", "orders"], (is_added, is_removed)), ([], (True, True)):
-        in_use = InUse(names, rules=rules, groups=readers)
+        in_use = InUse(names, acls=acls, groups=readers)
         kept = in_use.kept(subject, thing, {}, {}), in_use.kept(subject, {}, thing, made)
         assert (not kept[0], not kept[1]) == expected
 
@@ -126,9 +128,9 @@ def test_what_may_change_beside_a_promoted_topic(subject, thing, is_added, is_re
     "topic, permission, is_kept",
     [("orders", ALLOW, True), ("orders", DENY, False), ("clicks", ALLOW, False)],
 )
-def test_no_user_is_added_whom_a_rule_for_everybody_admits(topic, permission, is_kept):
-    (entry,) = rule(topic, principal="User:*", permission=permission).values()
-    in_use = InUse(["orders"], rules=[entry.thing])
+def test_no_user_is_added_whom_an_acl_for_everybody_admits(topic, permission, is_kept):
+    (entry,) = acl(topic, principal="User:*", permission=permission).values()
+    in_use = InUse(["orders"], acls=[entry.thing])
     for subject, thing in (Subject.USER, user("new")), (Subject.QUOTA, quota("new")):
         assert bool(in_use.kept(subject, thing, {}, {})) == is_kept
 
@@ -223,7 +225,7 @@ def test_a_promotion_without_a_journal_counts():
 def test_a_hidden_promoted_topic_counts():
     move = Move()
     assert move.promote(wanted=Selection(["t"])).is_open
-    move.run(delete_rules(move.new, "u"))
+    move.run(delete_acls(move.new, "u"))
     broker = move.target.brokers[11]
     move.run(broker.stop())
     broker.settings = broker.settings | {"super.users": "User:other"}
@@ -234,13 +236,13 @@ def test_a_hidden_promoted_topic_counts():
     assert move.allowed() == ["t"]
 
 
-async def delete_rules(client, name):
-    """A topic with the rule of `app` is hidden from a mirror that is no super user."""
-    rules = wire.delete_acls.DeleteAclsFilter(
+async def delete_acls(client, name):
+    """A topic with the ACL of `app` is hidden from a mirror that is no super user."""
+    acls = wire.delete_acls.DeleteAclsFilter(
         resource_type_filter=TOPIC, resource_name_filter=name, pattern_type_filter=1,
         principal_filter=None, host_filter=None, operation=1, permission_type=1,
     )  # fmt: skip
-    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[rules]))
+    await client.request(CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=[acls]))
 
 
 @pytest.mark.parametrize("name", ["own", "taken"])

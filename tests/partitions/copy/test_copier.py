@@ -25,7 +25,7 @@ from tests.soak import first
 
 def tell(story):
     with quiet_logs():
-        site = Site(settings=stories.RULES_ON)
+        site = Site(settings=stories.ACLS_ON)
         site.run(story(site))
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, configs, delays
 from partitions.client.configs import ResourceType

@@ -12,14 +12,14 @@ from partitions.copy.comparison import compare
 from partitions.copy.mirror.following import Mirror
 from tests.partitions.copy.kit import SECOND_US, Site, committed, pause, values
 
-RULES = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 PLACE = TopicPartition("t", 0)
 DENY_ALL = {"resource_type": 2, "principal": "User:ANONYMOUS", "host": "*", "operation": 2}
 
 
 @pytest.fixture
 def site():
-    site = Site(settings={**RULES, "allow.everyone.if.no.acl.found": "true"})
+    site = Site(settings={**ACLS, "allow.everyone.if.no.acl.found": "true"})
     for name in ("t", "seen"):
         site.run(site.topic(name))
         site.run(site.write(name, b"a", b"b"))
@@ -28,10 +28,10 @@ def site():
 
 
 async def hide(site):
-    rule = wire.create_acls.AclCreation(
+    acl = wire.create_acls.AclCreation(
         **DENY_ALL, resource_name="t", resource_pattern_type=3, permission_type=2
     )
-    await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule]))
+    await site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
     await site.sleep(SECOND_US)
 
 
@@ -45,7 +45,7 @@ async def show(site, client):
 
 
 def test_a_user_without_rights_is_told_that_topics_may_be_hidden():
-    site = Site(settings=RULES)
+    site = Site(settings=ACLS)
     assert describing.HIDDEN_TOPICS in site.run(site.backup()).description.omitted
 
 
@@ -78,7 +78,7 @@ def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):
     site.run(first.cycle())
     site.run(site.write("t", b"c"))
     site.run(hide(site))
-    for mirror in (new_mirror(), first):  # the first cycle here copies the rule to the target
+    for mirror in (new_mirror(), first):  # the first cycle here copies the ACL to the target
         done = site.run(mirror.cycle())
         assert [(each.topic, each.kind) for each in done.faults] == [("t", "hidden")]
         assert mirror.progress.stopped_topics == 1
@@ -99,7 +99,7 @@ def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):
     ],
 )
 def test_a_missing_right_is_a_named_difference_and_the_rest_is_copied(site, denied, named):
-    rules = [
+    acls = [
         wire.create_acls.AclCreation(
             **DENY_ALL | {"resource_type": kind, "operation": operation},
             resource_name=name,
@@ -109,7 +109,7 @@ def test_a_missing_right_is_a_named_difference_and_the_rest_is_copied(site, deni
         for kind, name, denied_operation in denied
         for operation, permission in ((2, 3), (denied_operation, 2))
     ]
-    site.run(site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules)))
+    site.run(site.old.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=acls)))
     site.run(pause(site.old, 1))
     done = site.run(site.backup())
     (difference,) = compare(done.description, done.description).differences

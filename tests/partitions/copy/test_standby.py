@@ -6,7 +6,7 @@ from copy import deepcopy
 
 import pytest
 
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions import wire
 from partitions.client import CONTROLLER, configs, imports, offsets, topics, users
 from partitions.client.configs import ResourceType
@@ -23,10 +23,10 @@ from partitions.records import Record
 from partitions.registry import records as registry_records
 from partitions.testing.reading import visible
 from tests.partitions.copy.kit import COMPACTED, SECOND_US, committed, mutate, pause, values
-from tests.partitions.copy.test_hidden import RULES, show
+from tests.partitions.copy.test_hidden import ACLS, show
 from tests.partitions.copy.test_mirror import PLACE, Pair, everything
 
-SECURE = RULES | {"allow.everyone.if.no.acl.found": "true", "super.users": "User:ANONYMOUS"}
+SECURE = ACLS | {"allow.everyone.if.no.acl.found": "true", "super.users": "User:ANONYMOUS"}
 
 
 class Standby(Pair):
@@ -63,25 +63,25 @@ class Standby(Pair):
         )
 
     def allow(self, client, name, kind=2):
-        rule = wire.create_acls.AclCreation(
+        acl = wire.create_acls.AclCreation(
             resource_type=kind, resource_name=name, resource_pattern_type=3, principal="User:app",
             host="*", operation=2, permission_type=3,
         )  # fmt: skip
-        self.run(client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule])))
+        self.run(client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl])))
 
     def deny_in_target(self, name, operation, kind=2):
         """The mirror's login may do all but this with the resource."""
-        rules = [
+        acls = [
             wire.create_acls.AclCreation(
                 resource_type=kind, resource_name=name, resource_pattern_type=3, host="*",
                 principal="User:ANONYMOUS", operation=each, permission_type=permission,
             )
             for each, permission in ((Operation.ALL, 3), (operation, 2))
         ]  # fmt: skip
-        self.run(self.new.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=rules)))
+        self.run(self.new.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=acls)))
 
     def allowed(self):
-        return [rule.resource_name for rule in self.run(describing.rules(self.new))]
+        return [acl.resource_name for acl in self.run(describing.list_acls(self.new))]
 
 
 def test_a_topic_that_is_not_mirrored_blocks_unless_it_is_left_out():
@@ -147,7 +147,7 @@ def test_offsets_last_on_a_standby_and_for_a_whole_retention_after_it():
     assert pair.offset() is None
 
 
-def test_only_copied_users_and_rules_follow_the_source():
+def test_only_copied_users_and_acls_follow_the_source():
     pair = Standby(SECURE)
     pair.add_user(pair.new, "admin", b"o", mechanism=2)
     pair.allow(pair.new, "both")
@@ -166,7 +166,7 @@ def test_only_copied_users_and_rules_follow_the_source():
     assert pair.differences() == [
         "user changed has changed in the source",
         "user gone is revoked in the source",
-        "the access rule that allows User:app ALL on topic copied is revoked in the source",
+        "the ACL that allows User:app ALL on topic copied is revoked in the source",
     ]
     assert pair.promote().is_open
     assert pair.passwords() == [("admin", b"o"), ("changed", b"2"), ("taken-over", b"o")]
@@ -182,7 +182,7 @@ def test_what_the_mirror_may_no_longer_see_stays():
     pair.run(broker.stop())
     broker.settings = broker.settings | {"super.users": "User:other"}
     broker.start()
-    assert describing.NO_RULES in pair.cycle().description.omitted
+    assert describing.NO_ACLS in pair.cycle().description.omitted
     assert (pair.passwords(), pair.allowed()) == ([("app", b"1")], ["kafka-cluster"])
 
 

@@ -14,7 +14,7 @@ from raftlog.logs import WINDOW_US
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import AllowNothing, FakeServices, ManualReactor
 from tests.partitions.api.ordinary import broker, complete, request
-from tests.partitions.security.test_access_rules import Caller, caller
+from tests.partitions.security.test_acls import Caller, caller
 
 DELETE_TOPICS = int(wire.ApiKey.DELETE_TOPICS)
 

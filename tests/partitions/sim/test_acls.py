@@ -1,4 +1,4 @@
-"""Brokers need no rights among themselves, and rules made through one broker apply on all."""
+"""Brokers need no rights among themselves, and ACLs made through one broker apply on all."""
 
 from __future__ import annotations
 
@@ -10,15 +10,15 @@ from partitions.api import ControllerReply
 from partitions.errors import ErrorCode
 from partitions.security import ANONYMOUS, Operation, topic_resource
 from partitions.testing import SimCluster
-from tests.partitions.security.test_access_rules import Caller
+from tests.partitions.security.test_acls import Caller
 
 SETTLE_US = 1_000_000
-RULES = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
+ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
 WRITE_T = Acl(2, "t", 3, str(ANONYMOUS), "*", 4, 3)
 
 
-def test_rules_reach_every_broker_also_one_that_restarts() -> None:
-    cluster = SimCluster(1, 3, settings=RULES)
+def test_acls_reach_every_broker_also_one_that_restarts() -> None:
+    cluster = SimCluster(1, 3, settings=ACLS)
     cluster.start()
     replies: list[ControllerReply] = []
 

@@ -44,7 +44,7 @@ async def test_errors_end_no_listener_and_a_lack_of_resources_is_logged(
 
 
 async def test_an_ipv4_client_has_the_same_address_on_an_ipv6_listener() -> None:
-    """Quotas and access rules name it so."""
+    """Quotas and ACLs name it so."""
     with socket.create_server(("::", 0), family=socket.AF_INET6, dualstack_ipv6=True) as listener:
         listener.setblocking(False)
         with socket.create_connection(("127.0.0.1", listener.getsockname()[1])):

@@ -1,4 +1,4 @@
-"""Who may do what, and how much: users, access rules and quotas."""
+"""Who may do what, and how much: users, ACLs and quotas."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
-from metadata.cluster.access_rules import (
+from metadata.cluster.acls import (
     AclFilter,
     Operation,
     PatternType,
@@ -20,7 +20,7 @@ from metadata.cluster.access_rules import (
 from metadata.cluster.records import Acl
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL, Mechanism
 from partitions.tools.errors import Denied
-from partitions.tools.security import access_rules, quotas, users
+from partitions.tools.security import acls, quotas, users
 
 CLUSTER: Final = "kafka-cluster"
 DEFAULT: Final = "(default)"
@@ -36,7 +36,7 @@ CHOICES: Final[Mapping[str, Mapping[str, int]]] = {
     "operation": _by_word(Operation),
     "permission": _by_word(Permission),
 }
-"""The numbers for the words of `access_rules.described`."""
+"""The numbers for the words of `acls.described`."""
 
 routes = Routes()
 
@@ -82,26 +82,26 @@ async def change_password(visit: Visit, user: str) -> Done:
 
 @routes.action("/users/{user}/delete", confirm="user")
 async def delete_user(visit: Visit, user: str) -> Done:
-    """Its rules and quotas stay."""
+    """Its ACLs and quotas stay."""
     await users.remove(visit.client, user, await _mechanisms(visit, user))
     return Done(f"User {user} is deleted.", url("/users"))
 
 
-# --- access rules
+# --- ACLs
 
 
-@routes.page("/rules", "rules.html")
-async def list_rules(visit: Visit) -> Data:
-    """All access rules, or why the cluster has none."""
+@routes.page("/rules", "acls.html")
+async def list_acls(visit: Visit) -> Data:
+    """All ACLs, or why the cluster has none."""
 
     async def listed() -> list[dict[str, str]] | None:
         try:
-            found = await access_rules.listed(visit.client, AclFilter())
+            found = await acls.listed(visit.client, AclFilter())
         except Denied:
-            raise Refused("You may not describe the cluster, so not its rules.", 403) from None
-        except access_rules.RulesAreOff:
+            raise Refused("You may not describe the cluster, so not its ACLs.", 403) from None
+        except acls.AclsAreOff:
             return None
-        return sorted(map(access_rules.described, found), key=lambda row: [*row.values()])
+        return sorted(map(acls.described, found), key=lambda row: [*row.values()])
 
     rows = await visit.shared(("rules",), listed)
     return {
@@ -111,7 +111,7 @@ async def list_rules(visit: Visit) -> Data:
     }
 
 
-def _rule(visit: Visit) -> Acl:
+def _acl(visit: Visit) -> Acl:
     numbers = {name: own[forms.choice(visit, name, own)] for name, own in CHOICES.items()}
     principal = forms.required(visit, "principal", "a user, or * for everybody")
     is_cluster = numbers["resource"] == ResourceType.CLUSTER
@@ -127,21 +127,21 @@ def _rule(visit: Visit) -> Acl:
 
 
 @routes.action("/rules")
-async def add_rule(visit: Visit) -> Done:
-    """Add one rule."""
+async def add_acl(visit: Visit) -> Done:
+    """Add one ACL."""
     forms.required(visit, "operation", "an operation")
-    rule = _rule(visit)
-    await access_rules.add(visit.client, [rule])
-    return Done(f"The rule for {rule.principal} is added.", url("/rules"))
+    acl = _acl(visit)
+    await acls.add(visit.client, [acl])
+    return Done(f"The ACL for {acl.principal} is added.", url("/rules"))
 
 
 @routes.action("/rules/delete", confirm="principal")
-async def delete_rule(visit: Visit) -> Done:
-    """Remove exactly one rule."""
-    rule = _rule(visit)
-    if not await access_rules.remove(visit.client, rule.principal, [AclFilter(*rule)]):
-        raise Refused(f"{rule.principal} has no such rule any more.", 404)
-    return Done(f"The rule for {rule.principal} is deleted.", url("/rules"))
+async def delete_acl(visit: Visit) -> Done:
+    """Remove exactly one ACL."""
+    acl = _acl(visit)
+    if not await acls.remove(visit.client, acl.principal, [AclFilter(*acl)]):
+        raise Refused(f"{acl.principal} has no such ACL any more.", 404)
+    return Done(f"The ACL for {acl.principal} is deleted.", url("/rules"))
 
 
 # --- quotas

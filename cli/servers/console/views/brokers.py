@@ -14,7 +14,7 @@ from cli.servers.console.views import forms
 from cli.servers.console.views.overview import DISKS_S, brokers
 from cli.servers.console.views.topics import leader_of, ordered_settings, setting_row
 from cli.servers.console.visit import Visit
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions.client import Address, Client
 from partitions.tools.admin import configs, log_dirs
 from partitions.tools.admin.configs import BROKER, Owner

@@ -15,7 +15,7 @@ from cli.servers.console.health import Health
 from cli.servers.console.routes import Data, Done, Refused, Routes
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions import wire
 from partitions.client import ClientError
 from partitions.tools.admin import quorum

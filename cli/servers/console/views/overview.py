@@ -12,7 +12,7 @@ from cli.servers.console.health import Health
 from cli.servers.console.plots import Plot
 from cli.servers.console.routes import Data, Routes
 from cli.servers.console.visit import Visit
-from metadata.cluster.access_rules import Operation
+from metadata.cluster.acls import Operation
 from partitions.client import Address, Client
 from partitions.tools.admin import log_dirs
 

@@ -92,8 +92,8 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- $_ := set $all "ssl.truststore.location" (printf "/etc/quorate/tls/%s" .Values.tls.ca) -}}
 {{- $_ := set $all "security.inter.broker.protocol" (ternary "SSL" "PLAINTEXT" .Values.tls.betweenBrokers) -}}
 {{- end -}}
-{{- $hasRules := and .Values.logins.enabled .Values.logins.accessRules -}}
-{{- if $hasRules -}}
+{{- $hasAcls := and .Values.logins.enabled .Values.logins.accessRules -}}
+{{- if $hasAcls -}}
 {{- $_ := set $all "authorizer.class.name" "org.apache.kafka.metadata.authorizer.StandardAuthorizer" -}}
 {{- end -}}
 {{- $given := dict -}}
@@ -107,7 +107,7 @@ ssl.ca.location=/etc/quorate/tls/{{ .Values.tls.ca }}
 {{- end -}}
 {{- $_ := set $all $name $value -}}
 {{- end -}}
-{{- if $hasRules -}}
+{{- if $hasAcls -}}
 {{- $further := get $all "super.users" -}}
 {{- $further = ternary $further (list $further) (kindIs "slice" $further) -}}
 {{- $_ := set $all "super.users" (prepend $further (printf "User:%s" .Values.logins.admin) | compact | join ";") -}}

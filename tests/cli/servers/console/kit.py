@@ -19,14 +19,14 @@ from cli.servers.console.metrics import Metrics, parsed
 from cli.servers.console.routes import Routes
 from cli.servers.console.site import Site
 from cli.servers.console.views import table
-from metadata.cluster.access_rules import WILDCARD, Operation, PatternType, Permission, ResourceType
+from metadata.cluster.acls import WILDCARD, Operation, PatternType, Permission, ResourceType
 from metadata.cluster.records import Acl
 from partitions.client import Address, Client, TopicPartition, records
 from partitions.ops.collector import scrape
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.world import node_of
-from partitions.tools.security import access_rules
+from partitions.tools.security import acls
 from tests.cli.servers.web.kit import PASSWORDS, Reply, call, logins_of
 from tests.live.cluster import Cluster, running
 from tests.partitions.sim.test_operations import sources
@@ -115,9 +115,9 @@ async def produce(client: Client, topic: str, count: int, partition: int = 0) ->
 async def allow(
     client: Client, user: str, operation: Operation, kind: ResourceType, name: str
 ) -> None:
-    """Add an access rule."""
+    """Add an ACL."""
     about = (int(kind), name, int(PatternType.LITERAL), f"User:{user}", WILDCARD)
-    await access_rules.add(client, [Acl(*about, int(operation), int(Permission.ALLOW))])
+    await acls.add(client, [Acl(*about, int(operation), int(Permission.ALLOW))])
 
 
 class Dev(NamedTuple):

@@ -7,7 +7,7 @@ import trio
 
 from cli.servers.console.cache import FRESH_S
 from cli.servers.console.metrics import WATCHED_S
-from metadata.cluster.access_rules import Operation, ResourceType
+from metadata.cluster.acls import Operation, ResourceType
 from partitions.client import TopicPartition, offsets, topics
 from tests.cli.servers.console.kit import allow, produce
 

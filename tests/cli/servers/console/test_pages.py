@@ -20,7 +20,7 @@ from cli.servers.console.records.sending import murmur2
 from cli.servers.console.routes import url
 from cli.servers.console.views import lags
 from cli.servers.console.views.table import ALL
-from metadata.cluster.access_rules import Operation, ResourceType
+from metadata.cluster.acls import Operation, ResourceType
 from partitions import wire
 from partitions.client import Client, ClientError, Coordinator, TopicPartition, offsets, topics
 from partitions.errors import ErrorCode
@@ -523,24 +523,24 @@ async def test_dead_letters_are_replayed(console):
 
 
 @pytest.mark.soak
-async def test_users_rules_and_quotas(secure):
+async def test_users_acls_and_quotas(secure):
     await secure.log_in("admin")
-    rule = {"principal": "User:a/b", "operation": "read", "resource": "topic", "name": MARKUP}
-    rule |= {"permission": "allow", "pattern": "prefixed", "host": "*"}
+    acl = {"principal": "User:a/b", "operation": "read", "resource": "topic", "name": MARKUP}
+    acl |= {"permission": "allow", "pattern": "prefixed", "host": "*"}
     quota = {"user": "(default)", "client_id": MARKUP, "quota": "producer_byte_rate"}
     await done(secure, "/users", name=MARKUP, password="secret")
     assert "already" in await refused(secure, "/users", name=MARKUP, password="other")
     await done(secure, url("/users/{}/password", MARKUP), password="other")
-    await done(secure, "/rules", **rule | {"principal": "a/b"})
+    await done(secure, "/rules", **acl | {"principal": "a/b"})
     await done(secure, "/quotas", **quota, limit="10MB/s")
-    assert (await secure.data("/rules"))["rules"]["rows"] == [rule]
+    assert (await secure.data("/rules"))["rules"]["rows"] == [acl]
     (row,) = (await secure.data("/quotas"))["quotas"]["rows"]
     assert (row["user"], row["client_id"], row["value"]) == ("", MARKUP, 10**7)
     for name in ("users", "rules", "quotas"):
         text = (await secure.get(f"/{name}")).text
         assert "&lt;img" in text and "<img src=x" not in text
     await done(secure, url("/users/{}/delete", MARKUP), confirm=MARKUP)
-    await done(secure, "/rules/delete", **rule, confirm="User:a/b")
+    await done(secure, "/rules/delete", **acl, confirm="User:a/b")
     await done(secure, "/quotas/delete", **quota, confirm="producer_byte_rate")
     for name in ("users", "rules", "quotas"):
         assert (await secure.data(f"/{name}"))[name]["rows"] == []

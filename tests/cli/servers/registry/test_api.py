@@ -257,7 +257,7 @@ async def test_slow_checks_stop_neither_reads_nor_other_changes(
 
 
 async def allow(rest: Rest, topic: str, operation: int) -> None:
-    rule = wire.create_acls.AclCreation(
+    acl = wire.create_acls.AclCreation(
         resource_type=2,
         resource_name=topic,
         resource_pattern_type=3,
@@ -267,12 +267,12 @@ async def allow(rest: Rest, topic: str, operation: int) -> None:
         permission_type=3,
     )
     client = logins_of(rest.cluster).own()
-    await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[rule]))
+    await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
     await client.network.sleep(rights.KEPT_S + 1)
 
 
 @pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])
-async def test_the_rules_of_a_subjects_topic_decide(rest: Rest) -> None:
+async def test_the_acls_of_a_subjects_topic_decide(rest: Rest) -> None:
     admin, alice, wrong = (Rest(rest.api, rest.cluster, name) for name in ("admin", "alice", "eve"))
     assert await rest("GET /subjects") == await wrong("GET /subjects") == 401
     assert await rest("GET /") == {}

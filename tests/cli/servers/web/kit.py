@@ -29,7 +29,7 @@ SECURE = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:admin",
 }
-"""Settings of a SimCluster with logins and access rules."""
+"""Settings of a SimCluster with logins and ACLs."""
 
 
 def started(settings: Mapping[str, str] | None = None, nodes: int = 3) -> SimCluster:

@@ -311,9 +311,9 @@ async def everything(cluster, *, lowest=False):
         await ask(request, Coordinator(name, KeyType.TRANSACTION))
     await ask(wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(users=None))
     await ask(wire.describe_client_quotas.DescribeClientQuotasRequest())
-    any_rule = dict.fromkeys(("resource_type_filter", "pattern_type_filter", "operation"), 1)
-    any_rule |= dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
-    await ask(wire.describe_acls.DescribeAclsRequest(permission_type=1, **any_rule))
+    any_acl = dict.fromkeys(("resource_type_filter", "pattern_type_filter", "operation"), 1)
+    any_acl |= dict.fromkeys(("resource_name_filter", "principal_filter", "host_filter"))
+    await ask(wire.describe_acls.DescribeAclsRequest(permission_type=1, **any_acl))
     m = wire.describe_configs
     for kind, name in sorted(cluster.running()[0].broker.metadata.image.configs):
         wanted = {"resource_type": kind, "resource_name": name, "configuration_keys": None}

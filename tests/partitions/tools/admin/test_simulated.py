@@ -13,9 +13,9 @@ from partitions.client import Client, ClientError, Failure, TopicPartition, reco
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.tools.admin.topic_partitions import offsets_failure
-from partitions.tools.security.access_rules import AUTHORIZER, STANDARD
+from partitions.tools.security.acls import AUTHORIZER, STANDARD
 
-RULES = {AUTHORIZER: STANDARD, "super.users": "User:ANONYMOUS"}
+ACLS = {AUTHORIZER: STANDARD, "super.users": "User:ANONYMOUS"}
 
 
 @pytest.fixture
@@ -167,8 +167,8 @@ def test_users_and_quotas(ask):
     assert [(row["user"], row["text"]) for row in ask("quota list")] == [("alice", "1MB/s")]
 
 
-@pytest.mark.parametrize("simulated", [RULES], indirect=True)
-def test_access_rules(ask):
+@pytest.mark.parametrize("simulated", [ACLS], indirect=True)
+def test_acls(ask):
     added = ask("acl add alice --consume sales. --transactional-id x --prefix")
     assert [(row["resource"], row["pattern"]) for row in added] == [
         ("topic", "prefixed"),
@@ -181,8 +181,8 @@ def test_access_rules(ask):
     assert ask("acl list") == [other]
 
 
-@pytest.mark.parametrize("simulated", [RULES], indirect=True)
-def test_an_option_without_a_resource_does_not_delete_all_rules(ask, quorate):
+@pytest.mark.parametrize("simulated", [ACLS], indirect=True)
+def test_an_option_without_a_resource_does_not_delete_all_acls(ask, quorate):
     added = ask("acl create alice --produce orders")
     for option in ("--deny", "--prefix", "--host=10.0.0.9", "--operation=read"):
         assert quorate("acl", "delete", "alice", option).code == ExitCode.USAGE
@@ -196,9 +196,9 @@ def test_dead_letters_are_exempt_from_the_retention_of_the_cluster(ask):
         assert ask(f"config describe --topic dlq.jobs {name}")[0]["value"] == "-1"
 
 
-def test_access_rules_that_are_off_are_not_an_empty_list(quorate, simulated):
+def test_acls_that_are_off_are_not_an_empty_list(quorate, simulated):
     result = quorate("acl", "list")
-    assert (result.code, "access rules are off" in result.err) == (ExitCode.FAILED, True)
+    assert (result.code, "ACLs are off" in result.err) == (ExitCode.FAILED, True)
 
 
 def test_administration_loads_neither_librdkafka_nor_an_event_loop(mock):

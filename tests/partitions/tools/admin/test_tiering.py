@@ -20,7 +20,7 @@ from partitions.testing import SimCluster, broker
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import folder_of
 from partitions.tools.admin.tiering import restoring
-from partitions.tools.security.access_rules import AUTHORIZER, STANDARD
+from partitions.tools.security.acls import AUTHORIZER, STANDARD
 from raftlog.testing.reactor import EPOCH_MS
 
 SETTINGS = {"remote.log.storage.url": "s3://b", "remote.log.manager.task.interval.ms": "200"}

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from metadata.settings import BrokerSettings, load_settings
-from partitions.tools.security.facts import AccessRule, Broker, Facts
-from partitions.tools.security.rules import findings
+from partitions.tools.security.acls import findings
+from partitions.tools.security.facts import AllowingAcl, Broker, Facts
 from raftlog.engine.network.certificates import Certificate
 
 NOW = datetime(2026, 12, 24, tzinfo=UTC)
@@ -44,13 +44,13 @@ def of_broker(**changes: str) -> list[str]:
 
 def test_nothing_is_found_in_a_closed_cluster() -> None:
     certificate = Certificate("CN=b1", NOW + timedelta(days=31), self_signed=False)
-    rules = (
-        AccessRule("User:*", "describe", "topic", "*"),
-        AccessRule("User:*", "read", "topic", "news"),
-        AccessRule("User:ops", "all", "cluster", "kafka-cluster"),
+    acls = (
+        AllowingAcl("User:*", "describe", "topic", "*"),
+        AllowingAcl("User:*", "read", "topic", "news"),
+        AllowingAcl("User:ops", "all", "cluster", "kafka-cluster"),
     )
     broker = Broker(settings(), {"SECURE": certificate})
-    assert findings(Facts(NOW, {1: broker}, rules, {"admin": 15_000})) == []
+    assert findings(Facts(NOW, {1: broker}, acls, {"admin": 15_000})) == []
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_nothing_is_found_in_a_closed_cluster() -> None:
             "without encryption (PLAIN)",
         ),
         ({"listener__security__protocol__map": "SECURE:SSL"}, "listener SECURE has no login"),
-        ({"authorizer__class__name": ""}, "access rules are off"),
+        ({"authorizer__class__name": ""}, "ACLs are off"),
         ({"super__users": "User:admin;User:ANONYMOUS"}, "without a login may do everything"),
         ({"allow__everyone__if__no__acl__found": "true"}, "are open to everybody"),
         ({"admin__listener": "b1.example:9644"}, "reaches admin.listener"),
@@ -152,15 +152,15 @@ def test_certificates(certificate: Certificate, part: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("rule", "part"),
+    ("acl", "part"),
     [
-        (AccessRule("User:*", "all", "topic", "a", prefix=True), "all on topic a..."),
-        (AccessRule("User:ANONYMOUS", "write", "topic", "*"), "write on topic *"),
-        (AccessRule("User:*", "alter", "cluster", "kafka-cluster"), "alter on the cluster"),
+        (AllowingAcl("User:*", "all", "topic", "a", prefix=True), "all on topic a..."),
+        (AllowingAcl("User:ANONYMOUS", "write", "topic", "*"), "write on topic *"),
+        (AllowingAcl("User:*", "alter", "cluster", "kafka-cluster"), "alter on the cluster"),
     ],
 )
-def test_rules_for_everybody(rule: AccessRule, part: str) -> None:
-    (problem,) = problems(Facts(NOW, {1: Broker(settings())}, (rule,)))
+def test_acls_for_everybody(acl: AllowingAcl, part: str) -> None:
+    (problem,) = problems(Facts(NOW, {1: Broker(settings())}, (acl,)))
     assert part in problem
 
 

@@ -18,10 +18,10 @@ OPERATIONS = (READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, AL
 def some_rights(random: Random, client: Client) -> None:
     topics, group = [client.topic("a"), offsets.missing_topic(client)], client.name("g")
     offsets.commit(random, client, group, topics[:1])
-    rules = []
+    acls = []
     for kind in (security.TOPIC, security.GROUP):
         allowed = [("User:ANONYMOUS", each) for each in some(random, OPERATIONS, 0, 4)]
-        rules += [
+        acls += [
             {
                 "resource_type": kind,
                 "resource_name": client.name(""),
@@ -34,9 +34,9 @@ def some_rights(random: Random, client: Client) -> None:
             for principal, operation in [("User:another", READ), *allowed]
         ]
     may_delete = (security.TOPIC, DELETE) in [
-        (each["resource_type"], each["operation"]) for each in rules
+        (each["resource_type"], each["operation"]) for each in acls
     ]
-    client.ask(ApiKey.CREATE_ACLS, creations=rules)
+    client.ask(ApiKey.CREATE_ACLS, creations=acls)
     client.settle()
     try:
         for step in (offsets.commit, offsets.fetch, offsets.delete):
@@ -54,7 +54,7 @@ def some_rights(random: Random, client: Client) -> None:
             ApiKey.DELETE_TOPICS, 5, when=when, topic_names=[topic.name], timeout=TIMEOUT_MS
         )
     finally:
-        client.ask(ApiKey.DELETE_ACLS, filters=[security.every_rule(client.name(""))])
+        client.ask(ApiKey.DELETE_ACLS, filters=[security.every_acl(client.name(""))])
 
 
 def _of_topic(topic: Topic) -> list[tuple[ApiKey, dict]]:

@@ -1,4 +1,4 @@
-"""Access rules, quotas and SCRAM credentials: storing them, and finding them again."""
+"""ACLs, quotas and SCRAM credentials: storing them, and finding them again."""
 
 from __future__ import annotations
 
@@ -15,23 +15,23 @@ DENY, ALLOW = 2, 3
 CLIENT_QUOTAS = ("producer_byte_rate", "consumer_byte_rate", "request_percentage")
 
 
-def access_rules(random: Random, client: Client) -> None:
-    """Every filter has a name of this sequence, and no rule concerns another one."""
+def acl_requests(random: Random, client: Client) -> None:
+    """Every filter has a name of this sequence, and no ACL concerns another one."""
     names = [client.name("a"), client.name("ab")]
     users = [f"User:{client.name('u')}", f"Group:{client.name('u')}"]
     for _ in range(3):
-        rules = [_rule(random, names, users) for _ in range(random.randint(0, 4))]
-        client.call(ApiKey.CREATE_ACLS, creations=rules + mostly(random, [], rules[:1]))
+        acls = [_acl(random, names, users) for _ in range(random.randint(0, 4))]
+        client.call(ApiKey.CREATE_ACLS, creations=acls + mostly(random, [], acls[:1]))
         client.settle()
         for _ in range(2):
             client.call(ApiKey.DESCRIBE_ACLS, **_filter(random, names, users))
         filters = [_filter(random, names, users) for _ in range(random.randint(0, 2))]
         client.call(ApiKey.DELETE_ACLS, filters=filters + mostly(random, [], filters[:1]))
-    client.call(ApiKey.DELETE_ACLS, filters=[every_rule(each) for each in names])
+    client.call(ApiKey.DELETE_ACLS, filters=[every_acl(each) for each in names])
 
 
-def every_rule(name: str) -> dict:
-    """The filter for all rules with this resource name."""
+def every_acl(name: str) -> dict:
+    """The filter for all ACLs with this resource name."""
     return {
         "resource_type_filter": ANY,
         "resource_name_filter": name,
@@ -43,7 +43,7 @@ def every_rule(name: str) -> dict:
     }
 
 
-def _rule(random: Random, names: list[str], users: list[str]) -> dict:
+def _acl(random: Random, names: list[str], users: list[str]) -> dict:
     others = (CLUSTER, TRANSACTIONAL_ID, DELEGATION_TOKEN, USER)
     return {
         "resource_type": mostly(random, random.choice([TOPIC, GROUP]), *others),
@@ -174,7 +174,7 @@ def _only(response, users: list[str]) -> None:
 
 FAMILY = Family(
     "security",
-    [access_rules, quotas, credentials],
+    [acl_requests, quotas, credentials],
     [
         *(ApiKey.CREATE_ACLS, ApiKey.DESCRIBE_ACLS, ApiKey.DELETE_ACLS),
         *(ApiKey.ALTER_CLIENT_QUOTAS, ApiKey.DESCRIBE_CLIENT_QUOTAS),

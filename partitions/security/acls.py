@@ -1,17 +1,17 @@
-"""Kafka's access rules (ACLs), as its StandardAuthorizer applies them.
+"""Kafka's ACLs, as its StandardAuthorizer applies them.
 
-A rule allows or denies an operation on resources, for a principal and a host. It names one resource
+An ACL allows or denies an operation on resources, for a principal and a host. It names one resource
 (literal), all of a type (the literal name `*`), or those whose names have a prefix. Its host is an
-address, a range of them, or `*`. Rules:
+address, a range of them, or `*`. The decision is this:
 
 - Super users may do everything.
-- A matching rule that denies wins, whatever others allow.
+- A matching ACL that denies wins, whatever others allow.
 - To allow READ, WRITE, DELETE or ALTER also allows DESCRIBE, and ALTER_CONFIGS also
   DESCRIBE_CONFIGS. To deny them does not deny these.
-- What no rule allows is refused. With `allow.everyone.if.no.acl.found` a resource is open to
-  everybody until there is a rule for it.
+- What no ACL allows is refused. With `allow.everyone.if.no.acl.found` a resource is open to
+  everybody until there is an ACL for it.
 
-`AccessRules` is an index of the rules in one image of the metadata; `RuleAuthorizer` makes a new
+`AclIndex` is an index of the ACLs in one image of the metadata; `AclAuthorizer` makes a new
 one when they have changed, and remembers decisions.
 """
 
@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from metadata.cluster.access_rules import WILDCARD, Network, PatternType, Permission, network_of
+from metadata.cluster.acls import WILDCARD, Network, PatternType, Permission, network_of
 from metadata.cluster.records import Acl
 from partitions.security.authorizer import Caller, Operation, Principal, Resource, ResourceKind
 
@@ -45,19 +45,19 @@ ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
         (Operation.ALL, Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS)
     ),
 }
-"""The operations of rules that allow an operation."""
+"""The operations of ACLs that allow an operation."""
 
 
 class Client(NamedTuple):
-    """What rules know of a client."""
+    """What ACLs know of a client."""
 
     principal: str
     hosts: frozenset[str]
-    """The hosts of rules, as they are written there, that include its address."""
+    """The hosts of ACLs, as they are written there, that include its address."""
 
 
 class _Pattern(NamedTuple):
-    """The resources of a rule."""
+    """The resources of an ACL."""
 
     kind: int
     type: int
@@ -65,7 +65,7 @@ class _Pattern(NamedTuple):
 
 
 class _Entry(NamedTuple):
-    """The rest of a rule, without its principal."""
+    """The rest of an ACL, without its principal."""
 
     host: str
     operation: int
@@ -73,22 +73,22 @@ class _Entry(NamedTuple):
 
 
 _Entries = Mapping[str, Sequence[_Entry]]
-"""The rules of one pattern, by principal."""
+"""The ACLs of one pattern, by principal."""
 
 
-class AccessRules:
-    """An index of rules: by pattern, then by principal."""
+class AclIndex:
+    """An index of ACLs: by pattern, then by principal."""
 
-    __slots__ = ("_hosts", "_lengths", "_rules")
+    __slots__ = ("_by_pattern", "_hosts", "_lengths")
 
-    def __init__(self, rules: Iterable[Acl] = ()) -> None:
-        self._rules: dict[_Pattern, dict[str, list[_Entry]]] = {}
+    def __init__(self, acls: Iterable[Acl] = ()) -> None:
+        self._by_pattern: dict[_Pattern, dict[str, list[_Entry]]] = {}
         hosts: set[str] = set()
         lengths: dict[int, set[int]] = {}
-        for kind, name, pattern_type, principal, host, operation, permission in rules:
-            by_principal = self._rules.setdefault(_Pattern(kind, pattern_type, name), {})
+        for kind, name, pattern_type, principal, host, operation, permission in acls:
+            by_principal = self._by_pattern.setdefault(_Pattern(kind, pattern_type, name), {})
             if "%" in host and permission == Permission.ALLOW:
-                continue  # the zones of clients are not known: rules that deny apply in all zones
+                continue  # the zones of clients are not known: ACLs that deny apply in all zones
             hosts.add(host)
             by_principal.setdefault(principal, []).append(_Entry(host, operation, permission))
             if pattern_type == PatternType.PREFIXED:
@@ -102,7 +102,7 @@ class AccessRules:
         return Client(str(principal), self._hosts.including(address))
 
     def decide(self, client: Client, operation: Operation, resource: Resource) -> bool | None:
-        """The decision; None if there is no rule for the resource."""
+        """The decision; None if there is no ACL for the resource."""
         kind, name = resource
         decision = None
         for entries in self._covering(_Pattern(kind, PatternType.LITERAL, name)):
@@ -120,11 +120,11 @@ class AccessRules:
             and not any(
                 _verdict(each, client, operation) is False for each in self._covering(pattern)
             )
-            for pattern, entries in self._rules.items()
+            for pattern, entries in self._by_pattern.items()
         )
 
     def _covering(self, pattern: _Pattern) -> Iterator[_Entries]:
-        """The rules that apply to everything that matches `pattern`."""
+        """The ACLs that apply to everything that matches `pattern`."""
         kind, _, name = pattern
         names = [pattern, _Pattern(kind, PatternType.LITERAL, WILDCARD)]
         for length in self._lengths.get(kind, ()):
@@ -132,13 +132,13 @@ class AccessRules:
                 break
             names.append(_Pattern(kind, PatternType.PREFIXED, name[:length]))
         for each in names:
-            entries = self._rules.get(each)
+            entries = self._by_pattern.get(each)
             if entries is not None:
                 yield entries
 
 
 def _verdict(entries: _Entries, client: Client, operation: Operation) -> bool | None:
-    """What these rules say: False if one denies, True if one allows, else None."""
+    """What these ACLs say: False if one denies, True if one allows, else None."""
     allowed = None
     for principal in (client.principal, EVERYBODY):
         for host, named, permission in entries.get(principal, ()):
@@ -152,7 +152,7 @@ def _verdict(entries: _Entries, client: Client, operation: Operation) -> bool | 
 
 
 class _Hosts:
-    """An index of the hosts of all rules."""
+    """An index of the hosts of all ACLs."""
 
     def __init__(self, hosts: Iterable[str]) -> None:
         self._spellings: dict[Network, list[str]] = {}
@@ -179,18 +179,18 @@ class _Connection(NamedTuple):
     client: Client
 
 
-class RuleAuthorizer:
-    """Decides by the rules in the metadata."""
+class AclAuthorizer:
+    """Decides by the ACLs in the metadata."""
 
-    has_rules = True
+    has_acls = True
     __slots__ = (
         "_acls",
         "_connections",
         "_decisions",
         "_everyone",
+        "_index",
         "_indexed",
         "_remembered",
-        "_rules",
         "_super_users",
     )
 
@@ -200,7 +200,7 @@ class RuleAuthorizer:
         super_users: Iterable[str] = (),
         allow_everyone: bool = False,
     ) -> None:
-        """`acls` returns the present rules: another mapping when they have changed.
+        """`acls` returns the present ACLs: another mapping when they have changed.
         `allow_everyone`: allow.everyone.if.no.acl.found."""
         self._acls = acls
         self._super_users = frozenset(super_users)
@@ -211,7 +211,7 @@ class RuleAuthorizer:
         self._remembered = 0
         """Entries of both."""
         self._indexed: Mapping[Acl, bool] = {}
-        self._rules = AccessRules()
+        self._index = AclIndex()
 
     def authorize(self, caller: Caller, operation: Operation, resource: Resource) -> bool:
         """See `Authorizer`."""
@@ -237,7 +237,7 @@ class RuleAuthorizer:
         _, decisions, client = self._connect(caller)
         decision = decisions.get((operation, kind))
         if decision is None:
-            decision = self._rules.allows_any(client, operation, kind)
+            decision = self._index.allows_any(client, operation, kind)
             decisions[operation, kind] = decision
             self._count()
         return decision
@@ -247,14 +247,14 @@ class RuleAuthorizer:
         return self._connect(caller).client
 
     def _connect(self, caller: Caller) -> _Connection:
-        """The caller's connection. Decisions are forgotten when the rules have changed."""
-        rules = self._acls()
-        if rules is not self._indexed:
-            self._indexed, self._rules = rules, AccessRules(rules)
+        """The caller's connection. Decisions are forgotten when the ACLs have changed."""
+        acls = self._acls()
+        if acls is not self._indexed:
+            self._indexed, self._index = acls, AclIndex(acls)
             self._forget()
         known = self._connections.get(caller.peer)
         if known is None or known.principal is not caller.principal:
-            client = self._rules.client(caller.principal, caller.peer.rpartition(":")[0])
+            client = self._index.client(caller.principal, caller.peer.rpartition(":")[0])
             decisions = self._decisions.setdefault(client, {})
             known = self._connections[caller.peer] = _Connection(
                 caller.principal, decisions, client
@@ -277,5 +277,5 @@ class RuleAuthorizer:
     ) -> bool:
         if self.is_super_user(caller):
             return True
-        decision = self._rules.decide(client, operation, resource)
+        decision = self._index.decide(client, operation, resource)
         return self._everyone if decision is None else decision

@@ -1,4 +1,4 @@
-"""Lists, adds and removes access rules, and puts them in the words of `quorate acl`."""
+"""Lists, adds and removes ACLs, and puts them in the words of `quorate acl`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from enum import IntEnum
 from typing import Final
 
-from metadata.cluster.access_rules import (
+from metadata.cluster.acls import (
     AclFilter,
     Operation,
     PatternType,
@@ -23,18 +23,17 @@ from partitions.tools.errors import Denied, Failed
 AUTHORIZER: Final = "authorizer.class.name"
 STANDARD: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 _NOT_LISTED: Final[dict[int, str]] = {
-    ErrorCode.SECURITY_DISABLED: f"access rules are off: set {AUTHORIZER} on all brokers to "
-    f"{STANDARD}",
-    ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "listing the rules: you may not describe the cluster",
+    ErrorCode.SECURITY_DISABLED: f"ACLs are off: set {AUTHORIZER} on all brokers to {STANDARD}",
+    ErrorCode.CLUSTER_AUTHORIZATION_FAILED: "listing the ACLs: you may not describe the cluster",
 }
 
 
-class RulesAreOff(Failed):
+class AclsAreOff(Failed):
     """The cluster has no authorizer."""
 
 
 async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
-    """The rules that a filter selects."""
+    """The ACLs that a filter selects."""
     request = wire.describe_acls.DescribeAclsRequest(
         resource_type_filter=wanted.resource_type,
         resource_name_filter=wanted.resource_name,
@@ -44,20 +43,20 @@ async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
         operation=wanted.operation,
         permission_type=wanted.permission,
     )
-    with doing("listing the rules", takes="a broker that serves clients"):
+    with doing("listing the ACLs", takes="a broker that serves clients"):
         response = await client.request(ANY, request, accept=_NOT_LISTED)
     if code := response.error_code:
-        raise (RulesAreOff if code == ErrorCode.SECURITY_DISABLED else Denied)(_NOT_LISTED[code])
-    return [_rule(resource, each) for resource in response.resources for each in resource.acls]
+        raise (AclsAreOff if code == ErrorCode.SECURITY_DISABLED else Denied)(_NOT_LISTED[code])
+    return [_acl(resource, each) for resource in response.resources for each in resource.acls]
 
 
 async def matching(client: Client, wanted: Iterable[AclFilter]) -> list[Acl]:
-    """The rules that any of the filters selects."""
-    return list(dict.fromkeys([rule for each in wanted for rule in await listed(client, each)]))
+    """The ACLs that any of the filters selects."""
+    return list(dict.fromkeys([acl for each in wanted for acl in await listed(client, each)]))
 
 
-async def add(client: Client, rules: list[Acl]) -> None:
-    """Add rules of one principal."""
+async def add(client: Client, acls: list[Acl]) -> None:
+    """Add ACLs of one principal."""
     creations = [
         wire.create_acls.AclCreation(
             resource_type=each.resource_type,
@@ -68,15 +67,15 @@ async def add(client: Client, rules: list[Acl]) -> None:
             operation=each.operation,
             permission_type=each.permission,
         )
-        for each in rules
+        for each in acls
     ]
     request = wire.create_acls.CreateAclsRequest(creations=creations)
-    with doing(f"adding a rule for {rules[0].principal}"):
+    with doing(f"adding an ACL for {acls[0].principal}"):
         await client.request(CONTROLLER, request, idempotent=True)
 
 
 async def remove(client: Client, principal: str, wanted: Iterable[AclFilter]) -> list[Acl]:
-    """Remove the rules that the filters select, and return them."""
+    """Remove the ACLs that the filters select, and return them."""
     filters = [
         wire.delete_acls.DeleteAclsFilter(
             resource_type_filter=each.resource_type,
@@ -89,14 +88,14 @@ async def remove(client: Client, principal: str, wanted: Iterable[AclFilter]) ->
         )
         for each in wanted
     ]
-    with doing(f"removing rules of {principal}"):
+    with doing(f"removing ACLs of {principal}"):
         response = await client.request(
             CONTROLLER, wire.delete_acls.DeleteAclsRequest(filters=filters)
         )
-    return [_rule(each, each) for some in response.filter_results for each in some.matching_acls]
+    return [_acl(each, each) for some in response.filter_results for each in some.matching_acls]
 
 
-def _rule(
+def _acl(
     on: wire.describe_acls.DescribeAclsResource | wire.delete_acls.DeleteAclsMatchingAcl,
     of: wire.describe_acls.AclDescription | wire.delete_acls.DeleteAclsMatchingAcl,
 ) -> Acl:
@@ -104,16 +103,16 @@ def _rule(
     return Acl(*resource, of.principal, of.host, of.operation, of.permission_type)
 
 
-def described(rule: Acl) -> dict[str, str]:
-    """A rule as a row of `quorate acl list`."""
+def described(acl: Acl) -> dict[str, str]:
+    """An ACL as a row of `quorate acl list`."""
     return {
-        "principal": rule.principal,
-        "permission": _word(Permission, rule.permission),
-        "operation": _word(Operation, rule.operation),
-        "resource": _word(ResourceType, rule.resource_type),
-        "name": rule.resource_name,
-        "pattern": _word(PatternType, rule.pattern_type),
-        "host": rule.host,
+        "principal": acl.principal,
+        "permission": _word(Permission, acl.permission),
+        "operation": _word(Operation, acl.operation),
+        "resource": _word(ResourceType, acl.resource_type),
+        "name": acl.resource_name,
+        "pattern": _word(PatternType, acl.pattern_type),
+        "host": acl.host,
     }
 
 

@@ -1,4 +1,4 @@
-"""Numbers in access rules, and filters that select rules, as in Kafka."""
+"""Numbers in ACLs, and filters that select ACLs, as in Kafka."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Network = IPv4Network | IPv6Network
 
 
 class ResourceType(IntEnum):
-    """What rules protect. quorate has no delegation tokens, and no rights on users."""
+    """What ACLs protect. quorate has no delegation tokens, and no rights on users."""
 
     TOPIC = 2
     GROUP = 3
@@ -33,7 +33,7 @@ class ResourceType(IntEnum):
 
 
 class Operation(IntEnum):
-    """What rules allow or deny."""
+    """What ACLs allow or deny."""
 
     ALL = 2
     READ = 3
@@ -52,21 +52,21 @@ class Operation(IntEnum):
 
 
 class PatternType(IntEnum):
-    """How a rule names resources."""
+    """How an ACL names resources."""
 
     LITERAL = 3
     PREFIXED = 4
 
 
 class Permission(IntEnum):
-    """What a rule does."""
+    """What an ACL does."""
 
     DENY = 2
     ALLOW = 3
 
 
 class AclFilter(NamedTuple):
-    """Selects rules; the fields are those of `Acl`. None matches every text."""
+    """Selects ACLs; the fields are those of `Acl`. None matches every text."""
 
     resource_type: int = ANY
     resource_name: str | None = None
@@ -91,42 +91,42 @@ class AclFilter(NamedTuple):
 
     @property
     def is_exact(self) -> bool:
-        """Does it select one rule only?"""
+        """Does it select one ACL only?"""
         numbers = (self.resource_type, self.operation, self.permission)
         texts = (self.resource_name, self.principal, self.host)
         return self.pattern_type in tuple(PatternType) and ANY not in numbers and None not in texts
 
-    def select(self, rules: Mapping[Acl, bool]) -> Iterable[Acl]:
-        """The selected ones of `rules`."""
+    def select(self, acls: Mapping[Acl, bool]) -> Iterable[Acl]:
+        """The selected ones of `acls`."""
         if self.is_exact:
             wanted = Acl(*self)  # type: ignore[arg-type]  # no text is None
-            return (wanted,) if wanted in rules else ()
-        return [rule for rule in rules if self._matches(rule)]
+            return (wanted,) if wanted in acls else ()
+        return [acl for acl in acls if self._matches(acl)]
 
-    def _matches(self, rule: Acl) -> bool:
+    def _matches(self, acl: Acl) -> bool:
         return (
-            self.resource_type in (ANY, rule.resource_type)
-            and self.operation in (ANY, rule.operation)
-            and self.permission in (ANY, rule.permission)
-            and self.principal in (None, rule.principal)
-            and self.host in (None, rule.host)
-            and self._matches_pattern(rule)
+            self.resource_type in (ANY, acl.resource_type)
+            and self.operation in (ANY, acl.operation)
+            and self.permission in (ANY, acl.permission)
+            and self.principal in (None, acl.principal)
+            and self.host in (None, acl.host)
+            and self._matches_pattern(acl)
         )
 
-    def _matches_pattern(self, rule: Acl) -> bool:
-        if self.pattern_type not in (ANY, MATCH, rule.pattern_type):
+    def _matches_pattern(self, acl: Acl) -> bool:
+        if self.pattern_type not in (ANY, MATCH, acl.pattern_type):
             return False
-        if self.resource_name in (None, rule.resource_name):
+        if self.resource_name in (None, acl.resource_name):
             return True
         if self.pattern_type != MATCH or self.resource_name is None:
             return False
-        if rule.pattern_type == PatternType.PREFIXED:
-            return self.resource_name.startswith(rule.resource_name)
-        return rule.resource_name == WILDCARD
+        if acl.pattern_type == PatternType.PREFIXED:
+            return self.resource_name.startswith(acl.resource_name)
+        return acl.resource_name == WILDCARD
 
 
 def network_of(host: str) -> Network | None:
-    """The addresses that a rule's host names: one, or a range such as `10.0.0.0/8`. None if it is
+    """The addresses that an ACL's host names: one, or a range such as `10.0.0.0/8`. None if it is
     neither. IPv4 that is written as IPv6 is IPv4, and the zone in `fe80::1%eth0` is left out."""
     found = _HOST.fullmatch(host)
     if found is None:
@@ -141,18 +141,18 @@ def network_of(host: str) -> Network | None:
     return network
 
 
-def rule_text(rule: Acl | AclFilter) -> str:
-    """A rule or a filter on one line, such as `acl:allow User:alice READ topic:orders from *`."""
-    name = rule.resource_name or "any"
-    if rule.pattern_type == PatternType.PREFIXED:
+def acl_text(acl: Acl | AclFilter) -> str:
+    """An ACL or a filter on one line, such as `acl:allow User:alice READ topic:orders from *`."""
+    name = acl.resource_name or "any"
+    if acl.pattern_type == PatternType.PREFIXED:
         name = f"{name} (prefix)"
     words = (
-        _word(Permission, rule.permission).lower(),
-        rule.principal or "anybody",
-        _word(Operation, rule.operation),
-        f"{_word(ResourceType, rule.resource_type).lower()}:{name}",
+        _word(Permission, acl.permission).lower(),
+        acl.principal or "anybody",
+        _word(Operation, acl.operation),
+        f"{_word(ResourceType, acl.resource_type).lower()}:{name}",
     )
-    return f"acl:{' '.join(words)} from {rule.host or 'any'}"
+    return f"acl:{' '.join(words)} from {acl.host or 'any'}"
 
 
 def _word(numbers: type[IntEnum], number: int) -> str:
