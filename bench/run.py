@@ -53,7 +53,7 @@ from bench.registry.checks import bench_schema_checks
 from bench.registry.run import bench_registry
 from bench.rounds import Figures, in_turn
 from bench.scale import bench_scale
-from bench.security.rights import bench_rights
+from bench.security.permissions import bench_permissions
 from bench.security.tls import bench_tls
 from bench.start import bench_start
 from bench.store.memory import bench_store_memory
@@ -203,7 +203,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "large": bench_large,
     "tiered": bench_tiered,
     "tls": bench_tls,
-    "rights": bench_rights,
+    "rights": bench_permissions,
 }
 
 

@@ -42,7 +42,8 @@ DEGRADATIONS = frozenset(
 )
 """With one of these it is `degraded`. The other causes do not change it."""
 OF_LAYOUT = frozenset({Cause.DISK_FILLING, Cause.TWO_REPLICAS})
-"""These warnings only say what DESCRIBE on the cluster reveals anyway, so that right is enough."""
+"""These warnings only say what DESCRIBE on the cluster reveals anyway, so that permission is
+enough."""
 
 
 class HealthWarning(NamedTuple):

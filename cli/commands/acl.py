@@ -56,7 +56,7 @@ COLUMNS: Final = {
 }
 
 
-class Right(NamedTuple):
+class Grant(NamedTuple):
     """An operation on a resource."""
 
     kind: str
@@ -74,9 +74,10 @@ def acl() -> None:
 
 
 def acl_options(command: Command) -> Command:
-    """Add the options that select rights, passed on as `rights`, and those of all ACLs."""
+    """Add the options that select permissions, passed on as `permissions`, and those of all
+    ACLs."""
 
-    def rights(given: dict[str, Any]) -> list[Right]:
+    def permissions(given: dict[str, Any]) -> list[Grant]:
         produce, consume, operations = map(given.pop, ("produce", "consume", "operations"))
         resources = [
             *[("TOPIC", name) for name in given.pop("topics")],
@@ -86,25 +87,25 @@ def acl_options(command: Command) -> Command:
         ]
         if operations and (produce or consume):
             raise Invalid("give --operation with --topic, or --produce and --consume without it")
-        found = [Right("TOPIC", name, "write") for name in produce]
-        found += [Right("TOPIC", name, "read") for name in consume]
+        found = [Grant("TOPIC", name, "write") for name in produce]
+        found += [Grant("TOPIC", name, "read") for name in consume]
         if operations:
-            found += [Right(*each, operation) for each in resources for operation in operations]
+            found += [Grant(*each, operation) for each in resources for operation in operations]
         else:
             found += _usual(resources)
         return list(dict.fromkeys(found))
 
-    return passed_as("rights", rights, _OPTIONS, command)
+    return passed_as("permissions", permissions, _OPTIONS, command)
 
 
-def _usual(resources: Sequence[tuple[str, str]]) -> list[Right]:
+def _usual(resources: Sequence[tuple[str, str]]) -> list[Grant]:
     """What consumers do with groups, and producers with transactional ids."""
     usual = {"GROUP": "read", "TRANSACTIONAL_ID": "write"}
     for kind, name in resources:
         if kind not in usual:
             option = "--cluster" if kind == "CLUSTER" else f"--topic {name}"
             raise Invalid(f"{option} needs --operation")
-    return [Right(kind, name, usual[kind]) for kind, name in resources]
+    return [Grant(kind, name, usual[kind]) for kind, name in resources]
 
 
 _OPTIONS: Final = (
@@ -180,9 +181,9 @@ def create(principal: str, output: str, target: Target, **options: Any) -> None:
     new = _acls(principal, **options)
     run(target, acls.add, new)
     _show(output, new)
-    rights = options["rights"]
-    read = any(each.operation == "read" and each.kind == "TOPIC" for each in rights)
-    if read and not options["deny"] and not any(each.kind == "GROUP" for each in rights):
+    permissions = options["permissions"]
+    read = any(each.operation == "read" and each.kind == "TOPIC" for each in permissions)
+    if read and not options["deny"] and not any(each.kind == "GROUP" for each in permissions):
         note("quorate: consumers with a group.id also need --group")
 
 
@@ -197,7 +198,9 @@ def delete(principal: str, dry_run: bool, output: str, target: Target, **options
     from partitions.tools.admin.connecting import run
     from partitions.tools.security import acls
 
-    is_narrowed = options["rights"] or any(map(is_given, ("operations", "prefix", "deny", "host")))
+    is_narrowed = options["permissions"] or any(
+        map(is_given, ("operations", "prefix", "deny", "host"))
+    )
     named = _acls(principal, **options) if is_narrowed else []
     wanted = [AclFilter(*each) for each in named] or [AclFilter(principal=_principal(principal))]
     if dry_run:
@@ -238,9 +241,9 @@ def _principal(text: str) -> str:
 
 
 def _acls(
-    principal: str, rights: Sequence[Right], prefix: bool, deny: bool, host: str
+    principal: str, permissions: Sequence[Grant], prefix: bool, deny: bool, host: str
 ) -> list[Acl]:
-    if not rights:
+    if not permissions:
         text = "say what: for example --produce TOPIC, or --consume TOPIC --group GROUP"
         raise Invalid(text)
     return [
@@ -253,7 +256,7 @@ def _acls(
             Operation[operation.replace("-", "_").upper()],
             Permission.DENY if deny else Permission.ALLOW,
         )
-        for kind, name, operation in rights
+        for kind, name, operation in permissions
     ]
 
 

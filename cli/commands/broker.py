@@ -64,7 +64,7 @@ def list_brokers(output: str, target: Target) -> None:
     """List the registered brokers, also those that are down.
 
     The state is what the controller has recorded; `quorate cluster status` asks each broker. The
-    role is `-` without a controller, and without the right DESCRIBE on the cluster.
+    role is `-` without a controller, and without the permission DESCRIBE on the cluster.
     """
     from partitions.tools.admin.brokers import listed
     from partitions.tools.admin.connecting import run

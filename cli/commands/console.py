@@ -25,7 +25,9 @@ ADMIN_PORT = 9644
 
 
 @click.command(epilog="Example: quorate console --read-only --listen 8090")
-@click.option("--read-only", is_flag=True, help="Refuse every change, whatever a user's rights.")
+@click.option(
+    "--read-only", is_flag=True, help="Refuse every change, whatever a user's permissions."
+)
 @click.option(
     "--metrics",
     "admin_ports",

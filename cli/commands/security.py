@@ -25,7 +25,7 @@ def check(ctx: click.Context, output: str, target: Target) -> None:
     users. Ports on loopback addresses count as protected. Exits with 1 if it finds a problem, or if
     something cannot be checked.
 
-    With ACLs, it needs the rights to describe the cluster and its settings. To see the
+    With ACLs, it needs the permissions to describe the cluster and its settings. To see the
     brokers' certificates, it connects without one of its own, which their logs report as refused.
     """
     from partitions.tools.admin.connecting import run

@@ -71,12 +71,12 @@ def prepare(plan: Plan) -> tuple[FirstUser, ...]:
         int(number) for number in (PatternType.PREFIXED, Operation.ALL, Permission.ALLOW)
     )
     principal = f"User:{ALICE}"
-    rights = [
+    acls = [
         Acl(int(kind), PREFIX, pattern, principal, WILDCARD, operation, permission)
         for kind in kinds
     ]
     known = first_users(users, plan.cluster_id, lambda user: passwords[user])
-    return (*known, *[AclSet(right, exists=True) for right in rights])
+    return (*known, *[AclSet(acl, exists=True) for acl in acls])
 
 
 def _set_addresses(file: Path, bootstrap: str) -> None:

@@ -6,8 +6,8 @@ import sys
 from collections.abc import Iterable
 from typing import Any
 
+from partitions.api.permissions import DELEGATION_TOKENS, PERMISSIONS, SHARE_GROUP_STATES
 from partitions.api.registry import APIS, Api
-from partitions.api.rights import DELEGATION_TOKENS, RIGHTS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.apikeys import OWN_SOFTWARE
@@ -126,7 +126,7 @@ def _served() -> Iterable[str]:
             str(int(api.key)),
             _range(api.first, api.last),
             _range(kafka.first + (kafka.name in OLDER), kafka.last),
-            _rights(api),
+            _permissions(api),
             _notes(api),
         )
 
@@ -135,8 +135,8 @@ def _apis(*, own: bool) -> list[Api[Any]]:
     return sorted([api for api in APIS if api.key.is_own == own], key=lambda api: api.key)
 
 
-def _rights(api: Api[Any]) -> str:
-    return ", ".join(f"{operation.name} on {kind.name}" for operation, kind in RIGHTS[api.key])
+def _permissions(api: Api[Any]) -> str:
+    return ", ".join(f"{operation.name} on {kind.name}" for operation, kind in PERMISSIONS[api.key])
 
 
 def _own() -> Iterable[str]:
@@ -144,7 +144,10 @@ def _own() -> Iterable[str]:
         schema = load_schema(api.key.name.lower())
         yield f"### {_name(schema.name)}\n"
         yield f"{schema.about}\n"
-        yield f"Key {schema.key}, version {_range(api.first, api.last)}. It needs {_rights(api)}.\n"
+        yield (
+            f"Key {schema.key}, version {_range(api.first, api.last)}. It needs "
+            f"{_permissions(api)}.\n"
+        )
         yield "| field | type | meaning |"
         yield "|---|---|---|"
         yield from _fields(schema, schema.request, "request")

@@ -21,8 +21,8 @@ jepsen` has [exit codes of its own](../jepsen/jepsen.md).
 
 Commands are `quorate NOUN VERB`, with the verbs `list`, `describe`, `create`, `alter` and `delete`
 where these fit; `quorate meta` has those of etcdctl. Whatever deletes or moves something has
-`--dry-run`, which changes nothing and shows what would happen. It needs the right to describe the
-thing, and in general does not prove the right to change it. A data directory is `--data-dir`.
+`--dry-run`, which changes nothing and shows what would happen. It needs permission to describe the
+thing, and in general does not prove the permission to change it. A data directory is `--data-dir`.
 Spellings of earlier releases, such as `acl add`, `--data` and `--validate-only`, keep working.
 
 ## Failures
@@ -35,7 +35,7 @@ and the command does not fail for it. The texts may change; the kinds do not:
 
 | `error_kind` | Exit code | |
 |---|---|---|
-| `denied` | 1 | you lack a right; the thing may or may not exist |
+| `denied` | 1 | you lack a permission; the thing may or may not exist |
 | `not_found` | 1; 2 for a profile, and in most commands for a partition \
 | the thing does not exist |
 | `already_exists` | 1 | the thing to create exists |

@@ -22,7 +22,7 @@ Network = IPv4Network | IPv6Network
 
 
 class ResourceType(IntEnum):
-    """What ACLs protect. quorate has no delegation tokens, and no rights on users."""
+    """What ACLs protect. quorate has no delegation tokens, and no permissions on users."""
 
     TOPIC = 2
     GROUP = 3

@@ -313,7 +313,7 @@ class ScramCredentialSet:
 
 
 FirstUser = ScramCredentialSet | AclSet
-"""A password or a right of a user who exists from the beginning of a cluster."""
+"""A password or a permission of a user who exists from the beginning of a cluster."""
 
 
 class QuotaEntity(NamedTuple):

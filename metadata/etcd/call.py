@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 from metadata.etcd.pieces import Large, as_protobuf
 from metadata.store.auth.changes import User
-from metadata.store.auth.rights import Need
+from metadata.store.auth.permissions import Need
 from metadata.store.metrics.calls import CallCounters
 from raftlog.types import Buffer
 
@@ -52,17 +52,17 @@ class Call(ABC):
     """One call of a client. Transports implement the abstract methods."""
 
     __slots__ = (
+        "common_name",
+        "contain",
         "ended",
+        "need",
         "on_drained",
         "on_ended",
         "on_last_request",
         "requires_leader",
         "state",
         "token",
-        "common_name",
         "user",
-        "need",
-        "contain",
     )
 
     def __init__(self) -> None:

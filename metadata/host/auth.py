@@ -10,7 +10,7 @@ from typing import Any, Literal
 import trio
 
 from metadata.store import arguments
-from metadata.store.auth import changes, passwords, rights
+from metadata.store.auth import changes, passwords, permissions
 from metadata.store.auth.changes import ACCESSES, ChangeAuth
 from metadata.store.errors import InvalidRequest
 from metadata.store.member import Member
@@ -21,8 +21,8 @@ Access = Literal["read", "write", "readwrite"]
 
 
 class AuthMethods(ABC):
-    """Users, roles and rights, as in etcd. While authentication is enabled, clients need the role
-    `root` for these. Errors are PermissionDenied, and AuthRefused for impossible changes."""
+    """Users, roles and permissions, as in etcd. While authentication is enabled, clients need the
+    role `root` for these. Errors are PermissionDenied, and AuthRefused for impossible changes."""
 
     async def enable_auth(self) -> None:
         """From now on, clients need a user. The user `root` has to exist, with the role `root`."""
@@ -34,7 +34,7 @@ class AuthMethods(ABC):
 
     async def auth_enabled(self) -> bool:
         """Whether clients need a user."""
-        return bool((await self._describe(rights.STATUS, ""))[0])
+        return bool((await self._describe(permissions.STATUS, ""))[0])
 
     # --- users
 
@@ -55,7 +55,7 @@ class AuthMethods(ABC):
             raise InvalidRequest(f"user {name!r} was added without a password, and cannot get one")
 
     async def grant_role(self, user: str, role: str) -> None:
-        """Give a user the rights of a role."""
+        """Give a user the permissions of a role."""
         await self._write(ChangeAuth(changes.GRANT_ROLE, checked_name(user), checked_name(role)))
 
     async def revoke_role(self, user: str, role: str) -> None:
@@ -64,7 +64,7 @@ class AuthMethods(ABC):
 
     async def users(self) -> list[str]:
         """The names of all users, sorted."""
-        return list(await self._describe(rights.USERS, ""))
+        return list(await self._describe(permissions.USERS, ""))
 
     # --- roles
 
@@ -79,8 +79,8 @@ class AuthMethods(ABC):
     async def roles(self, user: str | None = None) -> list[str]:
         """The names of all roles, or of those of a user, sorted. Users may ask for their own."""
         if user is None:
-            return list(await self._describe(rights.ROLES, ""))
-        return list(await self._describe(rights.ROLES_OF_USER, checked_name(user)))
+            return list(await self._describe(permissions.ROLES, ""))
+        return list(await self._describe(permissions.ROLES_OF_USER, checked_name(user)))
 
     async def grant_permission(
         self,
@@ -113,7 +113,7 @@ class AuthMethods(ABC):
 
     async def permissions(self, role: str) -> list[Permission]:
         """The permissions of a role, by their first key. Users may ask for those of their own."""
-        found = await self._describe(rights.GRANTS_OF_ROLE, checked_name(role))
+        found = await self._describe(permissions.GRANTS_OF_ROLE, checked_name(role))
         return [Permission(ACCESSES[access], key, end) for key, end, access in found]
 
     @abstractmethod
@@ -122,7 +122,7 @@ class AuthMethods(ABC):
 
     @abstractmethod
     async def _describe(self, what: int, name: str) -> Any:
-        """The current result of `Rights.describe`."""
+        """The current result of `KeyPermissions.describe`."""
 
 
 def checked_name(name: str) -> str:

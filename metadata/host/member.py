@@ -165,7 +165,7 @@ class LocalStore(Store):
 
     async def _describe(self, what: int, name: str) -> Any:
         await self._current()
-        return self.member.machine.rights.describe(MEMBER, what, name)
+        return self.member.machine.permissions.describe(MEMBER, what, name)
 
     async def _leases(self, after: int) -> list[list[int]]:
         ask = partial(self.member.lessor.leases, after)

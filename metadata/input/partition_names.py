@@ -45,5 +45,5 @@ def shortened(known: Sequence[str], hidden: int, noun: str, count_max: int = NAM
 
 
 def not_described(count: int, noun: str) -> str:
-    """Count the topics or partitions that a user's rights hide."""
+    """Count the topics or partitions that a user's permissions hide."""
     return f"{count} {noun}{'' if count == 1 else 's'} that you may not describe"

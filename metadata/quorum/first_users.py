@@ -1,8 +1,9 @@
 """The first users of a new cluster, who are made when a voter's directory is formatted.
 
-Their passwords and rights are metadata records in a file of the directory. The first controller
-writes them to the metadata log together with the record that creates the cluster. After that the
-file has no effect. Each voter has one, because any of them may become the first controller.
+Their passwords and permissions are metadata records in a file of the directory. The first
+controller writes them to the metadata log together with the record that creates the cluster. After
+that the file has no effect. Each voter has one, because any of them may become the first
+controller.
 """
 
 from __future__ import annotations

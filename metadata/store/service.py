@@ -16,7 +16,7 @@
 - `status`: how many fields the client knows, null for those of level 1 -> these of a `Status`.
 - `snapshot`: whether it may be stale -> null.
 - `snapshot_part`: null -> bytes, empty after the last.
-- `login`: [user, password] -> null. `describe_auth`: [what, name] -> as `Rights.describe`.
+- `login`: [user, password] -> null. `describe_auth`: [what, name] -> as `KeyPermissions.describe`.
 
 `changes` is a long poll: it waits for changes, for up to POLL_US. So nothing is queued for slow
 clients. The first revision in the answer is that up to which the client has seen all changes.
@@ -33,7 +33,7 @@ from metadata.store import errors
 from metadata.store.auth.changes import NAME
 from metadata.store.auth.guests import UNAVAILABLE, Guest, GuestUsers, refusal
 from metadata.store.auth.passwords import PASSWORD_BYTES_MAX
-from metadata.store.auth.rights import GRANTS_OF_ROLE, Need
+from metadata.store.auth.permissions import GRANTS_OF_ROLE, Need
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Introduction, New
 from metadata.store.errors import (
     InvalidRequest,
@@ -126,7 +126,7 @@ class StoreService:
         self._reactor = reactor
         self._cluster_id = cluster_id
         self._member = member
-        self._auth, self._rights = member.machine.auth, member.machine.rights
+        self._auth, self._permissions = member.machine.auth, member.machine.permissions
         self._users = GuestUsers(member, close)
         self._contained = self._users.contained
         self._guests: dict[int, Guest] = {}
@@ -270,7 +270,7 @@ class StoreService:
         def current() -> None:
             self._member.pending.end(number)
             if not self._auth.enabled or self._users.allows(
-                sender.node, on_answer, self._rights.check, need
+                sender.node, on_answer, self._permissions.check, need
             ):
                 then()
 
@@ -286,7 +286,7 @@ class StoreService:
             wanted = wanted._replace(limit=min(wanted.limit or ROWS_MAX, ROWS_MAX))
         try:
             if self._auth.enabled:
-                self._rights.check_read(self._users.of(sender.node), wanted.key, wanted.end)
+                self._permissions.check_read(self._users.of(sender.node), wanted.key, wanted.end)
             if wanted.revision:
                 keys.check(wanted.revision)
         except Refused as error:
@@ -375,7 +375,7 @@ class StoreService:
     def _begin_watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         number, key, end, after = arguments
         self._end_watch(sender, number)  # a client without an answer in time retries
-        if not self._users.allows(sender.node, on_answer, self._rights.check_read, key, end):
+        if not self._users.allows(sender.node, on_answer, self._permissions.check_read, key, end):
             return
         if len(self._watches) >= self._member.limits.watches:
             on_answer(Answer(error=UNAVAILABLE, message="too many watches on this member"))
@@ -412,7 +412,7 @@ class StoreService:
             return
         if watch.timer is not None:
             watch.timer.cancel()
-        watcher, check = watch.watcher, self._rights.check_read
+        watcher, check = watch.watcher, self._permissions.check_read
         if self._auth.enabled and not self._users.allows(
             watch.client, on_answer, check, watcher.key, watcher.end
         ):
@@ -450,14 +450,18 @@ class StoreService:
 
     def _keep_alive(self, sender: ReplicaId, lease: int, on_answer: OnAnswer) -> None:
         leases = self._member.machine.keys.leases
-        if self._users.allows(sender.node, on_answer, self._rights.check_renewal, lease, leases):
+        if self._users.allows(
+            sender.node, on_answer, self._permissions.check_renewal, lease, leases
+        ):
             renewed = self._contained(sender.node, lambda left: on_answer(_left(left)))
             self._member.lessor.keep_alive(lease, renewed)
 
     def _leases(self, sender: ReplicaId, after: int, on_answer: OnAnswer) -> None:
         def listed(found: list[list[int]] | None) -> None:
             ids, leases = (each[0] for each in found or ()), self._member.machine.keys.leases
-            if self._users.allows(sender.node, on_answer, self._rights.check_listing, ids, leases):
+            if self._users.allows(
+                sender.node, on_answer, self._permissions.check_listing, ids, leases
+            ):
                 on_answer(_left(found))
 
         self._member.lessor.leases(after, self._contained(sender.node, listed))
@@ -482,7 +486,7 @@ class StoreService:
     def _describe_auth(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def current() -> None:
             try:
-                found = self._rights.describe(self._users.of(sender.node), *arguments)
+                found = self._permissions.describe(self._users.of(sender.node), *arguments)
             except Refused as error:
                 _refuse(error, on_answer)
             else:

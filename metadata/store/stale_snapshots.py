@@ -37,7 +37,8 @@ _FRAME: Final = Struct(">BI")
 def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]:
     """The log up to its present end. Raises CannotSave, also if it is cut between two parts.
 
-    `checked`: the caller's rights are those after this entry, and no later one may change rights.
+    `checked`: the caller's permissions are those after this entry, and no later one may change
+    permissions.
     """
     start, last = log.snapshot().position, log.last()
     if not last.index:
@@ -60,7 +61,7 @@ def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]
             check()
             entries = log.read(index + 1, last.index + 1, PART_BYTES)
             index = entries[-1].index
-            if checked is not None and _change_rights(e for e in entries if e.index > checked):
+            if checked is not None and _change_permissions(e for e in entries if e.index > checked):
                 yield from refused_parts()
             payloads = [entry.payload for entry in entries if entry.kind is EntryKind.DATA]
             if payloads:
@@ -69,12 +70,12 @@ def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]
     return _undamaged(parts())
 
 
-def _change_rights(entries: Iterable[Entry]) -> bool:
+def _change_permissions(entries: Iterable[Entry]) -> bool:
     return any(each.kind is EntryKind.DATA and changes_auth(each.payload) for each in entries)
 
 
 def refused_parts() -> Iterator[bytes]:
-    """For a caller whose rights may be outdated: the first part raises CannotSave."""
+    """For a caller whose permissions may be outdated: the first part raises CannotSave."""
     yield from ()  # clients report the error of a part, but retry a snapshot that does not begin
     raise CannotSave(
         "this member's log has changes of users that it cannot apply without a majority: stop "

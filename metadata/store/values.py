@@ -60,7 +60,7 @@ class KeyValues(list[KeyValue]):
 
 
 class Permission(NamedTuple):
-    """A role's right on a range of keys."""
+    """A role's permission on a range of keys."""
 
     access: str
     """One of read, write and readwrite."""

@@ -1,8 +1,8 @@
 """Resets the lost password of the store's root, for whoever can write a broker's directory.
 
 `quorate meta user reset-root` leaves a hash in a file. The broker writes it to the store when it
-starts, as a member, which needs no rights. The file is removed first, so that no later start can
-undo a newer password.
+starts, as a member, which needs no permissions. The file is removed first, so that no later start
+can undo a newer password.
 """
 
 from __future__ import annotations

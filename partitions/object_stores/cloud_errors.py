@@ -138,7 +138,7 @@ def explained(
 
 def _of_response(status: int, code: str, server: str, said: str) -> ObjectStoreError:
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN) or code == "AccessDenied":
-        advice = "check the credentials, their rights, and the bucket's name"
+        advice = "check the credentials, their permissions, and the bucket's name"
         return ObjectStoreDenied(f"{server} denies access {said}: {advice}")
     if code in ("BadDigest", "XAmzContentSHA256Mismatch"):
         return ObjectStoreUnavailable(f"{server} has got other bytes than were sent {said}")

@@ -45,7 +45,8 @@ class ObjectMissing(ObjectStoreError):
 
 
 class ObjectStoreDenied(ObjectStoreError):
-    """An operator has to act: the credentials, the rights, the bucket or the settings are wrong."""
+    """An operator has to act: the credentials, the permissions, the bucket or the settings are
+    wrong."""
 
 
 class ObjectStoreUnavailable(ObjectStoreError):

@@ -91,7 +91,7 @@ class Authorizer(Protocol):
         """May `caller` do everything, whatever the ACLs say?"""
 
     def scope(self, caller: Caller) -> Hashable:
-        """Callers with equal scopes have the same rights, until the ACLs change."""
+        """Callers with equal scopes have the same permissions, until the ACLs change."""
 
 
 class AllowAll:

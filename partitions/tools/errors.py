@@ -58,7 +58,7 @@ class LoginFailed(Failed):
 
 
 class Denied(Failed):
-    """The user lacks a right. That says nothing about whether the thing exists."""
+    """The user lacks a permission. That says nothing about whether the thing exists."""
 
     kind = "denied"
 

@@ -1,4 +1,5 @@
-"""A missing right, a timeout and a missing thing are three different failures of every command."""
+"""A missing permission, a timeout and a missing thing are three different failures of every
+command."""
 
 from __future__ import annotations
 
@@ -21,7 +22,7 @@ from tests.cli.conftest import send_commands_to
 from tests.partitions.storage.kit import batch
 
 ACLS = {"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer"}
-ALL_RIGHTS = {**ACLS, "super.users": "User:ANONYMOUS"}
+ALL_PERMISSIONS = {**ACLS, "super.users": "User:ANONYMOUS"}
 
 NAMED = {
     "topic add-partitions": "t --total 9",
@@ -87,7 +88,7 @@ GUARDED = {
     "broker can-stop": "1",
     "broker drain": "1",
 }
-"""Other commands that need a right."""
+"""Other commands that need a permission."""
 OPEN = ("topic list", "group list", "txn list", "broker list")
 """These show what the user may describe."""
 ELSEWHERE = {
@@ -95,10 +96,14 @@ ELSEWHERE = {
     "it runs on trio, and has the errors of `partitions.copy`": (
         *("backup create", "backup restore", "mirror run", "mirror status", "mirror promote"),
     ),
-    "a missing right is a part of the result": ("cluster health", "cluster status", "debug bundle"),
+    "a missing permission is a part of the result": (
+        "cluster health",
+        "cluster status",
+        "debug bundle",
+    ),
     "it has no --output, and fails as `queue send`": ("queue work",),
     "it needs a file; see test_apply.py": ("apply", "container apply"),
-    "it serves others, with their rights": ("console", "registry serve"),
+    "it serves others, with their permissions": ("console", "registry serve"),
 }
 
 
@@ -108,7 +113,7 @@ def clusters():
     with quiet_logs():
         found = {
             "closed": SimCluster(1, settings=ACLS),
-            "open": SimCluster(1, settings=ALL_RIGHTS),
+            "open": SimCluster(1, settings=ALL_PERMISSIONS),
         }
         for cluster in found.values():
             cluster.start()
@@ -150,7 +155,7 @@ def split(way: str) -> list[str]:
 
 
 @pytest.mark.parametrize("way", ways([*NAMED, *GUARDED]))
-def test_a_missing_right(way, fails):
+def test_a_missing_permission(way, fails):
     assert fails("closed", *split(way)) == (ExitCode.FAILED, {"denied"}), fails.text
     assert "no such" not in fails.text and "there is no" not in fails.text
 

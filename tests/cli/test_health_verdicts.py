@@ -145,7 +145,7 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
 
 
 @with_acls
-def test_the_verdict_needs_no_right_to_details(quorate, simulated):
+def test_the_verdict_needs_no_permission_for_details(quorate, simulated):
     words = "acl create ANONYMOUS --operation describe --cluster"
     assert quorate(*words.split()).code == 0
     with watching(expected="duty test"):

@@ -28,7 +28,7 @@ AUTH, BYTEWISE, LATE_READER = 1, 2, 4
 LEASE = 7
 PASSWORD = b"secret"
 TOKENS = ("root.1", "ann.1", "root.99", "")
-"""Of root, of a user with rights on some keys, from a member that is ahead, and none."""
+"""Of root, of a user with permissions on some keys, from a member that is ahead, and none."""
 STEP_S = 0.02
 OUTPUT_BYTES_MAX = 64 * 1024 * 1024
 

@@ -109,7 +109,7 @@ def test_the_tests_of_the_store_pass():
     python("1", "-m", "pytest", "-p", "tests.installation.compiled_first", *chosen, *folders)
 
 
-def test_a_member_has_keys_and_rights_from_its_snapshot(tmp_path, monkeypatch):
+def test_a_member_has_keys_and_permissions_from_its_snapshot(tmp_path, monkeypatch):
     monkeypatch.setenv(compiled.VARIABLE, "1")
     directory, address, etcd = tmp_path / "store", free_address(), free_address()
     with served(directory, address), metadata.blocking.connect(address) as store:

@@ -19,7 +19,7 @@ def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:
 
     Use it in a cluster that has replaced the owner: after a restore from snapshots, or a forced
     recovery of the metadata. Never use it in a clone: its retention, trims and deletions would then
-    remove the original's objects. It takes the right ALTER on the cluster.
+    remove the original's objects. It takes the permission ALTER on the cluster.
 
     Exits with 0 when this cluster is the owner, or --dry-run has found that it can become that;
     with 1 when the owner has renewed its token in the last minute, unless --force is given.

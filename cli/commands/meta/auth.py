@@ -137,7 +137,7 @@ def reset_root(config: Path | None, directory: Path | None, dry_run: bool, outpu
 @click.argument("name")
 @click.argument("role")
 def grant_role(name: str, role: str, output: str, members: Members) -> None:
-    """Give a user the rights of a role."""
+    """Give a user the permissions of a role."""
     ask(members, lambda store: store.grant_role(name, role))
     emit_record(output, {"user": name, "granted": role})
 

@@ -86,7 +86,7 @@ async def _ask(member: Members) -> dict[str, Any]:
 
     async def look(store: Store) -> None:
         row.update((await store.status())._asdict())
-        with suppress(PermissionDenied):  # rights on keys are checked after the confirmation
+        with suppress(PermissionDenied):  # permissions on keys are checked after the confirmation
             await store.count(prefix=b"\0")  # a majority has to confirm it
 
     error = None

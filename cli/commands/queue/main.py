@@ -152,7 +152,8 @@ async def _warn_of_retention(client: Client, topic: str, group: str) -> None:
         rows = await configs.describe(client, configs.Owner(configs.TOPIC, topic))
         rows += await configs.describe(client, configs.Owner(configs.GROUP, group))
     except Failed:
-        return  # The settings are changed already, and the user may lack the right to read them.
+        # The settings are changed already, and the user may lack the permission to read them.
+        return
     values = {row["name"]: row["value"] for row in rows}
     kept_ms, paused_ms = int(values["retention.ms"]), all_pauses_ms(values)
     if "delete" in values["cleanup.policy"] and 0 <= kept_ms < paused_ms:
@@ -248,7 +249,7 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
 
     A queue is FULL if a limit keeps its workers from further messages; a note says which.
 
-    Up to 16 MiB of a topic are read to count its messages. Beyond that, and without the right to
+    Up to 16 MiB of a topic are read to count its messages. Beyond that, and without permission to
     read, every offset counts, also those of transaction markers and of compacted messages.
     """
     rows = run(target, _rows, names)

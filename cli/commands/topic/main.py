@@ -161,8 +161,8 @@ def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target)
     """Show the leader, replicas, in-sync replicas and size of every partition, and the topic's own
     settings.
 
-    The size is that on the leader's disk, and takes the right DESCRIBE on the cluster. `quorate
-    config list --topic` also shows the settings that the topic takes from the brokers.
+    The size is that on the leader's disk, and takes the permission DESCRIBE on the cluster.
+    `quorate config list --topic` also shows the settings that the topic takes from the brokers.
 
     Of a tiered topic it also shows the first offset and the size on the leader's disk, the end and
     the size in the object store, and the size of the closed segments that wait for their upload.
@@ -221,10 +221,10 @@ def _emit_tables(rows: list[dict[str, Any]], columns: dict[str, str]) -> None:
         emit_rows("table", settings, {"topic": "TOPIC", "name": "SETTING", "value": "VALUE"})
     unknown = {each for row in rows for each in row.get("unknown", {}).items()}
     if ("bytes", Denied.kind) in unknown:
-        note("quorate: sizes are not shown: that takes the right DESCRIBE on the cluster")
+        note("quorate: sizes are not shown: that takes the permission DESCRIBE on the cluster")
     for kind in sorted(kind for field, kind in unknown if field == "settings"):
         why = (
-            "that takes the right DESCRIBE_CONFIGS"
+            "that takes the permission DESCRIBE_CONFIGS"
             if kind == Denied.kind
             else "no broker tells them"
         )

@@ -80,7 +80,7 @@ def restore(
     SOURCE is the topic's name, or its folder if the store has several of that name. It may be
     another cluster's, below the same remote.log.storage.url. Its objects are copied inside the
     store, and never changed. Records that were not uploaded are not there: NEXT says where each
-    partition ends, and where producers go on. It takes the right ALTER on the cluster.
+    partition ends, and where producers go on. It takes the permission ALTER on the cluster.
 
     The topic keeps the retention that it had. Schemas are not restored, but the ids in another
     cluster's records are reserved in _schemas; it exits with 1 if other schemas have them already.

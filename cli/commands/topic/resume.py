@@ -55,7 +55,7 @@ def resume(
     after a forced recovery, on a stale copy of the brokers' directories, and in a clone. They may
     be the last copy, so first save them with `quorate topic restore`. Never use this while another
     cluster still uses these objects. A cluster that does not own them refuses it: see
-    `quorate cluster take-over`. It takes the right DELETE on the topic.
+    `quorate cluster take-over`. It takes the permission DELETE on the topic.
 
     Exits with 0 when no partition is stopped any more, or --dry-run has listed those that are; with
     1 when a partition has no leader that responds or the cluster is not the owner, also in a dry

@@ -44,7 +44,7 @@ class Health:
     errors: dict[Address, ClientError]
     addresses: dict[int, Address]
     """Also of the brokers that are missed."""
-    rights: frozenset[Operation]
+    permissions: frozenset[Operation]
     """What the user may do with the cluster itself."""
     slow: tuple[Address, ...] = ()
 
@@ -103,7 +103,7 @@ class Watch:
     patience_s: float = PATIENCE_S
     _probes: dict[Address, _Probe] = field(default_factory=dict)
     _addresses: dict[int, Address] = field(default_factory=dict)
-    _rights: frozenset[Operation] = frozenset()
+    _permissions: frozenset[Operation] = frozenset()
     _changed: trio.Event = field(default_factory=trio.Event)
     _health: Health | None = None
 
@@ -166,9 +166,9 @@ class Watch:
         self._changed = trio.Event()
 
     async def _view(self, address: Address, probe: _Probe) -> View:
-        rights = self._rights = await _rights(self.client, address)
+        permissions = self._permissions = await _permissions(self.client, address)
         probe.is_greeted = True
-        if Operation.DESCRIBE in rights:
+        if Operation.DESCRIBE in permissions:
             return await broker_views.view_of(self.client, address)
         # The other questions would only be refused, and fill the audit log.
         answer = await cluster_description.metadata(self.client, address)
@@ -189,11 +189,16 @@ class Watch:
             ids = {row["id"] for row in summary["brokers"]}
             self._addresses = {node: at for node, at in self._addresses.items() if node in ids}
         return Health(
-            verdict, summary, tuple(views.values()), errors, dict(self._addresses), self._rights
+            verdict,
+            summary,
+            tuple(views.values()),
+            errors,
+            dict(self._addresses),
+            self._permissions,
         )
 
 
-async def _rights(client: Client, address: Address) -> frozenset[Operation]:
+async def _permissions(client: Client, address: Address) -> frozenset[Operation]:
     request = wire.describe_cluster.DescribeClusterRequest(
         include_cluster_authorized_operations=True
     )

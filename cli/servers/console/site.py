@@ -73,7 +73,7 @@ class Site:
             await self.metrics.find_ports(account.reader, health.summary["cluster_id"], brokers)
 
         async def both() -> None:
-            if Operation.DESCRIBE_CONFIGS in health.rights and health.views:
+            if Operation.DESCRIBE_CONFIGS in health.permissions and health.views:
                 await account.cache.get(("admin ports", len(health.views)), find, PORTS_S)
             await self.metrics.refresh()
 

@@ -185,8 +185,8 @@ class Visit:
         if not metrics.has_ports:
             note = "Plots need the metrics of quorate's admin ports, and none is known."
         elif metrics.problems:
-            rights = self.known_health.rights if self.known_health else ()
-            shown = metrics.problems[:3] if Operation.DESCRIBE in rights else ["some brokers"]
+            permissions = self.known_health.permissions if self.known_health else ()
+            shown = metrics.problems[:3] if Operation.DESCRIBE in permissions else ["some brokers"]
             note = f"No metrics from {', '.join(shown)}."
         return Plot(title, unit, list(metrics.history.times_ms), lines, note)
 

@@ -12,7 +12,7 @@ import msgspec
 
 from cli.servers.registry import schemas, settings, subjects
 from cli.servers.registry.calls import Call, Route, Verbatim, context_name, unsupported
-from cli.servers.registry.rights import Rights
+from cli.servers.registry.permissions import SubjectPermissions
 from cli.servers.web.logins import LoginRefused, Logins
 from cli.servers.web.server import Message, Receive, Send
 from partitions.client import ClientError
@@ -62,7 +62,7 @@ class Api:
 
     def __init__(self, registry: Registry, logins: Logins) -> None:
         self._registry, self._logins = registry, logins
-        self._rights = Rights(registry.reader.partition.topic)
+        self._permissions = SubjectPermissions(registry.reader.partition.topic)
         self._root = _Node()
         for method, path, route in ROUTES:
             node = self._root
@@ -101,7 +101,7 @@ class Api:
             if method in ("POST", "PUT"):
                 _check_media_type(headers)
             query = _query(scope["query_string"])
-            call = Call(self._registry, self._rights, user, query, body, context)
+            call = Call(self._registry, self._permissions, user, query, body, context)
             return await route(call, *variables)
         except LoginRefused as error:
             raise Refusal(Code.UNAUTHORIZED, str(error)) from error

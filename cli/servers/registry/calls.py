@@ -13,7 +13,7 @@ from uuid import UUID
 import msgspec
 import trio
 
-from cli.servers.registry.rights import Need, Rights
+from cli.servers.registry.permissions import Need, SubjectPermissions
 from cli.servers.web.logins import User
 from partitions.client import ClientError
 from partitions.registry import names
@@ -64,7 +64,7 @@ class Call:
     """Its methods raise Refusal."""
 
     registry: Registry
-    rights: Rights
+    permissions: SubjectPermissions
     user: User
     query: dict[str, list[str]]
     body: bytes
@@ -106,14 +106,14 @@ class Call:
         return given if given.startswith(names.ANY) else self.qualified(given)
 
     async def permitted(self, subject: str, need: Need) -> str:
-        """The subject, if its name is valid and the user has this right on it."""
+        """The subject, if its name is valid and the user has this permission on it."""
         check_subject(subject)
-        await self.rights.require(self.user, need, subject)
+        await self.permissions.require(self.user, need, subject)
         return subject
 
     async def subject(self, given: str, need: Need) -> tuple[str, State]:
         """The subject that a path means, and the current state. Of an alias, the user needs this
-        right on both names."""
+        permission on both names."""
         name = await self.permitted(self.qualified(given), need)
         state = await (self.current() if need is Need.READ else self.registry.before_change())
         target = state.aliased(name)
@@ -121,7 +121,7 @@ class Call:
 
     async def readable(self, subjects: Iterable[str]) -> list[str]:
         """Those that the user may read."""
-        return await self.rights.allowed(self.user, Need.READ, subjects)
+        return await self.permissions.allowed(self.user, Need.READ, subjects)
 
     async def current(self) -> State:
         """The state with all that has been acknowledged."""

@@ -14,7 +14,7 @@ from cli.servers.registry.calls import (
     context_name,
     unsupported,
 )
-from cli.servers.registry.rights import Need
+from cli.servers.registry.permissions import Need
 from partitions.registry import changes, formats, names
 from partitions.registry.codes import Code, Refusal
 from partitions.registry.records import Config
@@ -48,7 +48,7 @@ async def _subject(call: Call, given: str, need: Need) -> str | None:
     subject = call.qualified(given)
     check_subject(subject, may_be_scope=True)
     if need is not Need.READ or not names.is_scope(subject):
-        await call.rights.require(call.user, need, subject or None)
+        await call.permissions.require(call.user, need, subject or None)
     return subject or None
 
 
@@ -121,7 +121,8 @@ async def mode(call: Call, given: str = "") -> Document:
 
 @routes.add("PUT", "/mode", "/mode/{}")
 async def set_mode(call: Call, given: str = "") -> Document:
-    """Null removes it. An import chooses ids, which subjects share: it needs the right for all."""
+    """Null removes it. An import chooses ids, which subjects share: it needs the permission for
+    all."""
     subject = await _subject(call, given, Need.CONFIGURE)
     given_mode = call.decoded(_Mode).mode
     name = None if given_mode is None else given_mode.upper()
@@ -129,7 +130,7 @@ async def set_mode(call: Call, given: str = "") -> Document:
         text = f"Invalid mode. Valid values are {', '.join(changes.MODES)}."
         raise Refusal(Code.INVALID_MODE, text)
     if name == "IMPORT":
-        await call.rights.require(call.user, Need.CONFIGURE, None)
+        await call.permissions.require(call.user, Need.CONFIGURE, None)
     await call.registry.writer.write(
         lambda state: changes.set_mode(state, subject, name, call.flag("force"))
     )
@@ -157,7 +158,7 @@ async def contexts(call: Call) -> list[str]:
 async def delete_context(call: Call, given: str) -> None:
     """It must have no versions, not even soft-deleted ones."""
     name = context_name(given)
-    await call.rights.require(call.user, Need.DELETE, None)
+    await call.permissions.require(call.user, Need.DELETE, None)
     await call.registry.writer.write(lambda state: changes.delete_context(state, name))
 
 

@@ -16,7 +16,7 @@ from cli.servers.registry.calls import (
     unsupported,
     version_number,
 )
-from cli.servers.registry.rights import Need
+from cli.servers.registry.permissions import Need
 from partitions.registry import changes, formats, names
 from partitions.registry.checks import Draft, too_many_references
 from partitions.registry.codes import Code, Refusal

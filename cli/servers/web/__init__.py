@@ -5,5 +5,5 @@ unsafe, and runs trio until a signal. `server` serves an ASGI application there.
 user's Kafka credentials into a client.
 
 Rules: only `server` knows HTTP on the wire. Everything that a peer sends has a limit, and no
-request ends the process. Brokers check passwords and rights; nothing here does.
+request ends the process. Brokers check passwords and permissions; nothing here does.
 """

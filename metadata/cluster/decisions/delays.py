@@ -1,7 +1,7 @@
 """The rules of delay topics, whose records are delivered to a target when they are due.
 
 A delay topic stays one until it is deleted, so no change of settings abandons records that wait.
-The broker that takes the request checks the client's rights, and that the topic is empty.
+The broker that takes the request checks the client's permissions, and that the topic is empty.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """What each method needs of its caller while authentication is enabled.
 
-Rights on keys are checked later: by the services when they read, and when writes are applied.
+Permissions on keys are checked later: by the services when they read, and when writes are applied.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any, Final
 from metadata.etcd.call import REQUEST_BYTES_MAX, Call, Method, Serve
 from metadata.etcd.errors import TOO_MANY_REQUESTS
 from metadata.etcd.services.backend import Backend, Rejected, end_for, guarded
-from metadata.store.auth.rights import Need
+from metadata.store.auth.permissions import Need
 from metadata.store.errors import LoginRequired
 
 NEEDS: Final = {

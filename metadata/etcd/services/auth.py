@@ -13,7 +13,7 @@ from metadata.etcd.errors import OF_REASONS, PERMISSION_NOT_GIVEN, TOO_MANY_REQU
 from metadata.etcd.services.backend import Backend, Rejected, guarded
 from metadata.etcd.services.requests import end_of
 from metadata.etcd.users import permission_of
-from metadata.store.auth import changes, passwords, rights
+from metadata.store.auth import changes, passwords, permissions
 from metadata.store.auth.changes import MEMBER, ChangeAuth, Reason, User
 from metadata.store.errors import StoreError, Unavailable
 
@@ -38,7 +38,7 @@ class AuthService:
         backend = self._backend
 
         def current(call: Call, request: None) -> None:
-            found = backend.rights.describe(backend.actor(call), what, name)
+            found = backend.permissions.describe(backend.actor(call), what, name)
             self._reply(call, response, **fields(found))
 
         backend.confirmed(call, current, None)
@@ -57,7 +57,11 @@ class AuthService:
         """Whether authentication is enabled."""
         names = ("enabled", "authRevision")
         self._describe(
-            call, "Status", rights.STATUS, "", lambda found: dict(zip(names, found, strict=True))
+            call,
+            "Status",
+            permissions.STATUS,
+            "",
+            lambda found: dict(zip(names, found, strict=True)),
         )
 
     def authenticate(self, call: Call, request: Any) -> None:
@@ -142,12 +146,12 @@ class AuthService:
 
     def get_user(self, call: Call, request: Any) -> None:
         """The roles of a user."""
-        what = rights.ROLES_OF_USER
+        what = permissions.ROLES_OF_USER
         self._describe(call, "UserGet", what, request.name, lambda found: {"roles": found})
 
     def list_users(self, call: Call, request: Any) -> None:
         """The names of all users."""
-        self._describe(call, "UserList", rights.USERS, "", lambda found: {"users": found})
+        self._describe(call, "UserList", permissions.USERS, "", lambda found: {"users": found})
 
     # --- roles
 
@@ -180,8 +184,8 @@ class AuthService:
         def fields(grants: Any) -> dict[str, Any]:
             return {"perm": [permission_of(*each) for each in grants]}
 
-        self._describe(call, "RoleGet", rights.GRANTS_OF_ROLE, request.role, fields)
+        self._describe(call, "RoleGet", permissions.GRANTS_OF_ROLE, request.role, fields)
 
     def list_roles(self, call: Call, request: Any) -> None:
         """The names of all roles."""
-        self._describe(call, "RoleList", rights.ROLES, "", lambda found: {"roles": found})
+        self._describe(call, "RoleList", permissions.ROLES, "", lambda found: {"roles": found})

@@ -11,7 +11,7 @@ from metadata.etcd.call import UNAVAILABLE, Call, Serve, Status
 from metadata.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS, status_of
 from metadata.etcd.messages import ResponseHeader
 from metadata.store.auth.changes import Actor, User
-from metadata.store.auth.rights import Need
+from metadata.store.auth.permissions import Need
 from metadata.store.errors import Refused, StoreError
 from metadata.store.member import Member
 from metadata.store.operations import Operation
@@ -135,7 +135,7 @@ class Backend:
 
     def __init__(self, member: Member, cluster_id: str) -> None:
         self.member = member
-        self.auth, self.rights = member.machine.auth, member.machine.rights
+        self.auth, self.permissions = member.machine.auth, member.machine.permissions
         self.cluster_name = cluster_id
         self.cluster_id = etcd_cluster_id(cluster_id)
         self.member_id = self.id_of(member.me.node)
@@ -200,7 +200,7 @@ class Backend:
         then: Callable[[int, Any], None],
         size: int = 0,
     ) -> None:
-        """As `write`, with the rights of this actor."""
+        """As `write`, with the permissions of this actor."""
         self._refuse_if_full()
         if (refusal := self.alarms.refusal(operation)) is not None:
             raise Rejected(refusal)
@@ -228,7 +228,7 @@ class Backend:
         reads.confirm(current)
         waiting.begin(lambda: reads.forget(current), 0)
 
-    # --- rights: these raise Refused
+    # --- permissions: these raise Refused
 
     def actor(self, call: Call) -> User | None:
         """The user of a call: that of its token, or else of its certificate."""
@@ -242,12 +242,12 @@ class Backend:
     def admit(self, call: Call) -> None:
         """Check that the client has what the method needs."""
         if call.need is not Need.NOTHING:
-            self.rights.check(self.actor(call), call.need)
+            self.permissions.check(self.actor(call), call.need)
 
     def check_read(self, call: Call, key: bytes, end: bytes | None) -> None:
         """Check that the client may read a range now."""
         if self.auth.enabled:
-            self.rights.check_read(self.actor(call), key, end)
+            self.permissions.check_read(self.actor(call), key, end)
 
     @property
     def overloaded(self) -> bool:

@@ -120,7 +120,7 @@ class KeyService:
 
     def _read_only(self, respond: Respond, call: Call, operation: Operation) -> None:
         backend = self._backend
-        backend.rights.check_operation(backend.actor(call), operation, backend.keys.leases)
+        backend.permissions.check_operation(backend.actor(call), operation, backend.keys.leases)
         self._answer(call, respond, 0, perform(backend.keys, operation))
 
     def compact(self, call: Call, request: Any) -> None:

@@ -68,7 +68,7 @@ class LeaseService:
     def keep_alive(self, call: Call, request: Any) -> None:
         """Renew a lease."""
         backend = self._backend
-        backend.rights.check_renewal(backend.actor(call), request.ID, backend.keys.leases)
+        backend.permissions.check_renewal(backend.actor(call), request.ID, backend.keys.leases)
         if call.state is None:
             call.state = _KeepAlives(call, self._backend)
         call.state.renew(request.ID)
@@ -107,7 +107,7 @@ class LeaseService:
 
     def _check_listing(self, call: Call, listed: Iterable[int]) -> None:
         backend = self._backend
-        backend.rights.check_listing(backend.actor(call), listed, backend.keys.leases)
+        backend.permissions.check_listing(backend.actor(call), listed, backend.keys.leases)
 
     def list(self, call: Call, request: Any) -> None:
         """List the ids of all leases."""

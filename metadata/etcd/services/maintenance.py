@@ -32,7 +32,7 @@ from metadata.etcd.messages import (
 )
 from metadata.etcd.services.backend import Backend, Rejected, attempt
 from metadata.etcd.snapshots import saved
-from metadata.store.auth.rights import Need
+from metadata.store.auth.permissions import Need
 from metadata.store.snapshots import IDLE_US, OPEN_MAX
 from metadata.store.stale_snapshots import MAJORITY_US, WARNING, complete_state
 from metadata.store.state.rows import MODIFIED, Row
@@ -91,7 +91,7 @@ class MaintenanceService:
             call.reply(AlarmResponse(header=self._backend.header(), alarms=alarms))
 
         if request.action:
-            self._backend.rights.check(self._backend.actor(call), Need.ROOT)
+            self._backend.permissions.check(self._backend.actor(call), Need.ROOT)
         known = 0 <= request.action <= DEACTIVATE and 0 <= request.alarm <= CORRUPT_ALARM
         if not known or request.memberID > ID_MAX:
             raise Rejected(INVALID_ALARM)

@@ -65,7 +65,7 @@ class Waiting:
         key = key_of(self._name, lease or LEASE_MAX)
         refuse_invalid(Put(key, value, lease or LEASE_MAX))
         refuse_invalid(_withdrawal(key, LEASE_MAX))  # nobody could be told of its refusal
-        self._check_rights()
+        self._check_permissions()
         if lease:
             self._enter(lease, value)
             return
@@ -74,7 +74,7 @@ class Waiting:
             self._call, Grant(lease, TTL_SECONDS), lambda *granted: self._enter(lease, value)
         )
 
-    def _check_rights(self) -> None:
+    def _check_permissions(self) -> None:
         """Who waits reads the keys of the others. Raises Refused."""
         prefix = self._name + b"/"
         self._backend.check_read(self._call, prefix, prefix_end(prefix))
@@ -96,7 +96,7 @@ class Waiting:
         """Wait for the next older key, or end the wait if there is none."""
         if self._call.ended:
             return
-        self._check_rights()
+        self._check_permissions()
         older = read(self._backend.keys, before(self._name, self.created))[0]
         if older:
             self._forget = next_change(self._backend, self._call, older[0][KEY], None, self._look)

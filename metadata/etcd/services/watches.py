@@ -123,7 +123,8 @@ class WatchStream:
 
     def request(self, request: Any) -> None:
         """Handle one of the client's requests. Before the member has caught up, a watch from its
-        present revision would report old changes as new ones, and its rights may be outdated."""
+        present revision would report old changes as new ones, and its permissions may be
+        outdated."""
         if not self._early and not self._member.reads.is_catching_up():
             self._handle(request)
             return

@@ -103,8 +103,8 @@ _OF_TOPICS = (
         Scope.TOPIC,
         Pattern(f"({TOPIC_FOLDER})?", "a topic's folder, as `quorate topic restore --list` shows"),
         "The folder below `remote.log.storage.url` whose records a new topic begins with "
-        "(`quorate topic restore`). It can only be given when the topic is created, with the right "
-        "ALTER on the cluster.",
+        "(`quorate topic restore`). It can only be given when the topic is created, with the "
+        "permission ALTER on the cluster.",
         dynamic=True,
         kafka=False,
         copied=False,

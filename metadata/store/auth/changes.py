@@ -86,7 +86,7 @@ class User(NamedTuple):
 
 
 MEMBER: Final = True
-"""The actor of a member's own writes, and those of its program: they need no rights."""
+"""The actor of a member's own writes, and those of its program: they need no permissions."""
 Actor = User | Literal[True] | None
 """None: a client that has not logged in."""
 USER: Final = Struct(User, (("name", NAME), ("generation", Int(0)), ("relayed", BOOL)))

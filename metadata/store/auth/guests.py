@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from metadata.rpc import Answer, Handler, OnAnswer
 from metadata.store import errors
 from metadata.store.auth.changes import User
-from metadata.store.auth.rights import Need
+from metadata.store.auth.permissions import Need
 from metadata.store.errors import Refused, StoreError
 from metadata.store.member import Member
 from raftlog.errors import PeerFault
@@ -48,7 +48,7 @@ class GuestUsers:
     def __init__(self, member: Member, close: Callable[[int], None]) -> None:
         self._close = close
         self._member = member
-        self._auth, self._rights = member.machine.auth, member.machine.rights
+        self._auth, self._permissions = member.machine.auth, member.machine.permissions
         self._users: dict[int, User | None] = {}
 
     def connected(self, client: int, guest: Guest) -> None:
@@ -65,7 +65,7 @@ class GuestUsers:
 
     def guarded(self, serve: Handler, need: Need) -> Handler:
         """The handler, for those who have what it needs. It is `contained`."""
-        auth, check = self._auth, self._rights.check
+        auth, check = self._auth, self._permissions.check
 
         def guard(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
             try:
@@ -97,7 +97,8 @@ class GuestUsers:
     def allows(
         self, client: int, on_answer: OnAnswer, check: Callable[..., None], *arguments: Any
     ) -> bool:
-        """Whether the client passes a check of `Rights`. If not, the request is answered."""
+        """Whether the client passes a check of `KeyPermissions`. If not, the request is
+        answered."""
         try:
             check(self._users.get(client), *arguments)
         except Refused as error:

@@ -1,7 +1,7 @@
-"""The rights of a restarted member.
+"""The permissions of a restarted member.
 
 It has the users of its snapshot, and applies its log only when it hears from a leader. If that log
-changes users or roles, the member may have enforced other rights before. So it gives no stale
+changes users or roles, the member may have enforced other permissions before. So it gives no stale
 snapshot to clients until it has applied these changes again. The log is searched when a client
 first asks. Reads and watches wait until the member has caught up (`metadata.store.reads`).
 """

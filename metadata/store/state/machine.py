@@ -28,7 +28,7 @@ from metadata.store.auth.changes import (
     ChangeAuth,
     User,
 )
-from metadata.store.auth.rights import Need, Rights
+from metadata.store.auth.permissions import KeyPermissions, Need
 from metadata.store.auth.table import Auth, row_bytes
 from metadata.store.errors import InvalidRequest, LeaseExists, LeaseNotFound, Refused, TooLarge
 from metadata.store.operations import (
@@ -219,7 +219,7 @@ class StoreMachine:
         self.sessions = Sessions()
         self.members = Members()
         self.auth = Auth()
-        self.rights = Rights(self.auth)
+        self.permissions = KeyPermissions(self.auth)
         self.on_answer: OnAnswer = lambda session, number, answer: None
         """Called after every applied write."""
         self.on_lease: Callable[[int, bool], None] = lambda lease, granted: None
@@ -323,7 +323,7 @@ class StoreMachine:
         if not session and actor is None:
             actor = MEMBER
         try:
-            self.rights.check(actor, Need.LOGIN)
+            self.permissions.check(actor, Need.LOGIN)
             if session and isinstance(actor, User) and not actor.relayed:
                 self.sessions.check_owner(session, actor.name)
         except Refused as error:
@@ -334,7 +334,7 @@ class StoreMachine:
         value: Any
         try:
             if actor is not None:
-                self.rights.check_operation(actor, operation, self.keys.leases)
+                self.permissions.check_operation(actor, operation, self.keys.leases)
             if type(operation) is OpenSession:
                 owner = actor.name if isinstance(actor, User) else ""
                 value = self.sessions.open(number if self.level > LEVEL_MIN else None, owner)

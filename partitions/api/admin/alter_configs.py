@@ -18,7 +18,7 @@ from metadata.settings.delays import DELAY_TARGET
 from partitions.api.admin import tiering_as_settings
 from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.loggers import Config, alter_loggers, check_this_broker
-from partitions.api.admin.new_delay_topics import require_rights
+from partitions.api.admin.new_delay_topics import require_permissions
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext, guarded
 from partitions.api.framework.controller_calls import Items, fail
@@ -92,7 +92,7 @@ def _items(
                 continue
             _check(services, context, kind, name, replace=replace)
             if kind == ResourceKind.TOPIC:
-                require_rights(services, context, name, _given(resource.configs))
+                require_permissions(services, context, name, _given(resource.configs))
             subject = _subject(kind, name, resource.configs)
             if kind == ResourceKind.BROKER_LOGGER:
                 check_this_broker(services, name)

@@ -23,8 +23,8 @@ FORMER_SETTINGS = frozenset({REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 def describe(
     services: AdminServices, context: RequestContext, request: schema.DescribeHealthRequest
 ) -> schema.DescribeHealthResponse:
-    """Answer from what this broker knows, without asking another. Missing rights take away names
-    and details, but nothing that the verdict depends on."""
+    """Answer from what this broker knows, without asking another. Missing permissions take away
+    names and details, but nothing that the verdict depends on."""
     sees_details = services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     if not sees_details:
         services.access.require(context, Operation.DESCRIBE, CLUSTER)
@@ -77,7 +77,7 @@ def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealt
 
 
 def _remove_details(health: schema.DescribeHealthResponse) -> None:
-    more = "details take the right DESCRIBE_CONFIGS on the cluster"
+    more = "details take the permission DESCRIBE_CONFIGS on the cluster"
     health.warnings = [each for each in health.warnings if Cause(each.cause) in OF_LAYOUT]
     if health.faults:
         text = f"an unexpected exception was contained; {more}"

@@ -37,7 +37,7 @@ _ARGUMENTS: Final = tuple_of(
 )
 
 
-def require_rights(
+def require_permissions(
     services: BaseServices,
     context: RequestContext,
     topic: str,

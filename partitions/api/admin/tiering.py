@@ -104,7 +104,8 @@ def read_manifests(
 
 
 def _object_store(services: AdminServices, context: RequestContext) -> ObjectStore:
-    """The right is that of a restore: the object store may have the topics of other clusters."""
+    """The permission is that of a restore: the object store may have the topics of other
+    clusters."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     store = services.configs.stored()
     if store is None:
@@ -197,7 +198,7 @@ def _tiers(number: int, state: PartitionTiers) -> describe_tiers.PartitionTiers:
 def resume(
     services: AdminServices, context: RequestContext, request: resume_tiering.ResumeTieringRequest
 ) -> resume_tiering.ResumeTieringResponse:
-    """ResumeTiering. It deletes records, so it takes the right of DeleteRecords."""
+    """ResumeTiering. It deletes records, so it takes the permission of DeleteRecords."""
     topic, number = request.topic, request.partition
     services.access.require(context, Operation.DELETE, topic_resource(topic))
     if not services.configs.resume_tiering(topic, number, request.stop_id):

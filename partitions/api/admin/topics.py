@@ -18,7 +18,7 @@ from metadata.quorum.controller_operations import CREATE_PARTITIONS, CREATE_TOPI
 from metadata.settings import ConfigSource
 from metadata.settings.kinds import FILLING, state_of
 from metadata.settings.tiering import RESTORE_FROM
-from partitions.api.admin.new_delay_topics import require_rights
+from partitions.api.admin.new_delay_topics import require_permissions
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import (
@@ -76,7 +76,7 @@ def _check_create(
     if any(config.name == RESTORE_FROM and config.value for config in topic.configs):
         # It gives access to the records of every topic in the store.
         services.access.require(context, Operation.ALTER, CLUSTER)
-    require_rights(services, context, topic.name, [(c.name, c.value) for c in topic.configs])
+    require_permissions(services, context, topic.name, [(c.name, c.value) for c in topic.configs])
     if topic.assignments and (
         topic.num_partitions != BY_DEFAULT or topic.replication_factor != BY_DEFAULT
     ):

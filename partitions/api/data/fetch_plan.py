@@ -179,7 +179,7 @@ class FetchPlan:
 
     def refresh(self) -> None:
         """Find the replicas again: the leadership may have moved since the poll began, or returned
-        in a term that fences the client. The client may have lost the right to read, too."""
+        in a term that fences the client. The client may have lost the permission to read, too."""
         allowed: Topic | None = None
         for target in self.targets:
             if target.error is None and target.topic is not allowed:

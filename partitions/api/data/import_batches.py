@@ -114,7 +114,7 @@ def handle(
     services: DataServices, context: RequestContext, request: schema.ImportBatchesRequest
 ) -> Answer[schema.ImportBatchesResponse]:
     """Answer when everything is committed, or at the time-out. Without topics, it only checks the
-    right and the feature level."""
+    permission and the feature level."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     level = services.image().feature_level
     if not request.topics and not level:

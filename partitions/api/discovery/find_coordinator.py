@@ -51,7 +51,7 @@ def handle(
     resources = [_resource(name, request.key_type) for name in keys]
     operation = _operation(request.key_type)
     if not any(services.access.is_allowed(context, operation, each) for each in resources):
-        return _answer(services, context, request)  # nobody without rights creates the topic
+        return _answer(services, context, request)  # nobody without permissions creates the topic
     wait: CancellablePending[schema.FindCoordinatorResponse] = CancellablePending()
 
     def made() -> None:

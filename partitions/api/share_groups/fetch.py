@@ -231,7 +231,7 @@ def _acknowledge(
 class _Target:
     """A partition of the session."""
 
-    __slots__ = ("error", "led", "topic_partition", "replica")
+    __slots__ = ("error", "led", "replica", "topic_partition")
 
     def __init__(self, topic_partition: TopicIdPartition) -> None:
         self.topic_partition = topic_partition
@@ -274,7 +274,7 @@ class SharePlan:
         self.refresh()
 
     def refresh(self) -> None:
-        """Find the leaders again, and check the client's rights."""
+        """Find the leaders again, and check the client's permissions."""
         for target in self.targets:
             if target.error is not None:
                 continue

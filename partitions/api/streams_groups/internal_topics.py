@@ -36,8 +36,8 @@ class StreamsTopics:
         seen: MetadataImage,
         topics: Sequence[InternalTopic],
     ) -> str:
-        """Have the controller create these topics with the rights of the client. The result is what
-        to tell it: empty, or why some are not created.
+        """Have the controller create these topics with the permissions of the client. The result is
+        what to tell it: empty, or why some are not created.
 
         Their sizes follow from those of the source topics in `seen`, and stay for good. If a
         current image has other topics, the next heartbeat asks again."""

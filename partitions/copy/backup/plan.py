@@ -191,7 +191,7 @@ def _has_records(topics: Iterable[Topic], plan: RestorePlan) -> bool:
 
 def _name_omissions(plan: RestorePlan) -> None:
     """Name what the source had, and the recovery point has not. That is a difference if more
-    rights or a passphrase would have saved it."""
+    permissions or a passphrase would have saved it."""
     description, names = plan.description, {topic.name for topic in plan.description.topics}
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
     for text in (*description.omitted, *absent_topics):

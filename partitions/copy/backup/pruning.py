@@ -114,7 +114,7 @@ class _Prune:
         decided = decided.merged(news)
         has_work = old or self._log.damage or any(_doomed(spare, decided, kept))
         if has_work and not self._dry_run:
-            # Without the right to delete, this fails before any point counts as pruned.
+            # Without the permission to delete, this fails before any point counts as pruned.
             await repository.delete([layout.announcement_key(0)])
             await repository.mark_version()
             published = await self._log.publish(news)

@@ -191,7 +191,8 @@ class Repository:
                 await self.each(partial(delete_one, key, on_denied) for key in some)
 
     async def discard(self, keys: Iterable[str]) -> None:
-        """Try to remove objects that do no harm if they stay. A writer needs no right to delete."""
+        """Try to remove objects that do no harm if they stay. A writer needs no permission to
+        delete."""
         if self.network.now_s() < self._discards_from_s:
             return
         try:

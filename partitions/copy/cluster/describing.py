@@ -167,7 +167,7 @@ async def _with_doubts(
     client: Client, found: ClusterDescription, wanted: Callable[[str], bool], *, sees_groups: bool
 ) -> ClusterDescription:
     """Say what brokers may have left out of their lists. They list all groups for a user who may
-    describe the cluster, which is also the right to read the ACLs."""
+    describe the cluster, which is also the permission to read the ACLs."""
     is_restricted = NO_ACLS in found.omitted
     if is_restricted or await _hide_topics(client, found.acls, wanted):
         found = replace(found, omitted=[HIDDEN_TOPICS, *found.omitted])

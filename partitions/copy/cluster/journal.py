@@ -3,7 +3,7 @@
 A mirror changes only what it made, so it has to know that after any pause, and so has a second
 copier. It records a value before it writes it, beside the one that it replaces. Whatever the target
 has with another value is somebody else's. So a lost record only makes a mirror leave more alone.
-A process whose login lacks rights on the topic keeps its records in memory.
+A process whose login lacks permissions on the topic keeps its records in memory.
 
 A record's key is the JSON of [source cluster, section, key], and its value a list of texts.
 """
@@ -51,7 +51,8 @@ The empty key stays, so that this happens once."""
 
 DENIED: Final = (
     f"this user lacks CREATE, READ or WRITE on the topic {JOURNAL}, so ACLs, quotas and resets of "
-    "groups follow the source only while the mirror runs: grant these rights, and start it again"
+    "groups follow the source only while the mirror runs: grant these permissions, and start it "
+    "again"
 )
 REPLICAS: Final = 3
 _PARTITION: Final = TopicPartition(JOURNAL, 0)

@@ -52,7 +52,7 @@ class Waiting(NamedTuple):
 
 async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[DelayTopic]:
     """The delay topics whose settings the user may read. Of the `likely` topics and their usual
-    delay topics, the leaders are asked too, which only takes the right to describe them."""
+    delay topics, the leaders are asked too, which only takes the permission to describe them."""
     listed = {x.name: x for x in (await client.metadata()).topics if x.name and x.partitions}
     names = sorted(name for name in listed if not name.startswith("__"))
     keys = [DELAY_TARGET, DELAY_TARGET_ID, DELAY_MAX]

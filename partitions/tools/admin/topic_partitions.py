@@ -58,14 +58,14 @@ async def require_listed(client: Client, names: Iterable[str], listed: Container
 
 async def why_unlisted(client: Client, *names: str) -> Failed:
     """Brokers list only the topics that the user may describe. Asked by name, they say whether the
-    right or the topic is missing."""
+    permission or the topic is missing."""
     topics = (await client.metadata(names)).topics
     denied = [x.name or "" for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
     if denied:
         return Denied(
             f"you may not describe the topic {', '.join(denied)}, nor know whether it exists "
             "[TOPIC_AUTHORIZATION_FAILED]",
-            "that takes the right DESCRIBE on it",
+            "that takes the permission DESCRIBE on it",
         )
     new = {x.name for x in topics if x.partitions or x.error_code == ErrorCode.LEADER_NOT_AVAILABLE}
     if missing := [name for name in names if name not in new]:

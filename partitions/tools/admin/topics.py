@@ -152,8 +152,8 @@ async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, Cl
         raise ClientError.of(response.error_code)
     found: dict[str, ClientError | None] = dict.fromkeys(names)
     for topic in response.topics:
-        code, rights = topic.error_code, topic.topic_authorized_operations
-        if not code and rights >= 0 and not rights >> Operation.DELETE & 1:
+        code, permissions = topic.error_code, topic.topic_authorized_operations
+        if not code and permissions >= 0 and not permissions >> Operation.DELETE & 1:
             code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         if code and code != ErrorCode.LEADER_NOT_AVAILABLE:
             found[topic.name or ""] = ClientError.of(code)

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 CONSUMER_GROUP = "quorate-cli"
 """librdkafka wants a name, and asks for that group's coordinator. The group is never joined, and no
-offsets are committed under it, so the user needs no right to it."""
+offsets are committed under it, so the user needs no permission for it."""
 
 SUSPICIOUS_S = 1.0
 """After this time without an answer, look whether the broker wants TLS or a login."""

@@ -155,7 +155,8 @@ class RegistryClient:
         return self.ask(Entry, path)
 
     def by_id(self, number: int, subject: str | None = None) -> Entry:
-        """`subject` is where it probably is, which helps a registry to check the right to it."""
+        """`subject` is where it probably is, which helps a registry to check the permission for
+        it."""
         entry = self.ask(Entry, path_of("schemas", "ids", number, subject=subject))
         return msgspec.structs.replace(entry, id=number)
 

@@ -154,7 +154,7 @@ def _admin(broker: Broker, _: datetime) -> Open:
         )
 
 
-# --- rights
+# --- permissions
 
 
 def _authorizer(broker: Broker, _: datetime) -> Open:

@@ -9,17 +9,17 @@ import pytest
 
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.watches import WatchStream
+from metadata.store.auth.permissions import KeyPermissions
 from metadata.store.auth.restart import UnappliedUsers
-from metadata.store.auth.rights import Rights
 from metadata.store.state.machine import StoreMachine
 from metadata.store.state.sessions import Sessions
-from tests.metadata.security import test_rights as rights
+from tests.metadata.security import test_permissions as permissions
 from tests.metadata.security import test_services as services
 
-_limited, _open = Rights._limited, Sessions.open
+_limited, _open = KeyPermissions._limited, Sessions.open
 
 
-def without_generation(self: Rights, actor: Any) -> Any:
+def without_generation(self: KeyPermissions, actor: Any) -> Any:
     return _limited(self, actor._replace(generation=0) if isinstance(actor, tuple) else actor)
 
 
@@ -44,7 +44,7 @@ MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
         anonymous_as_member,
         BEHIND,
     ),
-    "rights are checked before a member is current": (
+    "permissions are checked before a member is current": (
         Backend,
         "confirmed",
         checked_before_the_wait,
@@ -56,35 +56,35 @@ MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
         lambda *_: False,
         restarted,
     ),
-    "a watch keeps its rights": (
+    "a watch keeps its permissions": (
         WatchStream,
         "_refusal",
         lambda *_: "",
-        services.test_watches_and_waits_end_with_the_rights,
+        services.test_watches_and_waits_end_with_the_permissions,
     ),
     "a login outlives its password": (
-        Rights,
+        KeyPermissions,
         "_limited",
         without_generation,
-        rights.test_a_login_ends_with_its_password_or_its_user,
+        permissions.test_a_login_ends_with_its_password_or_its_user,
     ),
     "a lease is anybody's": (
-        Rights,
+        KeyPermissions,
         "_check_lease",
         lambda *_: None,
-        rights.test_a_lease_is_used_only_by_who_may_write_its_keys,
+        permissions.test_a_lease_is_used_only_by_who_may_write_its_keys,
     ),
     "a session is anybody's": (
         Sessions,
         "check_owner",
         lambda *_: None,
-        rights.test_a_session_belongs_to_its_user,
+        permissions.test_a_session_belongs_to_its_user,
     ),
     "ids of sessions are counted": (
         Sessions,
         "open",
         lambda self, *_: _open(self, 0),
-        rights.test_the_id_of_a_session_depends_on_what_its_client_has_drawn,
+        permissions.test_the_id_of_a_session_depends_on_what_its_client_has_drawn,
     ),
 }
 

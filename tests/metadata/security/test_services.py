@@ -99,7 +99,7 @@ def test_a_member_that_is_behind_waits_for_a_new_token() -> None:
     assert store.request(b"0" + token, "Range", key=b"alice/1") == INVALID_TOKEN
 
 
-def test_watches_and_waits_end_with_the_rights() -> None:
+def test_watches_and_waits_end_with_the_permissions() -> None:
     store = Secured()
     token = store.token("alice")
     assert store.request(token, "Lock", name=b"bob") == DENIED

@@ -17,7 +17,7 @@ from metadata.etcd.gateway.connection import GatewayConnection
 from metadata.etcd.services import backend
 from metadata.store import lessor, member, service
 from metadata.store.auth import logins, passwords
-from metadata.store.auth.rights import Rights
+from metadata.store.auth.permissions import KeyPermissions
 from metadata.store.client_session import Session
 from metadata.store.errors import NoSpace, OutcomeUnknown, encode
 from metadata.store.operations import Grant, Put, Range
@@ -80,11 +80,11 @@ def test_a_write_whose_response_fails_is_not_called_unwritten(monkeypatch: Any) 
     assert store.members[1].status().warnings == ()
 
 
-def test_a_fault_in_a_check_of_rights_or_a_login_denies(monkeypatch: Any) -> None:
+def test_a_fault_in_a_check_of_permissions_or_a_login_denies(monkeypatch: Any) -> None:
     store = Secured()
     store.change(Put(b"alice/a", b"1"))
     token, client = store.token("alice"), Client(store, store.first).login("alice")
-    monkeypatch.setattr(Rights, "check_read", bug)
+    monkeypatch.setattr(KeyPermissions, "check_read", bug)
     monkeypatch.setattr(logins, "is_right", bug)
     with watching(expected="request") as seen:
         assert store.request(token, "Range", key=b"alice/a") == FAILED.text
@@ -106,7 +106,7 @@ def test_a_fault_in_a_check_of_rights_or_a_login_denies(monkeypatch: Any) -> Non
         ("read", [list(Range(b"a", b"")), None], Keyspace, "batches"),
         ("keep_alive", 1, service, "_left"),
         ("leases", 0, service, "_left"),
-        ("describe_auth", [0, ""], Rights, "describe"),
+        ("describe_auth", [0, ""], KeyPermissions, "describe"),
         ("snapshot", False, service.Snapshots, "begin"),
         ("changes", 1, service, "_parts"),
     ],

@@ -337,7 +337,7 @@ class Denying(AllowAll):
 
 
 class AllowNothing(AllowAll):
-    """For a client without rights."""
+    """For a client without permissions."""
 
     has_acls = True
 

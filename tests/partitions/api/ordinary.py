@@ -8,7 +8,7 @@ from typing import Any
 from metadata.quorum.description import QuorumView
 from metadata.settings.kinds import FILLING
 from partitions.api import APIS, BY_KEY, ControllerReply, ItemOutcome, ProducerIdReply, QuorumReply
-from partitions.api.rights import DELEGATION_TOKENS, SHARE_GROUP_STATES
+from partitions.api.permissions import DELEGATION_TOKENS, SHARE_GROUP_STATES
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome, EpochEnd, TrimOutcome
 from partitions.security import ANONYMOUS, AclAuthorizer

@@ -104,7 +104,7 @@ def calls(action: Callable[[], object]) -> int:
 def test_the_same_item_many_times_costs_and_gets_no_more_than_in_proportion(
     api: Api, version: int, many: Path
 ) -> None:
-    """Topic and group `t` exist; a long name is only refused, and so is who has no rights."""
+    """Topic and group `t` exist; a long name is only refused, and so is who has no permissions."""
     note = Change(OffsetKey("t", "t", 0), CommittedOffset(5, 3, "x" * 4000, 1_000))
     services, _ = coordinating(group_record("t"), record(note), topic_partitions=PARTITIONS)
     (topic_id, _), *_ = services.replicas

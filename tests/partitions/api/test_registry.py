@@ -15,7 +15,12 @@ from partitions.api import (
     ProducerIdReply,
 )
 from partitions.api.framework.authorization import REFUSALS
-from partitions.api.rights import DELEGATION_TOKENS, RIGHTS, SHARE_GROUP_STATES, Right
+from partitions.api.permissions import (
+    DELEGATION_TOKENS,
+    PERMISSIONS,
+    SHARE_GROUP_STATES,
+    NeededPermission,
+)
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import AllowAll, Caller, Operation, Resource, ResourceKind
 from raftlog.boundary import watching
@@ -188,24 +193,24 @@ def test_after_a_bug_only_a_read_is_answered(api: Api) -> None:
 
 
 class Asked(AllowAll):
-    """Which rights the handlers ask for."""
+    """Which permissions the handlers ask for."""
 
     has_acls = True
 
     def __init__(self) -> None:
-        self.rights: set[Right] = set()
+        self.permissions: set[NeededPermission] = set()
 
     def authorize(self, caller: Caller, operation: Operation, resource: Resource) -> bool:
-        self.rights.add((operation, resource.kind))
+        self.permissions.add((operation, resource.kind))
         return True
 
     def authorize_any(self, caller: Caller, operation: Operation, kind: ResourceKind) -> bool:
-        self.rights.add((operation, kind))
+        self.permissions.add((operation, kind))
         return True
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name.lower())
-def test_every_api_asks_for_its_rights(api: Api) -> None:
+def test_every_api_asks_for_its_permissions(api: Api) -> None:
     services, topic_id = broker()
     asked = services.authorizer = Asked()
     client = Client(services)
@@ -214,14 +219,14 @@ def test_every_api_asks_for_its_rights(api: Api) -> None:
         body.include_authorized_operations = False  # which asks for all there are
     client.send(api.key, api.last, body)
     complete(services)
-    needed = set(RIGHTS[api.key])
-    assert bool(asked.rights) == bool(needed)
-    assert api.key == 75 or asked.rights <= needed
+    needed = set(PERMISSIONS[api.key])
+    assert bool(asked.permissions) == bool(needed)
+    assert api.key == 75 or asked.permissions <= needed
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name.lower())
-def test_who_has_no_rights_is_told_nothing(api: Api) -> None:
-    """Without rights everything is refused, and nothing changes."""
+def test_who_has_no_permissions_is_told_nothing(api: Api) -> None:
+    """Without permissions everything is refused, and nothing changes."""
     services, topic_id = broker()
     services.authorizer = AllowNothing()
     before = [list(replica.batches) for replica in services.replicas.values()]

@@ -44,7 +44,7 @@ async def show(site, client):
     await site.sleep(SECOND_US)
 
 
-def test_a_user_without_rights_is_told_that_topics_may_be_hidden():
+def test_a_user_without_permissions_is_told_that_topics_may_be_hidden():
     site = Site(settings=ACLS)
     assert describing.HIDDEN_TOPICS in site.run(site.backup()).description.omitted
 
@@ -98,7 +98,7 @@ def test_a_mirror_counts_a_hidden_topic_as_stopped_until_it_is_shown(site):
         ([(3, "*", 2), (4, "kafka-cluster", 2)], "groups may be hidden"),
     ],
 )
-def test_a_missing_right_is_a_named_difference_and_the_rest_is_copied(site, denied, named):
+def test_a_missing_permission_is_a_named_difference_and_the_rest_is_copied(site, denied, named):
     acls = [
         wire.create_acls.AclCreation(
             **DENY_ALL | {"resource_type": kind, "operation": operation},

@@ -200,7 +200,7 @@ def test_a_mirror_without_a_journal_is_continued():
 
 
 @pytest.mark.parametrize("denied", ["ALL", "CREATE", "READ", "WRITE", "DESCRIBE_CONFIGS"])
-def test_a_login_without_rights_on_the_journal_goes_on(denied):
+def test_a_login_without_permissions_on_the_journal_goes_on(denied):
     pair = Standby(SECURE | {"super.users": "User:other"})
     pair.run(topics.delete(pair.new, JOURNAL))
     pair.deny_in_target(JOURNAL, Operation[denied])

@@ -402,7 +402,7 @@ def test_the_brokers_budget_counts_what_is_unsent(services: FakeServices) -> Non
 # --- faults
 
 
-def test_an_exception_in_a_check_of_rights_denies(
+def test_an_exception_in_a_check_of_permissions_denies(
     services: FakeServices, replica: FakeReplica
 ) -> None:
     services.access.authorizer = None

@@ -1,4 +1,4 @@
-"""Brokers need no rights among themselves, and ACLs made through one broker apply on all."""
+"""Brokers need no permissions among themselves, and ACLs made through one broker apply on all."""
 
 from __future__ import annotations
 

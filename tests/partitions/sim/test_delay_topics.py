@@ -387,7 +387,7 @@ def test_a_topic_takes_no_records_between_the_check_and_the_change() -> None:
 
 
 @pytest.mark.parametrize(("operation", "topic"), [(Operation.READ, "x"), (Operation.WRITE, "t")])
-def test_naming_a_target_needs_rights_on_both_topics(monkeypatch, operation, topic) -> None:
+def test_naming_a_target_needs_permissions_on_both_topics(monkeypatch, operation, topic) -> None:
     scene = Scene()
     denied = (operation, topic_resource(topic))
     monkeypatch.setattr(AllowAll, "authorize", lambda self, who, *asked: asked != denied)

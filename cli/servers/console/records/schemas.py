@@ -33,7 +33,7 @@ from partitions.tools.registry_client.serdes import (
 )
 
 KEPT_S: Final = 60.0
-"""A user's schemas are asked for again after this time, and so is the right to them."""
+"""A user's schemas are asked for again after this time, and so is the permission for them."""
 DECODED_BYTES_MAX: Final = 2 * 1024 * 1024
 _NAMES: Final = {"AVRO": "Avro", "PROTOBUF": "Protobuf", "JSON": "JSON Schema"}
 

@@ -33,9 +33,10 @@ def _broker(health: Health, broker: str) -> dict[str, Any]:
 
 @routes.page("/brokers/{broker}", "broker.html", when_down=True)
 async def replicas(visit: Visit, broker: str) -> Data:
-    """Its replicas of the topics that the user may describe. Sizes and plots need more rights."""
+    """Its replicas of the topics that the user may describe. Sizes and plots need more
+    permissions."""
     health = await visit.health()
-    about, sees_all = _broker(health, broker), Operation.DESCRIBE in health.rights
+    about, sees_all = _broker(health, broker), Operation.DESCRIBE in health.permissions
     node, disk, sizes = about["id"], dict[str, Any](), dict[tuple[str, int], int]()
     if sees_all and about["up"]:
         work = partial(_disk, visit.client, node, health.addresses[node])

@@ -79,14 +79,14 @@ async def control(visit: Visit, broker: str, command: str) -> Done:
     if dev is None or command not in COMMANDS or broker not in map(str, await dev.states()):
         raise Refused("Only the brokers of `quorate dev` can be stopped and started here.", 404)
     if not _may_stop(visit, await visit.health()):
-        raise Refused("This needs the right to alter the cluster.", 403)
+        raise Refused("This needs permission to alter the cluster.", 403)
     if not await dev.send(command, int(broker)):
         raise Refused("`quorate dev` does not respond.", 503)
     return Done(f"Broker {broker} {_DONE[command]}.", "/consensus")
 
 
 def _may_stop(visit: Visit, health: Health) -> bool:
-    return not visit.site.logins.required or Operation.ALTER in health.rights
+    return not visit.site.logins.required or Operation.ALTER in health.permissions
 
 
 def _unlisted(node: int) -> dict[str, Any]:

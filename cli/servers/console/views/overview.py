@@ -32,7 +32,7 @@ async def status(visit: Visit) -> Data:
 async def overview(visit: Visit) -> Data:
     """Users who may not describe the cluster see the sums of their own topics."""
     health, disks = await visit.health(), dict[int, dict[str, Any]]()
-    summary, sees_all = health.summary, Operation.DESCRIBE in health.rights
+    summary, sees_all = health.summary, Operation.DESCRIBE in health.permissions
 
     async def ask_for_disks() -> None:
         up = {row["id"]: health.addresses[row["id"]] for row in brokers(health) if row["up"]}

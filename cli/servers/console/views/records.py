@@ -216,7 +216,7 @@ async def fetch(
     return await records.fetch(client, partition, offset, max_bytes=size, committed=committed)
 
 
-def _refuse_without_right(topic: str, failures: Mapping[int, ClientError]) -> None:
+def _refuse_without_permission(topic: str, failures: Mapping[int, ClientError]) -> None:
     if any(each.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in failures.values()):
         raise Refused(f"You may not read the topic {topic}.", 403)
 
@@ -243,7 +243,7 @@ async def _listing(visit: Visit, topic: str) -> Data:
         passed, spans = sum(recent[n].low - spans[n].low for n in spans), recent
     found, scan, undecoded = await search.step(spans)
     failures = search.failures | scan.failures
-    _refuse_without_right(topic, failures)
+    _refuse_without_permission(topic, failures)
     spans = {n: span for n, span in (spans | scan.spans).items() if span.size or is_live}
     kept, left = _cursors.setdefault(visit.user, {}), Cursor(total, spans, unknown)
     return {
@@ -327,7 +327,7 @@ async def _one(visit: Visit, topic: str, partition: str, offset: str) -> Found:
     scan = search.scan({number: span}, Wanted(Filter(), hidden=True, whole=True))
     for found in await scan.step(1, STEP_S, {}):
         return found
-    _refuse_without_right(topic, scan.failures)
+    _refuse_without_permission(topic, scan.failures)
     for error in scan.failures.values():
         raise error
     why = "it is not written yet" if at >= end else "retention or compaction has removed it"

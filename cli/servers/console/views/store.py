@@ -124,7 +124,7 @@ async def _ports(client: Client) -> Ports:
 
 def _tls(visit: Visit, stack: ExitStack) -> Tls:
     """The console's TLS for the brokers. Users who log in do not get its certificate, since the
-    store would grant them the rights of its name."""
+    store would grant them the permissions of its name."""
     settings = dict(visit.target.client_settings)
 
     def file(pem: str) -> str:

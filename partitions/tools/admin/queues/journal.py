@@ -36,14 +36,14 @@ _TAKEN_OVER: Final = (
 )
 
 
-def journal_right(topic: str) -> str:
-    """Name the right that the journal of this dead-letter topic takes."""
+def journal_permission(topic: str) -> str:
+    """Name the permission that the journal of this dead-letter topic takes."""
     return f"READ on the groups with the prefix {REPLAY_GROUP}{topic}"
 
 
 def _denied(topic: str) -> Denied:
     return Denied(
-        f"to remember which dead letters it has sent, a replay needs {journal_right(topic)}"
+        f"to remember which dead letters it has sent, a replay needs {journal_permission(topic)}"
     )
 
 

@@ -4,7 +4,7 @@ The journal gets a batch's producer id and sequence before the batch is sent. Th
 that batch again, and the broker drops it if it has it. A transaction would not do: share groups get
 aborted records too, unless they are set up otherwise.
 
-A user without the right to the journal only has trims to remember by. Such a replay sends a
+A user without the permission for the journal only has trims to remember by. Such a replay sends a
 partition's dead letters in order, and ends at the first that stays.
 """
 
@@ -21,7 +21,7 @@ from partitions.client.routing import ANY
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.queues.journal import Journal, journal_right, unsent_dead_letters
+from partitions.tools.admin.queues.journal import Journal, journal_permission, unsent_dead_letters
 from partitions.tools.admin.queues.lookup import Queue
 from partitions.tools.admin.queues.origins import Origins, OutOfReach, Return, Stays, read_page
 from partitions.tools.admin.queues.unsent import POSTPONED_MAX, Intent, Unsent
@@ -60,8 +60,8 @@ class Outcome:
     """These are the first NAMED_MAX dead letters that stay."""
     not_deleted: str = ""
     """Why dead letters that were sent are still stored. They are not sent again."""
-    missing_right: str = ""
-    """The replay has no journal, because the user lacks this right."""
+    missing_permission: str = ""
+    """The replay has no journal, because the user lacks this permission."""
     is_complete: bool = True
 
     def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:
@@ -75,10 +75,10 @@ class Outcome:
             yield f"{self.stayed:,} dead letters stay in all"
         if self.not_deleted:
             yield f"dead letters that were sent are marked so, but not deleted: {self.not_deleted}"
-        if self.missing_right:
+        if self.missing_permission:
             yield (
-                f"without {self.missing_right}, a dead letter that stays holds up the later ones, "
-                "and those that an earlier replay has sent but not deleted are sent again"
+                f"without {self.missing_permission}, a dead letter that stays holds up the later "
+                "ones, and those that an earlier replay has sent but not deleted are sent again"
             )
 
 
@@ -141,7 +141,7 @@ class Replay:
         try:
             await self._journal.open()
         except Denied:
-            self._journal, self.outcome.missing_right = None, journal_right(self._topic)
+            self._journal, self.outcome.missing_permission = None, journal_permission(self._topic)
 
     async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
         """Repeat the batches at which earlier replays have ended, or postpone them."""
@@ -206,7 +206,7 @@ class Replay:
         return last >= intent.sequence
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
-        at, in_order = 0, bool(self.outcome.missing_right)
+        at, in_order = 0, bool(self.outcome.missing_permission)
         while (at := unsent.first_from(at)) < unsent.end:
             if in_order:
                 if at > unsent.bounds[0]:
@@ -233,7 +233,7 @@ class Replay:
                 await self._send(source, unsent, batch)
 
     async def _send(self, source: TopicPartition, unsent: Unsent, batch: list[Return]) -> None:
-        if self.outcome.missing_right:
+        if self.outcome.missing_permission:
             # No trim could delete what is behind a dead letter that stays.
             batch = _leading(batch, unsent)
             if not batch:
@@ -328,7 +328,7 @@ class Replay:
                 is_denied = result.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED
                 raise (Denied if is_denied else Failed)(
                     f"dead letters cannot be deleted from {self._topic}: {told(result)}",
-                    f"a replay needs DELETE on this topic, or {self.outcome.missing_right}",
+                    f"a replay needs DELETE on this topic, or {self.outcome.missing_permission}",
                 )
             self.outcome.not_deleted = told(result)
         elif self._journal and len(unsent.bounds) == 1 and not unsent.postponed:

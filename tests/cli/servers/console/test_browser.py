@@ -165,7 +165,7 @@ def test_a_foreign_page_or_name_achieves_nothing(dev, browser) -> None:
         assert connection.getresponse().status == 421
 
 
-def test_a_user_without_rights(tmp_path, browser) -> None:
+def test_a_user_without_permissions(tmp_path, browser) -> None:
     def log_in(name: str, password: str) -> None:
         browser.type("[name=name]", name)
         browser.type("[name=password]", password + ENTER)

@@ -1,4 +1,4 @@
-"""The REST API on simulated brokers: routes, Confluent's codes, refusals, rights."""
+"""The REST API on simulated brokers: routes, Confluent's codes, refusals, permissions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import trio
 
-from cli.servers.registry import app, rights, serving
+from cli.servers.registry import app, permissions, serving
 from partitions import wire
 from partitions.client import CONTROLLER
 from partitions.registry import changes, checks, formats
@@ -268,7 +268,7 @@ async def allow(rest: Rest, topic: str, operation: int) -> None:
     )
     client = logins_of(rest.cluster).own()
     await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
-    await client.network.sleep(rights.KEPT_S + 1)
+    await client.network.sleep(permissions.KEPT_S + 1)
 
 
 @pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])
@@ -431,7 +431,7 @@ async def test_an_alias_stands_for_its_subject(rest: Rest) -> None:
 
 
 @pytest.mark.parametrize("rest", [SECURE], indirect=True, ids=["secure"])
-async def test_an_alias_gives_no_rights(rest: Rest) -> None:
+async def test_an_alias_gives_no_permissions(rest: Rest) -> None:
     admin, alice = (Rest(rest.api, rest.cluster, name) for name in ("admin", "alice"))
     await admin.register(":.eu:pay-value", record("x"))
     await admin("PUT /config/orders-value", {"alias": ":.eu:pay-value"})

@@ -353,7 +353,7 @@ def test_reading_needs_permission(services: FakeServices, replica: FakeReplica) 
     assert len(part.records) == 0
 
 
-def test_a_right_lost_while_waiting(services: FakeServices, replica: FakeReplica) -> None:
+def test_a_permission_lost_while_waiting(services: FakeServices, replica: FakeReplica) -> None:
     client = Client(services)
     client.send(1, 12, fetch(("t", 0, 0)))
     services.authorizer = Denying((Operation.READ, "t"))

@@ -248,7 +248,7 @@ def test_too_many_sessions() -> None:
     ("name", "error"),
     [(GROUP, ErrorCode.GROUP_AUTHORIZATION_FAILED), ("t", ErrorCode.TOPIC_AUTHORIZATION_FAILED)],
 )
-def test_rights(name: str, error: ErrorCode) -> None:
+def test_permissions(name: str, error: ErrorCode) -> None:
     services, _ = sharing()
     services.authorizer = Denying((Operation.READ, name))
     member = Member(services, "a", 1)

@@ -118,7 +118,7 @@ def test_internal_topics_are_not_sized_by_an_outdated_image() -> None:
     assert [topic["partitions"] for topic in created(services)] == [5]
 
 
-def test_the_client_needs_the_right_to_create_topics() -> None:
+def test_the_client_needs_the_permission_to_create_topics() -> None:
     services = running()
     denied = [(Operation.CREATE, name) for name in ("kafka-cluster", "counts")]
     services.authorizer = Denying(*denied)

@@ -34,7 +34,7 @@ from tests.cli.conftest import send_commands_to
 
 DEAD = "dlq.orders"
 COPIES = "errors.deadletterqueue.copy.record.enable"
-JOURNAL_RIGHT = f"READ on the groups with the prefix quorate-replay.{DEAD}"
+JOURNAL_PERMISSION = f"READ on the groups with the prefix quorate-replay.{DEAD}"
 QUEUE = Queue("orders", "orders", "workers", DEAD)
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -284,11 +284,11 @@ def test_a_journal_with_a_hidden_page_sends_nothing_again(shop, monkeypatch):
     shop.replay()
     shop.deny(ResourceKind.GROUP, f"quorate-replay.{DEAD}:")
     result = shop.quorate("queue", "dead-letters", "orders", "--replay")
-    assert result.code and JOURNAL_RIGHT in result.err
+    assert result.code and JOURNAL_PERMISSION in result.err
     assert len(shop.read("orders")) == 7 and shop.listed("queue") == [("orders",)]
 
 
-def test_rights_on_topics_are_enough_for_the_named_queue(shop):
+def test_permissions_on_topics_are_enough_for_the_named_queue(shop):
     shop.reject("orders", Record(value=b"first"))
     for prefix in ("workers", "orders", "quorate-replay."):
         shop.deny(ResourceKind.GROUP, prefix)
@@ -296,7 +296,7 @@ def test_rights_on_topics_are_enough_for_the_named_queue(shop):
     shop.write(DEAD, *[dead_letter(topic, b"x") for topic in (b"orders", b"payroll", b"orders")])
     sent, [reason] = shop.replay()
     assert sent == {"orders": 1} and "DESCRIBE_CONFIGS" in reason
-    assert JOURNAL_RIGHT in shop.quorate("queue", "dead-letters", "orders", "--replay").err
+    assert JOURNAL_PERMISSION in shop.quorate("queue", "dead-letters", "orders", "--replay").err
     assert [len(shop.read(x)) for x in ("orders", "payroll", DEAD)] == [3, 0, 2]
 
 
@@ -313,7 +313,7 @@ def test_without_a_journal_only_what_can_be_deleted_is_sent(shop):
     assert result.code and "needs DELETE" in result.err and len(shop.read("refunds")) == 2
 
 
-def test_a_replay_that_may_write_nowhere_names_the_right(shop):
+def test_a_replay_that_may_write_nowhere_names_the_permission(shop):
     shop.reject("orders", Record(value=b"first"))
     shop.deny(ResourceKind.CLUSTER, "kafka-cluster", Operation.IDEMPOTENT_WRITE, pattern=3)
     shop.deny(ResourceKind.TOPIC, "*", Operation.WRITE, pattern=3)

@@ -174,7 +174,7 @@ def test_a_partition_without_a_manifest_fails_the_command_and_not_the_others(
     assert says in result.err and read(simulated, "t", FIRST, FIRST + 1) == [(FIRST, FIRST)]
 
 
-def test_clients_name_only_topics_folders_and_need_the_right(ask, simulated, lost):
+def test_clients_name_only_topics_folders_and_need_the_permission(ask, simulated, lost):
     folder = ask("topic restore --list")[0]["folder"]
     for name, keys in (("..", []), (f"{folder}/0", []), (folder, ["../0"]), (folder, ["0"] * 33)):
         with pytest.raises(ClientError, match="INVALID_REQUEST"):
@@ -195,7 +195,7 @@ def test_clients_name_only_topics_folders_and_need_the_right(ask, simulated, los
             cluster.run(work)
 
 
-def test_to_resume_takes_the_right_to_delete_records(simulated):
+def test_to_resume_takes_the_permission_to_delete_records(simulated):
     rules = {AUTHORIZER: STANDARD, "allow.everyone.if.no.acl.found": "true"}
     cluster = SimCluster(3, nodes=1, settings=SETTINGS | rules)
     cluster.start()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.interop.comparison.families.admin import cluster, rights, security, settings, topics
+from tests.interop.comparison.families.admin import cluster, permissions, security, settings, topics
 
 FAMILIES = (
     topics.FAMILY,
@@ -10,5 +10,5 @@ FAMILIES = (
     settings.OF_THE_BROKER,
     cluster.FAMILY,
     security.FAMILY,
-    rights.FAMILY,
+    permissions.FAMILY,
 )

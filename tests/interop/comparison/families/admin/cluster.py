@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from partitions.api.rights import DELEGATION_TOKENS
+from partitions.api.permissions import DELEGATION_TOKENS
 from partitions.client.cluster import QUORUM_TOPIC
 from partitions.wire import ApiKey
 from tests.interop.comparison.client import Client

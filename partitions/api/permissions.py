@@ -9,7 +9,7 @@ from partitions.security import Operation as Op
 from partitions.security import ResourceKind as Kind
 from partitions.wire import ApiKey
 
-Right = tuple[Op, Kind]
+NeededPermission = tuple[Op, Kind]
 
 DELEGATION_TOKENS: Final = (
     ApiKey.CREATE_DELEGATION_TOKEN,
@@ -25,7 +25,7 @@ SHARE_GROUP_STATES: Final = (
     ApiKey.READ_SHARE_GROUP_STATE_SUMMARY,
 )
 
-RIGHTS: Final[Mapping[ApiKey, tuple[Right, ...]]] = {
+PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
     ApiKey.PRODUCE: ((Op.WRITE, Kind.TOPIC), (Op.WRITE, Kind.TRANSACTIONAL_ID)),
     ApiKey.FETCH: ((Op.READ, Kind.TOPIC),),
     ApiKey.LIST_OFFSETS: ((Op.DESCRIBE, Kind.TOPIC),),

@@ -45,7 +45,7 @@ class Need(Enum):
         self.bits = sum(1 << _OPERATIONS[each] for each in operations)
 
 
-class Rights:
+class SubjectPermissions:
     """The brokers' recent answers. Without logins, everybody may do everything."""
 
     def __init__(self, own_topic: str) -> None:
@@ -69,7 +69,7 @@ class Rights:
             )
 
     async def allowed(self, user: User, need: Need, subjects: Iterable[str]) -> list[str]:
-        """Those of the subjects that the user has this right on."""
+        """Those of the subjects that the user has this permission on."""
         if user.login is None:
             return list(subjects)
         topics = {subject: self.topic_of(subject) for subject in subjects}

@@ -1,4 +1,4 @@
-"""A client that has only some rights on a topic and a group, which may not exist."""
+"""A client that has only some permissions on a topic and a group, which may not exist."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, _, DESCRIBE_CONFIGS, ALTER_CONFIGS
 OPERATIONS = (READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS)
 
 
-def some_rights(random: Random, client: Client) -> None:
+def some_permissions(random: Random, client: Client) -> None:
     topics, group = [client.topic("a"), offsets.missing_topic(client)], client.name("g")
     offsets.commit(random, client, group, topics[:1])
     acls = []
@@ -100,4 +100,4 @@ def _of_group(group: str, topic: Topic) -> list[tuple[ApiKey, dict]]:
     ]
 
 
-FAMILY = Family("rights", [some_rights], [], seeds=80)
+FAMILY = Family("rights", [some_permissions], [], seeds=80)

@@ -1,5 +1,5 @@
-"""A client without rights learns nothing: a broker with topics, groups and transactions answers it
-like one that has none, whatever it asks."""
+"""A client without permissions learns nothing: a broker with topics, groups and transactions
+answers it like one that has none, whatever it asks."""
 
 from __future__ import annotations
 

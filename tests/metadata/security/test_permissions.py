@@ -1,4 +1,4 @@
-"""Users, roles and rights in the replicated state."""
+"""Users, roles and permissions in the replicated state."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from metadata.etcd import snapshots as etcd_files
 from metadata.store import errors
 from metadata.store.auth import changes, table
 from metadata.store.auth.changes import MEMBER, Actor, AddToken, ChangeAuth, User
-from metadata.store.auth.rights import Ranges
+from metadata.store.auth.permissions import Ranges
 from metadata.store.errors import InvalidRequest, LoginRequired, PermissionDenied, SessionExpired
 from metadata.store.operations import (
     EQUAL,
@@ -90,7 +90,7 @@ def test_ranges_cover_what_their_keys_do(granted: list[Any], wanted: Any) -> Non
     assert Ranges(granted).covers(*wanted) == (keys(*wanted) <= covered)
 
 
-def test_a_write_needs_the_rights_for_all_its_parts() -> None:
+def test_a_write_needs_the_permissions_for_all_its_parts() -> None:
     machine, mine, theirs = secured(), b"alice/1", b"bob/1"
     writes = ChangeAuth(changes.GRANT_PERMISSION, role="alice", key=b"w", access=changes.WRITE)
     machine.do(ROOT, writes)
@@ -130,13 +130,13 @@ def test_a_lease_is_used_only_by_who_may_write_its_keys() -> None:
 
 def test_a_keep_alive_in_the_middle_of_a_write_changes_no_later_check() -> None:
     state = secured().state
-    rights, leases = state.rights, state.keys.leases
+    permissions, leases = state.permissions, state.keys.leases
     leases.grant(1, 9)
-    rights.check_operation(BOB, Put(b"bob/1", b"", 1), leases)
-    rights.check_renewal(ALICE, 1, leases)
+    permissions.check_operation(BOB, Put(b"bob/1", b"", 1), leases)
+    permissions.check_renewal(ALICE, 1, leases)
     leases.move(b"bob/1", 0, 1)
     with pytest.raises(PermissionDenied):
-        rights.check_operation(ALICE, Revoke(1), leases)
+        permissions.check_operation(ALICE, Revoke(1), leases)
 
 
 def test_the_keys_of_a_lease_are_not_read_for_every_put(monkeypatch: pytest.MonkeyPatch) -> None:

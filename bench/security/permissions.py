@@ -38,7 +38,7 @@ class WithAcls(Quorate):
         }
 
 
-def bench_rights() -> None:
+def bench_permissions() -> None:
     """Processor time of the brokers for each request."""
     with ExitStack() as stack:
         sides = {}

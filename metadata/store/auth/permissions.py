@@ -37,11 +37,11 @@ from metadata.store.state.leases import LeaseTable
 KEPT_MAX: Final = 1_000
 """Results are kept for so many sets of roles, and so many leases."""
 STATUS, USERS, ROLES, ROLES_OF_USER, GRANTS_OF_ROLE = range(5)
-"""What `Rights.describe` tells."""
+"""What `KeyPermissions.describe` tells."""
 
 
 class Need(Enum):
-    """What a request needs, beside the rights on its keys."""
+    """What a request needs, beside the permissions on its keys."""
 
     NOTHING = auto()
     LOGIN = auto()
@@ -74,7 +74,7 @@ class Ranges:
         return not limit or (key < limit and (end is None or b"" < end <= limit))
 
 
-class Rights:
+class KeyPermissions:
     """The checks against one table."""
 
     def __init__(self, auth: Auth) -> None:
