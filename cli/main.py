@@ -66,7 +66,7 @@ COMMANDS = {
     "config": Entry("cli.commands.config", "config", "Show and change settings, check files."),
     "quota": Entry("cli.commands.quota", "quota", "Limit what clients may send and receive."),
     "acl": Entry("cli.commands.acl", "acl", "ACLs: who may do what."),
-    "user": Entry("cli.commands.user", "user", "Users who log in, and their passwords."),
+    "user": Entry("cli.commands.user", "user", "Users who authenticate, and their passwords."),
     "security": Entry("cli.commands.security", "security", "Find security problems."),
     "cluster": Entry(
         "cli.commands.cluster.main", "cluster", "Cluster status; recovery from a lost majority."
@@ -77,7 +77,9 @@ COMMANDS = {
     "mirror": Entry(
         "cli.commands.mirror", "mirror", "Follow a Kafka or quorate; take over from it."
     ),
-    "profile": Entry("cli.commands.profile", "profile", "Keep addresses and logins under names."),
+    "profile": Entry(
+        "cli.commands.profile", "profile", "Keep addresses and credentials under names."
+    ),
     "log": Entry("cli.commands.log", "log", "Inspect the brokers' files on disk."),
     "broker": Entry("cli.commands.broker", "broker", "List, run, drain and remove brokers."),
     "storage": Entry("cli.commands.storage", "storage", "Prepare a broker's data directory."),

@@ -39,7 +39,7 @@ class Credentials:
         """Remove the options from a command's arguments."""
         files = [given.pop(f"tls_{x}") or kept.get(f"QUORATE_META_{x.upper()}", "") for x in _FILES]
         made = cls(*map(str, files), kept=kept)
-        user, _, password = (given.pop("login") or made.variable(USER_VARIABLE)).partition(":")
+        user, _, password = (given.pop("user") or made.variable(USER_VARIABLE)).partition(":")
         if password and not user:
             raise click.UsageError("--user needs a name before the colon")
         if user and not password:
@@ -50,7 +50,7 @@ class Credentials:
     def of_environment(cls) -> Credentials:
         """For a command without these options."""
         files = {f"tls_{x}": os.environ.get(f"QUORATE_META_{x.upper()}") for x in _FILES}
-        return cls.take({"login": None, **files}, {})
+        return cls.take({"user": None, **files}, {})
 
     def variable(self, name: str) -> str:
         """The value in the environment, or else in the profile."""
@@ -83,13 +83,14 @@ def _ask_password(user: str) -> str:
 
 def credential_options() -> list[Callable[[Any], Any]]:
     """The options that `Credentials.take` reads."""
-    login = click.option(
+    user = click.option(
         "--user",
-        "login",
+        "user",
         metavar="NAME[:PASSWORD]",
         envvar=USER_VARIABLE,
-        help=f"Log in as this user. The password is asked for, or taken from {PASSWORD_VARIABLE}; "
-        "as an argument, everybody on this machine can read it. [env: QUORATE_META_USER]",
+        help=f"Authenticate as this user. The password is asked for, or taken from "
+        f"{PASSWORD_VARIABLE}; as an argument, everybody on this machine can read it. [env: "
+        "QUORATE_META_USER]",
     )
     files = [
         click.option(
@@ -101,4 +102,4 @@ def credential_options() -> list[Callable[[Any], Any]]:
         )
         for name, text in _FILES.items()
     ]
-    return [login, *files]
+    return [user, *files]

@@ -315,7 +315,7 @@ def _profile_option() -> Callable[[Any], Any]:
         metavar="NAME",
         envvar=PROFILE_VARIABLE,
         shell_complete=complete_profiles,
-        help="Address and login of `quorate profile`. [env: QUORATE_PROFILE]",
+        help="Address and credentials of `quorate profile`. [env: QUORATE_PROFILE]",
     )
 
 

@@ -29,7 +29,7 @@ from jepsen.options import configured, recorded
 from jepsen.remote.logins import Ssh
 from jepsen.reports.report import report
 from jepsen.systems import SYSTEMS
-from jepsen.systems.brokers import Brokers, Login
+from jepsen.systems.brokers import Brokers, ClientSecurity
 from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
@@ -85,7 +85,7 @@ class RunOptions(NamedTuple):
     """See `jepsen.options`."""
     ssh: Ssh | None = None
     """The machines of the nodes; None if they run here."""
-    login: Login | None = None
+    client_security: ClientSecurity | None = None
     """For brokers that the suite does not configure."""
 
 
@@ -264,8 +264,8 @@ def _run(
     system = adapter(directory, links, range(1, options.nodes + 1))
     if isinstance(system, QuorateNodes):
         system.mutants = options.mutants
-    if isinstance(system, Brokers) and options.login is not None:
-        system.login = options.login
+    if isinstance(system, Brokers) and options.client_security is not None:
+        system.client_security = options.client_security
     if isinstance(system, Processes) and options.plan.start_timeout_s is not None:
         system.start_timeout_s = options.plan.start_timeout_s
     failover_of(system)  # a wrong value is refused before the start

@@ -156,7 +156,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         self._tls = (
             Tls(trusted_ca_file=ca, cert_file=cert, key_file=key) if ca or cert or key else None
         )
-        self._login = {name: str(chosen.get(name, "")) for name in ("user", "password")}
+        self._credentials = {name: str(chosen.get(name, "")) for name in ("user", "password")}
         ttl = max(1, int(self._timeout))
         self._membership_ttl = ceil(_seconds(chosen, "membership_timeout", ttl))
         self._lock_ttl = ceil(_seconds(chosen, "lock_timeout", ttl))
@@ -173,7 +173,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
                 timeout=self._timeout,
                 secret=self._secret,
                 tls=self._tls,
-                **self._login,
+                **self._credentials,
             )
             try:
                 self._membership = Block(self._store.lease(self._membership_ttl))

@@ -144,13 +144,13 @@ def _refuse_props(ctx: click.Context, parameter: click.Parameter, given: tuple[s
 @click.option(
     "--against",
     metavar="HOST:PORT,...",
-    help="A second cluster, which gets the same load, but not the TLS and login of the first.",
+    help="A second cluster, with the same load, but without the first's TLS and credentials.",
 )
 @click.option(
     "--against-profile",
     metavar="NAME",
     shell_complete=complete_profiles,
-    help="Address, TLS and login of the second cluster, from a profile.",
+    help="Address, TLS and credentials of the second cluster, from a profile.",
 )
 @click.option(
     "--against-config", type=UserPath(dir_okay=False), help="The same, from a client's file."

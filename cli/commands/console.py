@@ -98,7 +98,7 @@ def console(
             gc.set_threshold(20_000, 20, 50)
             await server.serve(console, port, body_bytes_max=guards.BODY_BYTES_MAX)
 
-    with running.listening(listener, has_login=logins.required) as port:
+    with running.listening(listener, has_authentication=logins.required) as port:
         running.run(serve)
 
 

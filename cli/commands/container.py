@@ -172,9 +172,9 @@ def can_stop(
     """Exit with 0 once the cluster can do without this container, else with 1; a hook before stops.
 
     It asks the admin port what `quorate broker can-stop --ignore-unreplicated` asks, and needs no
-    login. Without options, it changes nothing. A hook, which has --wait, also reserves the stop: no
-    other container may stop until this one has restarted, or for two minutes. A broker that has
-    not joined a cluster, or does not respond, can be stopped.
+    authentication. Without options, it changes nothing. A hook, which has --wait, also reserves the
+    stop: no other container may stop until this one has restarted, or for two minutes. A broker
+    that has not joined a cluster, or does not respond, can be stopped.
     """
     import trio
 

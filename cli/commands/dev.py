@@ -65,7 +65,7 @@ PORT = click.IntRange(0, 65535)
 @click.option(
     "--secure",
     is_flag=True,
-    help="Clients log in over TLS, ACLs apply, and brokers have certificates of a new CA. "
+    help="Clients authenticate over TLS, ACLs apply, and brokers have certificates of a new CA. "
     "There are two users, whose settings are printed.",
 )
 @click.option(
@@ -360,8 +360,8 @@ def _console_line(plan: Plan, supervisor: Supervisor) -> str:
     url = supervisor.document()["console"]
     if url is None:
         return _why_no_console() or "There is no console."
-    login = f"    (log in as {ADMIN}, with the password in {client_config(plan, ADMIN)})"
-    return f"Console: {url}{login if plan.secure else ''}"
+    hint = f"    (log in as {ADMIN}, with the password in {client_config(plan, ADMIN)})"
+    return f"Console: {url}{hint if plan.secure else ''}"
 
 
 def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
@@ -386,7 +386,9 @@ def _registry_option(plan: Plan, url: str | None) -> str:
 def _store_lines(plan: Plan) -> list[str]:
     if plan.store is None:
         return []
-    return [f"Key-value store: {plan.store}{'    (TLS, without a login)' if plan.secure else ''}"]
+    return [
+        f"Key-value store: {plan.store}{'    (TLS, without authentication)' if plan.secure else ''}"
+    ]
 
 
 def _store_options(plan: Plan) -> str:
@@ -446,7 +448,7 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
     at += no_profile
     quorate = own_name()
     bootstrap = ",".join(str(broker.kafka) for broker in up)
-    login = f"  export QUORATE_CLIENT_CONFIG={shell_word(client_config(plan, ADMIN))}"
+    export = f"  export QUORATE_CLIENT_CONFIG={shell_word(client_config(plan, ADMIN))}"
     registry = supervisor.document()["schema_registry"]
     schemas, store = _registry_option(plan, registry), _store_options(plan) + no_profile
     return "\n".join(
@@ -459,7 +461,7 @@ def welcome(plan: Plan, supervisor: Supervisor) -> str:
             *_store_lines(plan),
             *(examples(plan, bootstrap) if plan.secure else ()),
             "Try, in another terminal:",
-            *([login] if plan.secure else ()),
+            *([export] if plan.secure else ()),
             f"  {quorate} topic create greetings --partitions 6{copies(plan, len(up))}{at}",
             f"  seq 10 | {quorate} produce greetings{at}; "
             f"{quorate} consume greetings{at} --until-end",

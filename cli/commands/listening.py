@@ -8,6 +8,7 @@ from typing import Any, Final
 
 import click
 
+from cli.input.former_spellings import also_spelled
 from cli.input.param_type import ParamType
 from cli.input.paths import InputFile
 from cli.servers.web.listener import Listener
@@ -50,7 +51,7 @@ def listener_options(port: int) -> Callable[[Command], Command]:
             default=f"{LOOPBACK}:{port}",
             show_default=True,
             help="Where to serve; port 0 is any free one. Elsewhere than on loopback it needs TLS, "
-            "and a cluster with logins.",
+            "and a cluster with authentication.",
         ),
         click.option(
             "--tls-cert",
@@ -74,10 +75,11 @@ def listener_options(port: int) -> Callable[[Command], Command]:
             help="Serve other machines without TLS: passwords and data cross the network as text.",
         ),
         click.option(
-            "--unsafe-no-login",
+            "--unsafe-no-authentication",
             is_flag=True,
-            help="Serve other machines without a login: whoever reaches the port may use it.",
+            help="Serve other machines without authentication: anybody may then use the port.",
         ),
+        also_spelled("unsafe_no_authentication", "--unsafe-no-login", is_flag=True),
         click.option("--listen-fd", "descriptor", type=click.IntRange(min=0), hidden=True),
         click.option("--stop-with-stdin", is_flag=True, hidden=True),
     ]

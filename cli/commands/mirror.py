@@ -67,12 +67,12 @@ def pair_options(command: Command) -> Command:
             "--from-profile",
             metavar="NAME",
             shell_complete=complete_profiles,
-            help="The source's address and login, from `quorate profile`.",
+            help="The source's address and credentials, from `quorate profile`.",
         ),
         click.option(
             "--from-config",
             type=UserPath(dir_okay=False),
-            help="A client's file with the source's login. This cluster's is never sent there.",
+            help="A client's file with the source's credentials. It never gets this cluster's.",
         ),
         click.option(
             "--topic",

@@ -1,4 +1,4 @@
-"""`quorate profile`: the address of a cluster and the login, kept under a name."""
+"""`quorate profile`: the address of a cluster and the credentials, kept under a name."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ COLUMNS = {
 
 @click.group()
 def profile() -> None:
-    """Keep the address of a cluster and the login under a name.
+    """Keep the address of a cluster and the credentials under a name.
 
     A command uses the profile of --profile, else of QUORATE_PROFILE, else the current one; `none`
     stands for no profile. Profiles are in ~/.config/quorate (or below XDG_CONFIG_HOME), in files
@@ -89,13 +89,13 @@ def content_options(command: Command) -> Command:
         ),
         click.option(
             "--user",
-            help="Log in as this user. The password is asked for, or read from standard input. "
-            "Unless settings say otherwise, this means SASL_SSL and SCRAM-SHA-256.",
+            help="Authenticate as this user. The password is asked for, or read from standard "
+            "input. Unless settings say otherwise, this means SASL_SSL and SCRAM-SHA-256.",
         ),
         click.option("--meta", metavar="HOST:PORT,...", help="Addresses for `quorate meta`."),
         click.option(
             "--meta-user",
-            help="Log in to the store as this user. The password is asked for, or read from "
+            help="Authenticate to the store as this user. The password is asked for, or read from "
             "standard input.",
         ),
         click.option(
@@ -201,7 +201,7 @@ def delete(name: str, dry_run: bool, output: str) -> None:
 
 
 def _shown(value: str) -> str:
-    """Without the login that a URL may have."""
+    """Without the credentials that a URL may have."""
     return re.sub(r"(?<=://)[^/]*@", f"{HIDDEN}@", value)
 
 

@@ -50,8 +50,9 @@ def serve(
     The schemas are in a topic, so any number of instances can serve at once. It prints its URL when
     it has read them; its log goes to stderr.
 
-    If its client settings have a login, that is the registry's own. Its users then log in with
-    their Kafka names and passwords, and the ACLs of a subject's topic apply to them.
+    If its client settings have credentials, these are the registry's own. Its users then
+    authenticate with their Kafka names and passwords, and the ACLs of a subject's topic apply to
+    them.
     """
     extras.require("The schema registry", "registry", extras.REGISTRY)
     from cli.servers.registry import serving
@@ -59,7 +60,7 @@ def serve(
     from cli.servers.web.logins import Logins
 
     logins = Logins(target)
-    with running.listening(listener, has_login=logins.required) as port:
+    with running.listening(listener, has_authentication=logins.required) as port:
         on_ready = partial(_tell, output, port.url)
         running.run(partial(serving.serve, logins, port, topic, replication_factor, on_ready))
 

@@ -1,4 +1,4 @@
-"""`quorate user`: the users who log in with SCRAM, and their passwords."""
+"""`quorate user`: the users who authenticate with SCRAM, and their passwords."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ TITLES = tuple([mechanism.title for mechanism in Mechanism])
 
 @click.group()
 def user() -> None:
-    """Users who log in with SCRAM, and their passwords.
+    """Users who authenticate with SCRAM, and their passwords.
 
     They are the same on all brokers. Listeners with the protocol SASL_SSL or SASL_PLAINTEXT ask for
     them.
@@ -62,14 +62,14 @@ def list_(output: str, target: Target) -> None:
     "mechanisms",
     type=click.Choice(TITLES),
     multiple=True,
-    help="How the user may log in. May be repeated. [default: both]",
+    help="How the user may authenticate. May be repeated. [default: both]",
 )
 @click.option(
     "--iterations",
     type=click.IntRange(ITERATIONS_MIN, ITERATIONS_MAX),
     default=ITERATIONS_USUAL,
     show_default=True,
-    help="More of them make it slower to guess the password, and to log in.",
+    help="More of them make it slower to guess the password, and to authenticate.",
 )
 @password_option
 @output_option
@@ -82,7 +82,7 @@ def create(
     output: str,
     target: Target,
 ) -> None:
-    """Create a user who logs in with a password."""
+    """Create a user who authenticates with a password."""
     if name in _credentials(target):
         raise AlreadyExists(
             f"there is a user {name!r} already: {hint('quorate user passwd', name)}"
@@ -101,7 +101,7 @@ def create(
 def passwd(name: str, generate: bool, output: str, target: Target) -> None:
     """Change a user's password.
 
-    Clients that are logged in with the old one are disconnected after a moment.
+    Clients that are authenticated with the old one are disconnected after a moment.
     """
     found = _existing(target, name)
     password = _password(generate)

@@ -18,7 +18,7 @@ from cli.copying.scratch import ScratchFile
 from cli.copying.store import BrokersStore, StoreAccess
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError
-from partitions.client.security.logins import Password
+from partitions.client.security.authentication import Password
 from partitions.client.trio_sockets import TrioSockets
 from partitions.copy.backup import history, layout, pruning, verification
 from partitions.copy.backup.accidents import offsets_of, some_of
@@ -155,7 +155,7 @@ async def follow(
     """Make recovery points until the process is stopped. A cycle begins three times in `lag_s`, so
     the backup is within that time while a cycle takes up to half of it."""
     with running.client_of(backup.cluster) as client:
-        await client.brokers()  # a wrong address or login is no outage to wait for
+        await client.brokers()  # a wrong address or password is no outage to wait for
         writer = _Writer(backup, client)
         copier = writer.copier
 
@@ -303,7 +303,9 @@ async def restore(
 ) -> Document:
     """Restore a backup. With `faults`, records are missing, and the topics stay closed."""
     with running.client_of(cluster) as client:
-        options = dataclasses.replace(options, login=_login(cluster), matching=_matching)
+        options = dataclasses.replace(
+            options, credentials=_credentials(cluster), matching=_matching
+        )
         work = Restore(_repository(location), client, choice, options)
         await running.beside(work.prepare(), running.tell_progress(lambda: "reading the backup"))
         brokers_store, faults = BrokersStore(client, store), list[Fault]()
@@ -350,9 +352,13 @@ async def restore(
     }
 
 
-def _login(cluster: Target) -> tuple[str, str] | None:
-    login = security(cluster).login
-    return (login.user, login.password) if isinstance(login, Password) else None
+def _credentials(cluster: Target) -> tuple[str, str] | None:
+    authenticator = security(cluster).authenticator
+    return (
+        (authenticator.user, authenticator.password)
+        if isinstance(authenticator, Password)
+        else None
+    )
 
 
 def _matching(pattern: str, names: Collection[str]) -> Collection[str]:

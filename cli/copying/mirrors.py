@@ -78,7 +78,7 @@ async def follow(
     """Mirror until the process is stopped, or all topics are promoted."""
     with pair.clients() as (source, target):
         assert source is not None
-        await source.brokers()  # a wrong address or login is no outage to wait for
+        await source.brokers()  # a wrong address or password is no outage to wait for
         await imports.require(target)
         mirror = Mirror(
             source,

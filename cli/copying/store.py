@@ -29,8 +29,8 @@ LISTENER: Final = "store.listener"
 UNCHANGED_S: Final = 300.0
 """A store whose revision is the same is saved again after this time, for its users and leases."""
 _ADVICE: Final = (
-    "--store gives its address, QUORATE_META_CACERT and QUORATE_META_USER its TLS and login, and "
-    "--no-store leaves it out"
+    "--store gives its address, QUORATE_META_CACERT and QUORATE_META_USER its TLS and "
+    "credentials, and --no-store leaves it out"
 )
 
 
@@ -40,7 +40,7 @@ class StoreAccess:
 
     addresses: tuple[Address, ...] = ()
     """Without any, the brokers are asked."""
-    login: Mapping[str, Any] = field(default_factory=dict)
+    credentials: Mapping[str, Any] = field(default_factory=dict)
     """Arguments of `metadata.connect`."""
     is_left_out: bool = False
 
@@ -84,7 +84,7 @@ class BrokersStore:
         cluster_id, timeout_s = (await self._client.metadata([])).cluster_id, self._client.timeout_s
         try:
             async with connect(
-                *map(str, addresses), timeout=timeout_s, **self._access.login
+                *map(str, addresses), timeout=timeout_s, **self._access.credentials
             ) as store:
                 with trio.CancelScope() as scope:
                     store.on_unreachable = scope.cancel
@@ -146,7 +146,7 @@ class BrokersStore:
         await self._required(work)
 
     async def enable_auth(self, data: bytes, differs: Callable[[str], None]) -> None:
-        """Turn on logins if the snapshot has them on. Raises Failed."""
+        """Turn on authentication if the snapshot has it on. Raises Failed."""
         saved = read_snapshot(data)
 
         async def work(store: RemoteStore) -> bool:

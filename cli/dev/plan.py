@@ -73,7 +73,7 @@ class Plan:
     cluster_id: str
     brokers: tuple[BrokerPlan, ...]
     secure: bool = False
-    """Clients log in over TLS, and brokers have certificates."""
+    """Clients authenticate over TLS, and brokers have certificates."""
 
     @property
     def bootstrap(self) -> str:

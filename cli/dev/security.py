@@ -42,7 +42,7 @@ def client_config(plan: Plan, user: str) -> Path:
 
 
 def client_settings(plan: Plan, user: str) -> dict[str, str]:
-    """The user's settings of TLS and the login, with librdkafka's names."""
+    """The user's settings of TLS and credentials, with librdkafka's names."""
     settings = read_client_file(client_config(plan, user)).settings
     return {name: value for name, value in settings.items() if name != ADDRESSES}
 

@@ -126,7 +126,8 @@ def console(plan: Plan, controls: int, registry_url: str | None, port: int | Non
 
 
 def registry(plan: Plan, port: int | None) -> Service:
-    """In a secure cluster it logs in as the admin, and has the certificate of the first broker."""
+    """In a secure cluster it authenticates as the admin, and has the certificate of the first
+    broker."""
     words = ["registry", "serve", *target_words(plan), "--timeout", "60"]
     words += ["--replication-factor", str(min(3, len(plan.brokers)))]
     if plan.secure:

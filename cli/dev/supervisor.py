@@ -143,9 +143,11 @@ class Supervisor:
             await trio.lowlevel.checkpoint()
 
     async def _wait_ready(self) -> None:
-        login = security.client_settings(self._plan, security.ADMIN) if self._plan.secure else {}
+        credentials = (
+            security.client_settings(self._plan, security.ADMIN) if self._plan.secure else {}
+        )
         with trio.move_on_after(self._options.ready_timeout_s) as scope:
-            await _wait_until_serving(self._expected, login)
+            await _wait_until_serving(self._expected, credentials)
         if scope.cancelled_caught:
             for number, reason in sorted(self._down.items()):
                 self._say(f"broker {number} is down: {reason}")

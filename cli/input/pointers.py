@@ -47,13 +47,13 @@ COMMANDS: Final = {
     "generate": "quorate monitoring --help",
 }
 """Ours for their words."""
-_LOGIN: Final = "--client-config FILE, or a profile (`quorate profile create --help`)"
+_CREDENTIALS: Final = "--client-config FILE, or a profile (`quorate profile create --help`)"
 OPTIONS: Final = {
     ("", "--brokers"): "--bootstrap",
     ("", "--format"): "--output json",
-    ("", "--user"): _LOGIN,
-    ("", "--password"): _LOGIN,
-    ("", "--sasl-mechanism"): _LOGIN,
+    ("", "--user"): _CREDENTIALS,
+    ("", "--password"): _CREDENTIALS,
+    ("", "--sasl-mechanism"): _CREDENTIALS,
     ("", "--tls-enabled"): "-X security.protocol=SSL",
     ("", "--tls-truststore"): "-X ssl.ca.location=FILE",
     ("consume", "-n"): "--count",

@@ -232,8 +232,8 @@ CLIENTS: Final = (
         WARNING,
         "sum by (job, listener) (rate(quorate_logins_failed_total{}[5m])) > 0.1",
         "10m",
-        f"Logins keep failing on {{{{ $labels.listener }}}} of {_JOB}.",
-        "logins-fail-or-connections-are-refused",
+        f"Authentications keep failing on {{{{ $labels.listener }}}} of {_JOB}.",
+        "authentication-fails-or-connections-are-refused",
     ),
     Alert(
         "QuorateConnectionsRefused",
@@ -241,7 +241,7 @@ CLIENTS: Final = (
         f"sum by (job, {BROKER}, reason) (rate(quorate_connections_refused_total{{}}[5m])) > 0.1",
         "10m",
         f"{_AT} keeps refusing connections: {{{{ $labels.reason }}}}.",
-        "logins-fail-or-connections-are-refused",
+        "authentication-fails-or-connections-are-refused",
     ),
     Alert(
         "QuorateGroupLagging",

@@ -127,11 +127,11 @@ _CLUSTER: Final = {
     "Clients": (
         _plot("Connections", "short", _EACH, "quorate_connections{}"),
         Panel(
-            "Refused connections and failed logins",
+            "Refused connections and failed authentications",
             "cps",
             {
                 "refused: {{reason}}": _rate("quorate_connections_refused_total", "reason"),
-                "logins: {{listener}}": _rate("quorate_logins_failed_total", "listener"),
+                "authentication: {{listener}}": _rate("quorate_logins_failed_total", "listener"),
             },
         ),
         _plot(

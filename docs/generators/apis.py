@@ -40,8 +40,8 @@ cluster only for a restore.
 """
 
 _OWN = f"""\
-What Kafka has no API for is a request of our own, on the same port, with the same logins, ACLs and
-audit log. They are encoded like Kafka's flexible versions, and their schemas are in
+What Kafka has no API for is a request of our own, on the same port, with the same authentication,
+ACLs and audit log. They are encoded like Kafka's flexible versions, and their schemas are in
 `partitions/wire/schemas/quorate`. Times are milliseconds since 1970.
 
 ApiVersions lists them only to a client whose `client_software_name` is `{OWN_SOFTWARE}`, so other

@@ -39,7 +39,7 @@ and the command does not fail for it. The texts may change; the kinds do not:
 | `not_found` | 1; 2 for a profile, and in most commands for a partition \
 | the thing does not exist |
 | `already_exists` | 1 | the thing to create exists |
-| `login_failed` | 1 | the server wants another login, or other settings of TLS |
+| `login_failed` | 1 | the server wants other credentials, or other settings of TLS |
 | `unavailable` | 1 | the cluster responds, but a leader or a broker is missing now |
 | `invalid` | 2 | the arguments are wrong |
 | `unreachable` | 3 | there is no connection |

@@ -59,7 +59,7 @@ MEANINGS: dict[E, Meaning] = {
         "The response lists those that it has: `sasl.enabled.mechanisms`.",
     ),
     E.ILLEGAL_SASL_STATE: Meaning(
-        "A login on a listener without SASL, or within another login.",
+        "An authentication on a listener without SASL, or within another authentication.",
         "Set the client's `security.protocol` to that of the listener.",
     ),
     E.SASL_AUTHENTICATION_FAILED: Meaning(
@@ -278,7 +278,7 @@ MEANINGS: dict[E, Meaning] = {
         "There are no delegation tokens.", "Use SCRAM, or tokens of OAUTHBEARER."
     ),
     E.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED: Meaning(
-        "A client without a login asks about delegation tokens.", "There are none anyway."
+        "A client without authentication asks about delegation tokens.", "There are none anyway."
     ),
     E.CONTROLLER_ID_NOT_REGISTERED: Meaning(
         "The response to UnregisterController: voters are registered only as brokers.",

@@ -47,7 +47,7 @@ class EtcdKeys:
         self._connection = http.client.HTTPConnection(host, port, timeout=limit_s)
         self._headers: dict[str, str] = {}
 
-    def log_in(self, name: str, password: str) -> None:
+    def authenticate(self, name: str, password: str) -> None:
         """Send the next requests as this user."""
         found = self._ask({"name": name, "password": password}, "/v3/auth/authenticate")
         self._headers = {"Authorization": found["token"]}

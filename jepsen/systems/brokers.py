@@ -23,8 +23,8 @@ from partitions.client import Address, TopicPartition
 from partitions.client.security import Security
 
 
-class Login(NamedTuple):
-    """TLS and the login of the clients, from `--client-config`."""
+class ClientSecurity(NamedTuple):
+    """TLS and credentials of the clients, from `--client-config`."""
 
     settings: Mapping[str, str] = MappingProxyType({})
     """For librdkafka."""
@@ -41,7 +41,7 @@ class Brokers(Processes):
     relay: Callable[[], Relay] = PassThrough
     """For the connections of clients."""
     no_reassignments = ""
-    login = Login()
+    client_security = ClientSecurity()
     left_behind: Sequence[str] = ()
     """See `System`."""
     _scattered = False
@@ -117,8 +117,8 @@ class Brokers(Processes):
         return KafkaClients(
             replicas=len(self.nodes),
             topic_settings=self.topic_configs(),
-            client_settings=self.login.settings,
-            security=self.login.security,
+            client_settings=self.client_security.settings,
+            security=self.client_security.security,
         )
 
     def client(self, kind: str, node: int) -> Client:

@@ -46,7 +46,7 @@ class KafkaClients:
     producer_settings: Mapping[str, Any] = field(default_factory=dict)
     """librdkafka's, for the kinds `queue` and `group`."""
     client_settings: Mapping[str, str] = field(default_factory=dict)
-    """TLS and the login, for librdkafka."""
+    """TLS and credentials, for librdkafka."""
     security: Security = field(default_factory=Security)
     """The same for the other clients."""
 

@@ -173,7 +173,8 @@ class Quorate(QuorateNodes, Brokers):
         """Write the brokers' stack traces, and the cluster's status to `status.json`."""
         super().dump()
         asked = ("cluster", "status", "--output=json", f"--bootstrap={self.bootstrap()}")
-        alone = ("--profile=none", f"--client-config={os.devnull}")  # without the user's login
+        # Without the user's credentials.
+        alone = ("--profile=none", f"--client-config={os.devnull}")
         with (self.directory / "status.json").open("wb") as status:
             subprocess.run([*QUORATE, *asked, *alone], stdout=status, timeout=READY_S, check=False)
 

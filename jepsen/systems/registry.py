@@ -55,8 +55,9 @@ class SchemaRegistry(Quorate):
                 *(*QUORATE, "registry", "serve", f"--bootstrap={self.bootstrap(node)}"),
                 f"--listen={self.links.listens_at(node, self._http[node])}",
                 f"--replication-factor={min(len(self.nodes), 3)}",
-                *("--unsafe-no-tls", "--unsafe-no-login", "--timeout=3600"),
-                *("--profile=none", f"--client-config={os.devnull}"),  # without the user's login
+                *("--unsafe-no-tls", "--unsafe-no-authentication", "--timeout=3600"),
+                # Without the user's credentials.
+                *("--profile=none", f"--client-config={os.devnull}"),
             ]
             self._instances[node] = self.host_of(node).launch(command, {})
 

@@ -11,7 +11,7 @@ from metadata.cluster.records import ScramCredential
 
 ITERATIONS_MIN: Final = 4096
 ITERATIONS_MAX: Final = 16384
-"""As in Kafka. Clients compute them at each login."""
+"""As in Kafka. Clients compute them at each authentication."""
 ITERATIONS_USUAL: Final = 15_000
 """What RFC 7677 suggests for clients that are not phones. Kafka's tools choose the minimum."""
 SALT_BYTES: Final = 24

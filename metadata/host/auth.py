@@ -44,11 +44,11 @@ class AuthMethods(ABC):
         await self._write(ChangeAuth(changes.ADD_USER, checked_name(name), password=hashed))
 
     async def remove_user(self, name: str) -> None:
-        """Remove a user, which ends its logins."""
+        """Remove a user, which ends its authenticated sessions."""
         await self._write(ChangeAuth(changes.REMOVE_USER, checked_name(name)))
 
     async def set_password(self, name: str, password: str) -> None:
-        """Change a user's password, which ends the logins with the former one."""
+        """Change a user's password, which ends the sessions that used the former one."""
         hashed = await _hashed(password)
         change = ChangeAuth(changes.SET_PASSWORD, checked_name(name), password=hashed)
         if (await self._write(change))[1] is False:
@@ -174,4 +174,4 @@ def hash_in_threads(member: Member) -> None:
         except RuntimeError:
             member.reactor.call_soon(partial(done, passwords.NoThread()))
 
-    member.logins.hashing.run = run
+    member.authenticator.hashing.run = run

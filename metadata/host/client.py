@@ -26,7 +26,7 @@ from metadata.host.store import Store
 from metadata.rpc import INVALID_REQUEST, OPEN_CALLS_MAX, UNSUPPORTED, Answer, Rpc
 from metadata.store import errors
 from metadata.store.arguments import checked_timeout, text
-from metadata.store.auth.client import ClientLogin
+from metadata.store.auth.client import ClientAuthentication
 from metadata.store.auth.guests import REFUSED
 from metadata.store.client_session import Session
 from metadata.store.errors import OutcomeUnknown, StoreError, Unavailable
@@ -108,9 +108,13 @@ class RemoteStore(Store):
         reactor: TrioReactor,
         timeout_s: float,
         protection: Protection,
-        login: tuple[str, bytes] | None = None,
+        credentials: tuple[str, bytes] | None = None,
     ) -> None:
-        self._request = self._send if login is None else ClientLogin(self._send, *login).call
+        self._request = (
+            self._send
+            if credentials is None
+            else ClientAuthentication(self._send, *credentials).call
+        )
         self._addresses = list(addresses)
         self._timeout_s = timeout_s
         self._reactor = reactor
@@ -214,7 +218,7 @@ class RemoteStore(Store):
             self._silence.succeeded()
             return ""  # no pending requests
         call = Call()
-        self._send("status", None, call)  # which does not wait for a login
+        self._send("status", None, call)  # which does not wait for authentication
         limit_s = SILENT_S * self._silence.factor
         haste = self._haste() if len(self._addresses) > 1 else 1
         with trio.move_on_after(limit_s * haste) as scope, suppress(StoreError):
@@ -482,11 +486,11 @@ async def connect(
         text(name, given or "")
     if bool(user) != bool(password):
         raise TypeError("give both user and password; a certificate needs neither")
-    protection.logs_in = bool(user)
-    login = (checked_name(user), password_bytes(password)) if user else None
+    protection.authenticates = bool(user)
+    credentials = (checked_name(user), password_bytes(password)) if user else None
     listed = ",".join([text("an address (host:port)", each) for each in addresses])
     members = [split(each.strip()) for each in listed.split(",")]
-    store = RemoteStore(members, reactor, timeout, protection, login)
+    store = RemoteStore(members, reactor, timeout, protection, credentials)
 
     async def begin(nursery: trio.Nursery) -> None:
         await nursery.start(reactor.run)

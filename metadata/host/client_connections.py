@@ -118,7 +118,7 @@ async def dial(
 async def _greet(sock: socket.socket, protection: Protection) -> dict[str, Any]:
     secret = protection.peer_secret.encode()
     hello = encode_hello(
-        nonce=draw_nonce(secret), member=protection.is_member, login=protection.logs_in
+        nonce=draw_nonce(secret), member=protection.is_member, login=protection.authenticates
     )
     sock.sendall(hello)
     heard = await read_hello_frame(sock)

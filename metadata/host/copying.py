@@ -125,7 +125,7 @@ async def _load_users(store: Store, auth: Auth, differs: Callable[[str], None]) 
 
 
 async def enable_auth(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:
-    """After `load`, ask clients for a login if the saved store did. Raises StoreError."""
+    """After `load`, ask clients for authentication if the saved store did. Raises StoreError."""
     if saved.auth.enabled and not await store.auth_enabled():
         root = (await _accounts(store)).get(changes.ROOT)
         if root is not None and _is_copy(root, saved.auth.users[changes.ROOT]):

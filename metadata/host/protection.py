@@ -41,7 +41,7 @@ class Protection:
         """Also accepted from the other side, while a secret is being changed."""
         self.is_member = False
         """Whether this side dials as a member."""
-        self.logs_in = False
+        self.authenticates = False
         """Whether this client has a password, which counts instead of its certificate's name."""
         self.accepting: TlsContext | None = None
         self.dialling: TlsContext | None = None

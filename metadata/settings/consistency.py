@@ -7,10 +7,10 @@ from typing import Any
 
 from metadata.input.certificates import conversion
 from metadata.settings.addresses import Endpoint, parse_address, require_reachable
+from metadata.settings.authentication import SASL_PROTOCOLS, authentication_problems
 from metadata.settings.definition import ConfigValue
 from metadata.settings.effective import BrokerLayers, broker_value, group_limits, group_value
 from metadata.settings.groups import OF_ONE_GROUP
-from metadata.settings.logins import SASL_PROTOCOLS, login_problems
 from metadata.settings.security import client_auth, listener_name, listener_value, protocols_of
 from metadata.settings.workers import STORE_LISTENERS, worker_problems
 from raftlog.addresses import is_loopback
@@ -91,7 +91,7 @@ def _addresses(values: Mapping[str, Any]) -> Iterator[str]:
         elif protocols[name] in TLS_PROTOCOLS:
             yield from _certificates(values, name, protocols[name])
         if protocols.get(name) in SASL_PROTOCOLS:
-            yield from login_problems(values, name)
+            yield from authentication_problems(values, name)
     yield from _peer_address(values)
     yield from _shared_ports(values)
 

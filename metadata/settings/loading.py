@@ -158,7 +158,7 @@ class BrokerSettings:
         return tuple(map(str, _items(self.values["controller.quorum.bootstrap.servers"])))
 
     def of_listener(self, listener: str, name: str, mechanism: str = "") -> ConfigValue:
-        """A setting's value for one listener, and one mechanism of logging in."""
+        """A setting's value for one listener, and one mechanism of authenticating."""
         value: ConfigValue = listener_value(self.values, listener, name, mechanism)
         return value
 

@@ -1,4 +1,4 @@
-"""Settings of TLS, logins, ACLs and quotas.
+"""Settings of TLS, authentication, ACLs and quotas.
 
 Those in `LISTENER_CONFIGS` can also be set for a single listener, with the prefix
 `listener.name.NAME.`, the name in lower case.
@@ -194,7 +194,7 @@ SASL: Final = (
         ConfigType.LIST,
         "SCRAM-SHA-256,SCRAM-SHA-512",
         _list_of(MECHANISMS),
-        "How clients of listeners with SASL log in.",
+        "How clients of listeners with SASL authenticate.",
         kafka_note="Kafka's default is GSSAPI.",
     ),
     _setting(
@@ -208,14 +208,14 @@ SASL: Final = (
         "Users of PLAIN, as `org.apache.kafka.common.security.plain.PlainLoginModule required "
         'user_alice="..." user_bob="...";`. With the prefix '
         "`listener.name.NAME.plain.`. For GSSAPI, the broker's keytab: see "
-        "[logins](../operate/logins.md#kerberos).",
+        "[authentication](../operate/authentication.md#kerberos).",
     ),
     _setting(
         "sasl.server.callback.handler.class",
         ConfigType.CLASS,
         None,
         OneOf(CALLBACK_HANDLERS),
-        "It need not be set: logins are always checked as by these classes of Kafka.",
+        "It need not be set: authentications are always checked as by these classes of Kafka.",
         kafka_note="Other classes cannot be loaded.",
     ),
     _setting(
@@ -223,7 +223,7 @@ SASL: Final = (
         ConfigType.LONG,
         "0",
         Lenient(Whole(0, INT64), Whole(-INT64 - 1, INT64)),
-        "Clients of listeners with SASL must log in again after this time. 0 or less: never, "
+        "Clients of listeners with SASL must re-authenticate after this time. 0 or less: never, "
         "except when their token expires.",
     ),
     _setting(
@@ -231,7 +231,7 @@ SASL: Final = (
         ConfigType.INT,
         "524288",
         Whole(1, INT32),
-        "Largest request before a login. At most 16 KiB, unless the listener has GSSAPI or "
+        "Largest request before authentication. At most 16 KiB, unless the listener has GSSAPI or "
         "OAUTHBEARER.",
     ),
 )
@@ -274,7 +274,7 @@ LDAP: Final = (
         ConfigType.STRING,
         None,
         Pattern(r"[^\x00-\x1f{}]{0,1000}\{\}[^\x00-\x1f{}]{0,1000}", "a DN with {} for the name"),
-        "How users log in to the LDAP server, such as `uid={},ou=people,dc=example,dc=org`. "
+        "How users authenticate to the LDAP server, such as `uid={},ou=people,dc=example,dc=org`. "
         "Active Directory also accepts `{}@example.org`.",
         kafka=False,
     ),
@@ -303,7 +303,7 @@ LDAP: Final = (
         ConfigType.STRING,
         None,
         _DN,
-        "How the broker itself logs in to search. Not set: it searches anonymously.",
+        "How the broker itself authenticates to search. Not set: it searches anonymously.",
         kafka=False,
     ),
     _setting(
@@ -426,14 +426,14 @@ OAUTH: Final = (
         "counts as an hour.",
     ),
 )
-FAILED_LOGINS: Final = (
+FAILED_AUTHENTICATIONS: Final = (
     _setting(
         "connection.failed.authentication.delay.ms",
         ConfigType.INT,
         "100",
         Lenient(Whole(0, 10_000), Whole(0, INT32)),
-        "A client whose login has failed is answered and disconnected after this time. More than "
-        "10 seconds count as 10.",
+        "A client whose authentication has failed is answered and disconnected after this time. "
+        "More than 10 seconds count as 10.",
     ),
 )
 AUTHORIZATION: Final = (
@@ -460,7 +460,7 @@ AUTHORIZATION: Final = (
         "Whether everybody may access a resource that has no ACLs.",
     ),
 )
-SECURITY: Final = (*TLS, *SASL, *KERBEROS, *LDAP, *OAUTH, *FAILED_LOGINS, *AUTHORIZATION)
+SECURITY: Final = (*TLS, *SASL, *KERBEROS, *LDAP, *OAUTH, *FAILED_AUTHENTICATIONS, *AUTHORIZATION)
 LISTENER_CONFIGS: Final[Mapping[str, ConfigDef]] = MappingProxyType(
     {definition.name: definition for definition in (*TLS, *SASL, *KERBEROS, *LDAP, *OAUTH)}
 )
@@ -479,7 +479,7 @@ def listener_name(listener: str, name: str, mechanism: str = "") -> str:
 
 
 def listener_value(values: Mapping[str, Any], listener: str, name: str, mechanism: str = "") -> Any:
-    """A setting's value for one listener, and one mechanism of logging in."""
+    """A setting's value for one listener, and one mechanism of authenticating."""
     for key in (listener_name(listener, name, mechanism), listener_name(listener, name)):
         if key in values:
             return values[key]
@@ -487,8 +487,8 @@ def listener_value(values: Mapping[str, Any], listener: str, name: str, mechanis
 
 
 def client_auth(values: Mapping[str, Any], listener: str) -> str:
-    """`ssl.client.auth` of a listener. Clients that log in with SASL need a certificate only if it
-    is set for their listener, as in Kafka."""
+    """`ssl.client.auth` of a listener. Clients that authenticate with SASL need a certificate only
+    if it is set for their listener, as in Kafka."""
     name = "ssl.client.auth"
     is_own = listener_name(listener, name) in values
     if protocols_of(values).get(listener) == "SASL_SSL" and not is_own:
@@ -504,7 +504,8 @@ def cipher_suites(text: str) -> list[str]:
 def listener_config(name: str) -> ConfigDef | None:
     """The definition of a single listener's setting; None if listeners have no such setting.
 
-    A login's settings may also have the name of the mechanism: `listener.name.x.plain.sasl...`.
+    The settings of authentication may also have the name of the mechanism:
+    `listener.name.x.plain.sasl...`.
     """
     _, _, rest = name.removeprefix(LISTENER_PREFIX).partition(".")
     mechanism, _, own = rest.partition(".")

@@ -72,7 +72,7 @@ UNAVAILABLE: Mapping[str, tuple[Row, ...]] = {
 }
 
 HARMLESS: Mapping[str, tuple[Row, ...]] = {
-    "brokers do not log in to each other with SASL": (
+    "brokers do not authenticate to each other with SASL": (
         Row("sasl.client.callback.handler.class", CLASS, None),
         Row("sasl.kerberos.kinit.cmd", STRING, "/usr/bin/kinit", dynamic=True),
         Row("sasl.kerberos.min.time.before.relogin", LONG, "60000", dynamic=True),

@@ -121,7 +121,7 @@ class SessionExpired(Refused):
 
 
 class LoginRequired(Refused):
-    """Authentication is enabled, and the client has no user, or its login has ended."""
+    """Authentication is enabled, and the client has no user, or its authentication has expired."""
 
 
 class LoginFailed(Refused):

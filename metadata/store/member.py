@@ -11,8 +11,8 @@ from typing import Any, Final, NamedTuple
 
 from metadata.rpc import Rpc
 from metadata.store import arguments
+from metadata.store.auth.authenticator import StoreAuthenticator
 from metadata.store.auth.changes import ENABLE, MEMBER, Actor, ChangeAuth
-from metadata.store.auth.logins import Logins
 from metadata.store.auth.restart import UnappliedUsers
 from metadata.store.client_session import OnResult, Session
 from metadata.store.errors import InvalidRequest, NoSpace, Refused, TooLarge
@@ -141,7 +141,7 @@ class Member:
             hears,
             fixed=bool(fixed),
         )
-        self.logins = Logins(reactor, self.machine.auth)
+        self.authenticator = StoreAuthenticator(reactor, self.machine.auth)
         self.unapplied_users = UnappliedUsers(reactor, replica)
         self.open_port = ""
         """Why clients could act as members, if they could."""

@@ -85,8 +85,8 @@ SLICE_US: Final = 2_000
 STATUS_FIELDS_MIN: Final = 9
 NEEDS: Final = {
     **dict.fromkeys((INTRODUCE, IS_NEEDED, "login", "unwatch", "in_parts", "part"), Need.NOTHING),
-    **dict.fromkeys(("members", "status", "write", "read", "watch", "changes"), Need.LOGIN),
-    **dict.fromkeys(("keep_alive", "leases", "describe_auth", "progress"), Need.LOGIN),
+    **dict.fromkeys(("members", "status", "write", "read", "watch", "changes"), Need.USER),
+    **dict.fromkeys(("keep_alive", "leases", "describe_auth", "progress"), Need.USER),
 }
 """What operations need while authentication is enabled. All others need the role root."""
 
@@ -151,7 +151,7 @@ class StoreService:
             ("status", ANYTHING, self._status),
             ("snapshot", ANYTHING, self._snapshot),
             ("snapshot_part", ANYTHING, self._snapshot_part),
-            ("login", ANYTHING, self._login),
+            ("login", ANYTHING, self._authenticate),
             ("describe_auth", _DESCRIBE, self._describe_auth),
         ):
             need = NEEDS.get(operation, Need.ROOT)
@@ -206,7 +206,8 @@ class StoreService:
             if not self._member.pending.end(number):
                 return
             if answer[1] and answer[1][0] == LoginRequired.__name__ and not again:
-                _refuse(errors.decode(answer[1]), on_answer)  # the client logs in, and repeats it
+                # The client authenticates, and repeats it.
+                _refuse(errors.decode(answer[1]), on_answer)
             else:
                 result = self._large.offer(sender.node, answer[2])
                 on_answer(Answer([[*answer[:2], result], again]))
@@ -246,7 +247,7 @@ class StoreService:
             self._answer_read(sender, wanted, on_answer)
         else:
             self._confirmed(
-                sender, on_answer, lambda: self._answer_read(sender, wanted, on_answer), Need.LOGIN
+                sender, on_answer, lambda: self._answer_read(sender, wanted, on_answer), Need.USER
             )
 
     def _defer(self, sender: ReplicaId, retry: Callable[[], None]) -> bool:
@@ -368,7 +369,7 @@ class StoreService:
     def _watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         begin = partial(self._begin_watch, sender, arguments, on_answer)
         if self._member.reads.is_catching_up():
-            self._confirmed(sender, on_answer, begin, Need.LOGIN)
+            self._confirmed(sender, on_answer, begin, Need.USER)
         else:
             begin()
 
@@ -468,20 +469,24 @@ class StoreService:
 
     # --- users
 
-    def _login(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
+    def _authenticate(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         """Without a leader, the passwords that this member knows have to do."""
         match arguments:  # it has no schema, whose errors would be logged
             case [str(name), bytes(password)] if len(name) <= NAME.high:
-                login = partial(
-                    self._users.login, sender.node, name, password[:PASSWORD_BYTES_MAX], on_answer
+                attempt = partial(
+                    self._users.authenticate,
+                    sender.node,
+                    name,
+                    password[:PASSWORD_BYTES_MAX],
+                    on_answer,
                 )
             case _:
-                _refuse(InvalidRequest("a login is a name and a password"), on_answer)
+                _refuse(InvalidRequest("authentication needs a name and a password"), on_answer)
                 return
         if self._member.replica.state.leader is None:
-            login()
+            attempt()
         else:
-            self._confirmed(sender, on_answer, login, Need.NOTHING)
+            self._confirmed(sender, on_answer, attempt, Need.NOTHING)
 
     def _describe_auth(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def current() -> None:
@@ -492,7 +497,7 @@ class StoreService:
             else:
                 on_answer(Answer(found))
 
-        self._confirmed(sender, on_answer, current, Need.LOGIN)
+        self._confirmed(sender, on_answer, current, Need.USER)
 
     # --- the store as a whole
 

@@ -61,7 +61,7 @@ from partitions.api.discovery import (
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.context import Answer, R, RequestContext
-from partitions.api.security import acls, credentials, logins, quotas
+from partitions.api.security import acls, authentication, credentials, quotas
 from partitions.api.security import delegation_tokens as tokens
 from partitions.api.security.services import SecurityServices
 from partitions.api.share_groups import acknowledge, describe_partition, state_requests
@@ -77,7 +77,7 @@ from partitions.api.transactions import end_txn, init_producer_id, partitions, w
 from partitions.api.transactions.services import TransactionServices
 from partitions.errors import KafkaError
 from partitions.security.quotas import ClientQuotas
-from partitions.security.sasl.logins import Logins
+from partitions.security.sasl.authentications import Authentications
 from partitions.wire import ApiKey
 from raftlog.engine.pacing.write_back import Backlog
 from raftlog.seams import Reactor
@@ -314,8 +314,14 @@ SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, 0, credentials.alter, credentials.refuse_alter),
     _api(ApiKey.EXPORT_SCRAM_CREDENTIALS, 0, 0, credentials.export_keys),
     _api(ApiKey.IMPORT_SCRAM_CREDENTIALS, 0, 0, credentials.import_keys),
-    _api(ApiKey.SASL_HANDSHAKE, 0, 1, logins.handshake),
-    _api(ApiKey.SASL_AUTHENTICATE, 0, 2, logins.authenticate, logins.refuse_authenticate),
+    _api(ApiKey.SASL_HANDSHAKE, 0, 1, authentication.handshake),
+    _api(
+        ApiKey.SASL_AUTHENTICATE,
+        0,
+        2,
+        authentication.authenticate,
+        authentication.refuse_authenticate,
+    ),
     _api(ApiKey.CREATE_DELEGATION_TOKEN, 1, 3, tokens.handle, tokens.refuse_create),
     _api(ApiKey.RENEW_DELEGATION_TOKEN, 1, 2, tokens.handle, tokens.refuse_renew),
     _api(ApiKey.EXPIRE_DELEGATION_TOKEN, 1, 2, tokens.handle, tokens.refuse_expire),
@@ -350,7 +356,7 @@ class SessionServices:
     reactor: Reactor
     timeouts: Timeouts
     handlers: Mapping[int, Handler]
-    logins: Logins
+    authentications: Authentications
     quotas: ClientQuotas
     response_budget: ByteBudget
     disk_backlog: Backlog

@@ -33,12 +33,12 @@ from partitions.broker.directory import STALE_DIRECTORY_CURE, OnPeers, PeerAddre
 from partitions.broker.group_settings import coordinator_settings
 from partitions.broker.level_marker import LevelMarker
 from partitions.broker.log_cleaning import LogUpkeep
-from partitions.broker.login_rules import login_rules
 from partitions.broker.metadata_keeper import MetadataKeeper
 from partitions.broker.object_store import ClusterObjectStore, OpenObjectStore
 from partitions.broker.object_store_proofs import serve_proofs
 from partitions.broker.protected import protect_state
 from partitions.broker.rewound import RESTART, hold_back_emptied
+from partitions.broker.sasl_rules import sasl_rules
 from partitions.broker.services import (
     BrokerCoordinators,
     BrokerServices,
@@ -307,7 +307,7 @@ class Broker:
             ),
             coordinators=coordinators,
             quotas=control.quotas,
-            listeners=login_rules(self._settings, reactor, image),
+            listeners=sasl_rules(self._settings, reactor, image),
             store_view=self.store_copy.view,
             budget_bytes=budget_bytes,
         )
@@ -494,7 +494,7 @@ class Broker:
             self.upkeep.compact()  # somebody may want that now
             self.upkeep.tier()
         self.leader_notices.image_changed(delta)
-        self.sessions.logins.image_changed(image)
+        self.sessions.authentications.image_changed(image)
         self.services.coordinators.groups.image_changed(delta)
         if image.quotas is not self._applied_quotas:
             self._applied_quotas = image.quotas

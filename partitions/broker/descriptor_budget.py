@@ -24,8 +24,8 @@ STORE = 16
 """The log of the embedded store."""
 ADMIN = 17
 """The admin port's connections, and one that replaces the oldest."""
-LOGINS = 16
-"""Connections of the threads that check logins."""
+AUTHENTICATION = 16
+"""Connections of the threads that check authentication."""
 OBJECT_STORE = 80
 """Connections to the object store, or its files, at the default numbers of threads."""
 PER_LISTENER = 3
@@ -64,7 +64,7 @@ def divide(
     """The budget of a broker with `peers` other brokers and `compactions` at the same time. With a
     limit below `needed`, each use gets its minimum."""
     store_ports = (settings.store_listener is not None) + (settings.store_etcd_listener is not None)
-    own = RESERVE + PROCESS + STORAGE + LOGINS + PER_LISTENER * len(settings.listeners)
+    own = RESERVE + PROCESS + STORAGE + AUTHENTICATION + PER_LISTENER * len(settings.listeners)
     own += min(settings.integer("num.io.threads"), THREADS_MAX)
     own += PER_PEER * peers + PER_COMPACTION * compactions + OBJECT_STORE * is_tiered
     own += STORE * bool(store_ports) + ADMIN * (settings.admin_listener is not None)

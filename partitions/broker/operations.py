@@ -19,7 +19,7 @@ def sources_of(
 ) -> Sources:
     """`requests` are the counters of its sessions, `clients` returns those of its connections."""
     coordinators = broker.services.coordinators
-    failed = broker.services.access.audit.failed_logins
+    failed = broker.services.access.audit.failed_authentications
     return Sources(
         broker.me.node,
         broker.properties.cluster_id,
@@ -39,7 +39,7 @@ def sources_of(
         lambda: facts_of(broker),
         lambda: broker.control.quotas.throttles(broker.engine.reactor.now_us()),
         broker.high_watermarks,
-        lambda: {name: failed[name] for name in broker.sessions.logins.listeners},
+        lambda: {name: failed[name] for name in broker.sessions.authentications.listeners},
         broker.certificates,
         broker.delay_partitions,
         broker.properties,

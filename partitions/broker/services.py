@@ -76,8 +76,8 @@ from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.replicas.watchers import Watchers
 from partitions.security import AclAuthorizer, AllowAll, AuditLog, Authorizer
 from partitions.security.quotas import ClientQuotas
-from partitions.security.sasl.login import LoginRules
-from partitions.security.sasl.logins import Logins
+from partitions.security.sasl.authentication import SaslRules
+from partitions.security.sasl.authentications import Authentications
 from partitions.tiering.service import Tiering
 from raftlog.boundary import boundary_of
 from raftlog.disk.properties import Voter
@@ -332,12 +332,12 @@ class BrokerServices:
         configs: Configs,
         coordinators: BrokerCoordinators,
         quotas: ClientQuotas,
-        listeners: Mapping[str, LoginRules],
+        listeners: Mapping[str, SaslRules],
         store_view: Callable[[], StoreView | None],
         budget_bytes: int = sys.maxsize,
     ) -> None:
-        """`listeners`: those whose clients have to log in. `budget_bytes`: the most memory for
-        unsent responses, and for waiting Fetches."""
+        """`listeners`: those whose clients have to authenticate. `budget_bytes`: the most memory
+        for unsent responses, and for waiting Fetches."""
         self.settings = settings = ApiSettings(live)
         authorizer = _authorizer(live, lambda: image().acls)
         self.access = access = Access(authorizer, AuditLog(reactor), boundary_of(reactor))
@@ -416,8 +416,8 @@ class BrokerServices:
             log_directory=os.path.abspath(live.text("log.dirs")),
             store_view=store_view,
         )
-        logins = Logins(reactor, timeouts, listeners)
-        self.for_security = SecurityServices(**base, logins=logins, calls=calls)
+        authentications = Authentications(reactor, timeouts, listeners)
+        self.for_security = SecurityServices(**base, authentications=authentications, calls=calls)
         self.for_transactions = TransactionServices(
             **base,
             controller=controller,
@@ -465,7 +465,7 @@ class BrokerServices:
             reactor=data.reactor,
             timeouts=data.timeouts,
             handlers=handlers,
-            logins=self.for_security.logins,
+            authentications=self.for_security.authentications,
             quotas=data.quotas,
             response_budget=data.response_budget,
             disk_backlog=data.partitions.disk_backlog,

@@ -35,7 +35,7 @@ class Failure(Enum):
 
     UNREACHABLE = "there is no connection"
     NO_RESPONSE = "there was a connection, but no usable response"
-    SETTINGS = "the broker wants other settings of TLS, or another login"
+    SETTINGS = "the broker wants other settings of TLS, or other credentials"
     ERROR_CODE = "the broker has responded with an error"
 
 

@@ -16,7 +16,7 @@ class Connection(Protocol):
     """A connection to one broker, which the coroutines of a `Network.gather` may share.
 
     Its methods raise OSError and MalformedFrame, and ClientError where other settings of TLS or of
-    the login are needed. After that, it has to be closed.
+    the authentication are needed. After that, it has to be closed.
     """
 
     @property
@@ -24,7 +24,7 @@ class Connection(Protocol):
         """Is it of no further use?"""
 
     async def open(self, timeout_s: float) -> None:
-        """Connect, encrypt and log in, unless that is done."""
+        """Connect, encrypt and authenticate, unless that is done."""
 
     def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
         """Send a request. The response may contain error codes."""
@@ -34,7 +34,8 @@ class Connection(Protocol):
 
 
 class Network(Protocol):
-    """Sockets, or a simulation. It also has the client id, and the settings of TLS and logins."""
+    """Sockets, or a simulation. It also has the client id, and the settings of TLS and
+    authentication."""
 
     def connection(self, address: Address) -> Connection:
         """A new connection, which is not open yet."""

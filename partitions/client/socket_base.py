@@ -1,4 +1,4 @@
-"""What the networks on real sockets share: settings, clocks, connecting, TLS and logins.
+"""What the networks on real sockets share: settings, clocks, connecting, TLS and authentication.
 
 `sockets` and `trio_sockets` add how to wait.
 """
@@ -21,8 +21,8 @@ from partitions.client.retry import READS
 from partitions.client.security import Blocking, Security
 
 READ_BYTES: Final = 1 << 18
-LOGIN_USED: Final = 0.85
-"""After this share of a login's lifetime, the next request gets a new connection."""
+LIFETIME_USED: Final = 0.85
+"""After this share of an authentication's lifetime, the next request gets a new connection."""
 NO_SECURITY: Final = Security()
 
 
@@ -42,7 +42,8 @@ class SocketNetwork:
         """`lookup_s`: the time for a name server, if that is more than a connection has.
 
         `doubts_settings`: until a broker has served a request, a connection that is closed at a
-        read means that the port wants TLS or a login. ApiVersions is served without a login.
+        read means that the port wants TLS or authentication. ApiVersions is served without
+        authentication.
         """
         self.client_id = client_id
         self.security = security
@@ -69,7 +70,7 @@ class SocketConnection(Connection):
         self._frames = wire.Client(network.client_id, network.response_bytes_max)
         self._socket: socket.socket | None = None
         self._closed = self._has_responded = False
-        self._login_ends = math.inf
+        self._authentication_ends = math.inf
         self._failure: Exception = ConnectionAbortedError("the connection was closed")
         """For those who were waiting for their turn when it was closed."""
 
@@ -80,7 +81,7 @@ class SocketConnection(Connection):
 
     def _close_if_over(self) -> None:
         """Called between requests."""
-        if time.monotonic() >= self._login_ends or self._has_input():
+        if time.monotonic() >= self._authentication_ends or self._has_input():
             self.close()
 
     def _has_input(self) -> bool:
@@ -95,14 +96,16 @@ class SocketConnection(Connection):
 
     async def _open(self, timeout_s: float, blocking: Blocking) -> None:
         began = await blocking(partial(self._connect, timeout_s))
-        if (login := self._network.security.login) is None:
+        if (authenticator := self._network.security.authenticator) is None:
             return
-        from partitions.client.security.logins import log_in
+        from partitions.client.security.authentication import authenticate
 
         left = partial(left_s, began + timeout_s)
         try:
-            if lifetime_ms := await log_in(self, login, self._address.host, left, blocking):
-                self._login_ends = began + LOGIN_USED * lifetime_ms / 1000
+            if lifetime_ms := await authenticate(
+                self, authenticator, self._address.host, left, blocking
+            ):
+                self._authentication_ends = began + LIFETIME_USED * lifetime_ms / 1000
         except TimeoutError as error:
             raise _no_response(timeout_s) from error
 

@@ -1,4 +1,4 @@
-"""The `Network` of programs on trio. Threads connect, shake hands and compute logins."""
+"""The `Network` of programs on trio. Threads connect, shake hands and compute SASL's messages."""
 
 from __future__ import annotations
 

@@ -13,7 +13,8 @@ _USERS_AT_ONCE: Final = 500
 
 
 class Credential(NamedTuple):
-    """What checks one user's logins with one mechanism. Passwords can be guessed from it."""
+    """What checks one user's authentications with one mechanism. Passwords can be guessed from
+    it."""
 
     user: str
     mechanism: int

@@ -183,7 +183,7 @@ def _refusals(sources: Sources) -> Iterator[Rows]:
         (("peer",), clients.refused_peers),
     ]
     yield Rows("quorate_connections_refused_total", lambda: refused)
-    failed = [((listener,), count) for listener, count in sources.failed_logins().items()]
+    failed = [((listener,), count) for listener, count in sources.failed_authentications().items()]
     yield Rows("quorate_logins_failed_total", lambda: failed)
 
 

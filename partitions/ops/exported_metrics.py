@@ -116,8 +116,8 @@ REQUESTS = Section(
             "quorate_logins_failed_total",
             _C,
             ("listener",),
-            "SASL logins that failed. The audit log has their users and addresses, at a limited "
-            "rate.",
+            "SASL authentications that failed. The audit log has their users and addresses, at a "
+            "limited rate.",
         ),
         Metric(
             "quorate_certificate_expiry_timestamp_seconds",

@@ -86,8 +86,8 @@ class Sources:
     throttles: Callable[[], Iterable[Throttle]]
     """The clients that are over their quotas."""
     high_watermarks: HighWatermarks
-    failed_logins: Callable[[], Mapping[str, int]]
-    """For each listener with logins."""
+    failed_authentications: Callable[[], Mapping[str, int]]
+    """For each listener with authentication."""
     certificates: Callable[[], Iterable[CertificateExpiry]]
     delay_partitions: DelayPartitions
     properties: Properties | None = None

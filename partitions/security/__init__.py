@@ -1,11 +1,11 @@
-"""Principals, authorizers, logins (`sasl`), names from certificates, and quotas.
+"""Principals, authorizers, authentication (`sasl`), names from certificates, and quotas.
 
 Every handler asks `partitions.api.framework.authorization` once per resource, before it accesses
 it: refusals are logged there. Lists leave out resources that the caller may not describe; other
 requests are refused with the resource's own error code. `AllowAll` is the authorizer of clusters
 that only their network protects, and `AclAuthorizer` has Kafka's ACLs. `AuditLog` records
-refusals, failed logins and administrative requests. `ldap_server` and `kerberos` check logins and
-block, so the host runs them in threads; the others do no I/O. Start reading at
+refusals, failed authentications and administrative requests. `ldap_server` and `kerberos` check
+authentication and block, so the host runs them in threads; the others do no I/O. Start reading at
 `authorizer.Authorizer`.
 """
 

@@ -1,12 +1,12 @@
-"""The audit log: one line for each refusal, failed login and administrative act.
+"""The audit log: one line for each refusal, failed authentication and administrative act.
 
 The lines have the logger name `audit`, and say who did what, from where and on what. They never
-have secrets, only names. Refusals and failed logins are limited for each principal or address, and
-in all; a line at the end of the window says how many were left out. What has changed something is
-always logged.
+have secrets, only names. Refusals and failed authentications are limited for each principal or
+address, and in all; a line at the end of the window says how many were left out. What has changed
+something is always logged.
 
-Handlers refuse with `partitions.api.framework.authorization`, which writes here. Logins use
-`services.audit.login_failed(peer, listener, mechanism, user, reason)`.
+Handlers refuse with `partitions.api.framework.authorization`, which writes here. Authentication
+uses `services.audit.authentication_failed(peer, listener, mechanism, user, reason)`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ log = structlog.get_logger()
 NAME: Final = "audit"
 
 CAUSE_LINES_MAX: Final = 50
-"""Refusals of one principal, or failed logins from one address, in a window of 10 s."""
+"""Refusals of one principal, or failed authentications from one address, in a window of 10 s."""
 LINES_MAX: Final = 200
 SUCCESSES: Final = ("NONE", "STARTED")
 """Outcomes that are always logged."""
@@ -43,8 +43,8 @@ class AuditLog:
 
     def __init__(self, reactor: Reactor) -> None:
         self._refusals = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _REFUSALS)
-        self._logins = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _LOGINS)
-        self.failed_logins: Counter[str] = Counter()
+        self._authentications = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _AUTHENTICATIONS)
+        self.failed_authentications: Counter[str] = Counter()
         """By listener, including those without a line."""
 
     def refused(self, caller: Caller, operation: Operation, resource: Resource) -> None:
@@ -57,13 +57,13 @@ class AuditLog:
                 resource=f"{resource.kind.name.lower()}:{shown(resource.name)}",
             )
 
-    def login_failed(
+    def authentication_failed(
         self, peer: str, listener: str, mechanism: str, user: str, reason: str
     ) -> None:
-        """A client could not log in. `user` is what it claims to be, or empty; `reason` is a
+        """A client could not authenticate. `user` is what it claims to be, or empty; `reason` is a
         sentence for the operator, without the client's secrets."""
-        self.failed_logins[listener] += 1
-        if self._logins.may(peer.rpartition(":")[0]):
+        self.failed_authentications[listener] += 1
+        if self._authentications.may(peer.rpartition(":")[0]):
             log.warning(
                 "login failed",
                 logger=NAME,
@@ -111,4 +111,4 @@ def _sum_up(event: str, left_out: Counter[str]) -> None:
 
 
 _REFUSALS = partial(_sum_up, "refusals left out")
-_LOGINS = partial(_sum_up, "failed logins left out")
+_AUTHENTICATIONS = partial(_sum_up, "failed logins left out")

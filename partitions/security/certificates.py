@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from metadata.settings.logins.java_regex import JavaPattern, Replacement
+from metadata.settings.authentication.java_regex import JavaPattern, Replacement
 from partitions.security.authorizer import ANONYMOUS, Principal
 from raftlog.engine.network.certificates import parse_certificate
 from raftlog.errors import Misconfigured, PeerFault

@@ -8,21 +8,22 @@ from contextlib import contextmanager
 import gssapi
 from gssapi.exceptions import GSSError
 
-from metadata.settings.logins import KerberosLogin
-from partitions.security.sasl.exchange import LoginFailed
+from metadata.settings.authentication import KerberosLogin
+from partitions.security.sasl.exchange import SaslFailed
 from partitions.security.sasl.gssapi import Context
 from raftlog.errors import Misconfigured
 
 
-def acceptor(login: KerberosLogin) -> Callable[[], Context]:
-    """Makes the context of each login. Raises Misconfigured if the keytab lacks the principal."""
+def acceptor(jaas: KerberosLogin) -> Callable[[], Context]:
+    """Makes the context of each authentication. Raises Misconfigured if the keytab lacks the
+    principal."""
     try:
-        name = gssapi.Name(login.principal, gssapi.NameType.kerberos_principal)
-        store = {"keytab": login.keytab}
+        name = gssapi.Name(jaas.principal, gssapi.NameType.kerberos_principal)
+        store = {"keytab": jaas.keytab}
         mechanisms = [gssapi.MechType.kerberos]  # or clients could negotiate others
         credentials = gssapi.Credentials(name=name, usage="accept", store=store, mechs=mechanisms)
     except GSSError as error:
-        raise Misconfigured(f"Kerberos, {login.principal} in {login.keytab}: {error}") from error
+        raise Misconfigured(f"Kerberos, {jaas.principal} in {jaas.keytab}: {error}") from error
     return lambda: KerberosContext(credentials)
 
 
@@ -31,7 +32,7 @@ def _failures() -> Iterator[None]:
     try:
         yield
     except GSSError as error:
-        raise LoginFailed(f"Kerberos: {error}") from error
+        raise SaslFailed(f"Kerberos: {error}") from error
 
 
 class KerberosContext:

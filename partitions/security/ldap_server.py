@@ -84,7 +84,7 @@ class LdapServer:
         wanted = filter_for(search.filter, user)
         password = None if search.password is None else search.password.encode()
         with self._connection(search.account, password) as connection:
-            self._expect(connection, "accept the broker's own login", _ACCEPTED)
+            self._expect(connection, "accept the broker's own credentials", _ACCEPTED)
             connection.search(
                 search.base,
                 wanted,
@@ -108,7 +108,7 @@ class LdapServer:
 
     @contextmanager
     def _connection(self, dn: str | None, password: bytes | None) -> Iterator[Any]:
-        """Its `result` is that of the login, which is anonymous without a DN."""
+        """Its `result` is that of the bind, which is anonymous without a DN."""
         connection = ldap3.Connection(
             self._server(),
             dn,

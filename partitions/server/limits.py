@@ -41,8 +41,8 @@ def too_large(key: ApiKey, size: int, limits: SessionLimits) -> str:
     )
 
 
-def login_limits(limits: SessionLimits, request_bytes_max: int) -> SessionLimits:
-    """The limits of a connection without a login."""
+def unauthenticated_limits(limits: SessionLimits, request_bytes_max: int) -> SessionLimits:
+    """The limits of a connection without authentication."""
     return replace(
         limits,
         request_bytes_max=min(request_bytes_max, limits.request_bytes_max),
@@ -50,8 +50,8 @@ def login_limits(limits: SessionLimits, request_bytes_max: int) -> SessionLimits
     )
 
 
-NO_LOGIN = (
-    "before a login, or after the end of its session: clients of this listener need "
+NOT_AUTHENTICATED = (
+    "before authentication, or after the end of its session: clients of this listener need "
     "security.protocol, sasl.mechanism and their credentials"
 )
 """Why a request was refused, after the name of its API."""

@@ -7,7 +7,7 @@ from typing import Any
 
 from partitions import wire
 from partitions.api import Api, EncodedBody
-from partitions.api.security.logins import BareToken
+from partitions.api.security.authentication import BareToken
 from partitions.ops.requests import ApiCounters
 from partitions.pending import Pending
 from partitions.security.quotas import ClientLimits

@@ -23,9 +23,9 @@ the host writes the result of `take_output` and reports it with `sent`. Rules:
 - An invalid frame closes the connection with one log line; so does an unsupported API or version,
   except for ApiVersions, whose response tells clients the supported versions. A request that is
   too large to be served gets an error code, if its response can have one.
-- On listeners with SASL, a client must log in first (`partitions.security.sasl`): until then, and
-  when its session has ended, other requests close the connection. After version 0 of
-  SaslHandshake, the frames of the login have no header.
+- On listeners with SASL, a client must authenticate first (`partitions.security.sasl`): until then,
+  and when its session has ended, other requests close the connection. After version 0 of
+  SaslHandshake, the frames of the authentication have no header.
 - An unexpected exception goes to the broker's boundary (`raftlog.boundary`), and closes the
   connection, since the request may have taken effect. A handler that only reads gives an error
   response instead.
@@ -53,17 +53,17 @@ from partitions.api import (
     RequestContext,
     SessionServices,
 )
-from partitions.api.security.logins import BARE, BareToken
+from partitions.api.security.authentication import BARE, BareToken
 from partitions.errors import ErrorCode, KafkaError
 from partitions.ops.requests import RequestCounters
 from partitions.pending import Pending
 from partitions.security import ANONYMOUS, Principal
 from partitions.server.limits import (
-    NO_LOGIN,
+    NOT_AUTHENTICATED,
     SessionLimits,
-    login_limits,
     size_error,
     too_large,
+    unauthenticated_limits,
     unserved,
 )
 from partitions.server.request_budget import RequestBudget
@@ -77,8 +77,8 @@ _WITH_RECORDS = (int(wire.ApiKey.PRODUCE), int(wire.ApiKey.IMPORT_BATCHES))
 _FETCHES = (wire.ApiKey.FETCH, wire.ApiKey.SHARE_FETCH)
 _API_VERSIONS = int(wire.ApiKey.API_VERSIONS)
 _AUTHENTICATE = int(wire.ApiKey.SASL_AUTHENTICATE)
-LOGIN_APIS = frozenset({_API_VERSIONS, int(wire.ApiKey.SASL_HANDSHAKE), _AUTHENTICATE})
-"""The requests of clients that are not logged in."""
+AUTHENTICATION_APIS = frozenset({_API_VERSIONS, int(wire.ApiKey.SASL_HANDSHAKE), _AUTHENTICATE})
+"""The requests of clients that are not authenticated."""
 
 _SIZE = struct.Struct(">i").unpack_from
 _KEY = struct.Struct(">h").unpack_from
@@ -112,21 +112,21 @@ class Session:
         "_apis",
         "_backlog",
         "_bare",
-        "_requested",
+        "_buffered",
         "_consuming",
         "_counters",
-        "_granted",
         "_delayed",
-        "_buffered",
+        "_granted",
         "_limits",
         "_log",
-        "_login_rules",
         "_on_output",
         "_output",
         "_received_bytes",
+        "_request_budget",
+        "_requested",
         "_requests",
         "_responses",
-        "_request_budget",
+        "_sasl_rules",
         "_sent_bytes",
         "_services",
         "_slots",
@@ -171,7 +171,7 @@ class Session:
         self._on_output = on_output
         self._apis = BY_KEY
         self._bare = False
-        """The next frame is a bare token of a login."""
+        """The next frame is a bare token of an authentication."""
         self._slots: deque[Slot] = deque()
         self._output: list[Buffer] = []
         self._unwatch: Callable[[], None] | None = None
@@ -197,10 +197,10 @@ class Session:
         """Bytes of responses not yet reported as sent."""
         self.close_reason: str | None = None
         """Set when the connection must be closed, after sending the rest of `take_output`."""
-        self._login_rules = services.logins.begin(self)
-        if self._login_rules is not None:
-            self._limits = login_limits(limits, self._login_rules.request_bytes_max)
-            self.require_login()
+        self._sasl_rules = services.authentications.begin(self)
+        if self._sasl_rules is not None:
+            self._limits = unauthenticated_limits(limits, self._sasl_rules.request_bytes_max)
+            self.require_authentication()
 
     @property
     def is_delayed(self) -> bool:
@@ -341,17 +341,17 @@ class Session:
         if self._buffered:
             self._release_buffered()
 
-    def require_login(self) -> None:
-        """Accept nothing but the requests of a login, until `logged_in`."""
-        self._apis = {key: BY_KEY[key] for key in LOGIN_APIS}
+    def require_authentication(self) -> None:
+        """Accept nothing but the requests of an authentication, until `authenticated`."""
+        self._apis = {key: BY_KEY[key] for key in AUTHENTICATION_APIS}
 
     def expect_bare_tokens(self) -> None:
-        """Frames are messages of the mechanism, without a request header, until `logged_in`."""
-        assert self._login_rules is not None
+        """Frames are messages of the mechanism, without a request header, until `authenticated`."""
+        assert self._sasl_rules is not None
         self._bare = True
-        self._limits = login_limits(self._all_limits, self._login_rules.request_bytes_max)
+        self._limits = unauthenticated_limits(self._all_limits, self._sasl_rules.request_bytes_max)
 
-    def logged_in(self, principal: Principal) -> None:
+    def authenticated(self, principal: Principal) -> None:
         """The client is `principal`, and may use all requests."""
         self.principal = principal
         self._bare = False
@@ -382,8 +382,8 @@ class Session:
         if self.close_reason is None:
             self.close_reason = reason
         self._drop_pending()
-        if self._login_rules is not None:
-            self._services.logins.ended(self.connection_id)
+        if self._sasl_rules is not None:
+            self._services.authentications.ended(self.connection_id)
         self._services.disconnected(self.connection_id)
         self._output.clear()
         unsent, self.unsent_bytes = self.unsent_bytes, 0
@@ -440,7 +440,7 @@ class Session:
         if body is None and decodes:
             with suppress(wire.MalformedFrame):
                 body = wire.decode_request(frame)[1]
-        if body is None or key in LOGIN_APIS:
+        if body is None or key in AUTHENTICATION_APIS:
             self._fail(reason)
             return
         self._log.warning("request refused", peer=self.peer, reason=reason)
@@ -475,7 +475,7 @@ class Session:
         counters.bytes_in += size
         answer = self._answer(api, context, body, refusal)
         slot = Slot(api, version, correlation_id, context.received_us)
-        if self._services.quotas.active and self._apis is BY_KEY:  # not before the login
+        if self._services.quotas.active and self._apis is BY_KEY:  # not before authentication
             self._count(slot, client_id, size)
         if answer is not None:
             self._accept(slot, answer, SIZE_BYTES + size)
@@ -625,7 +625,7 @@ class Session:
             self._accept(slot, VERSIONS.unsupported(), 0)
             return
         if key in BY_KEY and key not in self._apis:
-            self._fail(f"{BY_KEY[key].key.name} {NO_LOGIN}")
+            self._fail(f"{BY_KEY[key].key.name} {NOT_AUTHENTICATED}")
             return
         self._fail(unserved(key, version))
 

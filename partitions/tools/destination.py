@@ -121,7 +121,7 @@ def _places(
     typed = typed_settings(choice.client_settings)
     file = choice.client_config or os.environ.get(CLIENT_CONFIG_VARIABLE)
     layers = [_of_file(file)] if file else []
-    # A file with an address describes a cluster of its own, to which the current profile's login
+    # A file with an address describes a cluster of its own, to which the current profile's password
     # does not belong.
     has_address = layers and layers[0].settings.get(_ADDRESSES)
     profile, is_chosen = _profile(choice.profile, implied=not has_address)
@@ -281,7 +281,10 @@ def _unprotected(settings: dict[str, str]) -> list[str]:
     unused = [name for name in settings if name.startswith(("ssl.", "sasl."))]
     if not unused or "security.protocol" in settings:
         return []
-    return [f"security.protocol is not set, so there is no TLS and no login, despite {unused[0]}"]
+    return [
+        f"security.protocol is not set, so there is no TLS and no authentication, despite "
+        f"{unused[0]}"
+    ]
 
 
 def _exposed(profile: profiles.Profile | None) -> tuple[str, ...]:

@@ -51,8 +51,8 @@ class SettingsRefused(Invalid):
     """Settings are wrong. The reason has a line for each problem."""
 
 
-class LoginFailed(Failed):
-    """The server wants another login, or other settings of TLS."""
+class AuthenticationFailed(Failed):
+    """The server wants other credentials, or other settings of TLS."""
 
     kind = "login_failed"
 
@@ -129,7 +129,7 @@ class Incomplete(Failed):
 
 
 _KINDS: Final = (
-    *(Invalid, LoginFailed, Denied, NotFound, AlreadyExists),
+    *(Invalid, AuthenticationFailed, Denied, NotFound, AlreadyExists),
     *(Unavailable, Unreachable, TimedOut, PreconditionFailed),
 )
 

@@ -31,9 +31,9 @@ from raftlog.types import Buffer
 REQUEST_ELEMENTS_MAX = 100_000
 """Elements of all arrays of a request, and its tagged fields: at worst some 20 MB of objects and a
 tenth of a second."""
-LOGIN_ELEMENTS_MAX = 1_000
-"""The same for the requests that are read before a login. They have no arrays."""
-_LOGIN_SCHEMAS = ("api_versions", "sasl_authenticate", "sasl_handshake")
+UNAUTHENTICATED_ELEMENTS_MAX = 1_000
+"""The same for the requests that are read before authentication. They have no arrays."""
+_AUTHENTICATION_SCHEMAS = ("api_versions", "sasl_authenticate", "sasl_handshake")
 STRING_BYTES_MAX = 2**15 - 1
 
 _SMALL_ARRAY = 16
@@ -95,8 +95,10 @@ class _Decoder:
             src.add("end = len(b); mv = memoryview(b)" if self._has_records() else "end = len(b)")
             src.add(f"client_id = None; p = {({'request': 8, 'response': 4, 'data': 0})[prefix]}")
             if prefix != "response" and not self._schema.stored:
-                is_login = self._schema.name in _LOGIN_SCHEMAS
-                self._budget = LOGIN_ELEMENTS_MAX if is_login else REQUEST_ELEMENTS_MAX
+                is_unauthenticated = self._schema.name in _AUTHENTICATION_SCHEMAS
+                self._budget = (
+                    UNAUTHENTICATED_ELEMENTS_MAX if is_unauthenticated else REQUEST_ELEMENTS_MAX
+                )
                 src.add(f"left = {self._budget}")
             self._header(prefix)
             self._struct("body", struct_name)

@@ -70,7 +70,7 @@ def test_errors_of_buckets_name_what_the_command_reads():
         assert "remote.log" not in text and "broker" not in text and "{" not in text
 
 
-def test_the_login_of_a_source_has_its_own_option(quorate, mock):
+def test_the_credentials_of_a_source_have_their_own_option(quorate, mock):
     with server(lambda connection: connection.recv(4096)) as address:
         result = quorate("mirror", "run", "--from", str(address), "-b", mock.bootstrap)
     assert result.code == ExitCode.FAILED

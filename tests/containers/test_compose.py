@@ -102,7 +102,7 @@ def test_two_controllers_and_a_broker_with_the_variables_of_kafka(tmp_path):
         assert "KAFKA_HEAP_OPTS, KAFKA_JMX_PORT" in warning
 
 
-def test_a_single_broker_with_logins_and_workers_bootstraps_itself_if_told_to(tmp_path):
+def test_a_single_broker_with_authentication_and_workers_bootstraps_itself_if_told_to(tmp_path):
     variables = {
         "QUORATE_FOUND_IF_EMPTY": "true",
         "KAFKA_CFG_NODE_ID": "0",
@@ -115,13 +115,13 @@ def test_a_single_broker_with_logins_and_workers_bootstraps_itself_if_told_to(tm
         "KAFKA_CLIENT_PASSWORDS": "word",
         "QUORATE_BROKER_WORKERS": "2",
     }
-    login = "quorate topic list -X security.protocol=SASL_PLAINTEXT -X sasl.username=alice"
+    listing = "quorate topic list -X security.protocol=SASL_PLAINTEXT -X sasl.username=alice"
     with open_engine(tmp_path, [["kafka"]]) as engine:
         broker = engine.start(Spec("kafka", variables, {"/bitnami/kafka": "data"}))
         broker.wait_for_log("serving clients")
         for mechanism in ("PLAIN", "SCRAM-SHA-512"):
-            broker.run(f"{login} -X sasl.mechanism={mechanism} -X sasl.password=word")
-        assert broker.exec(f"{login} -X sasl.mechanism=PLAIN -X sasl.password=other").returncode
+            broker.run(f"{listing} -X sasl.mechanism={mechanism} -X sasl.password=word")
+        assert broker.exec(f"{listing} -X sasl.mechanism=PLAIN -X sasl.password=other").returncode
         assert broker.stop() == 0
         assert (engine.volume("data") / "data/worker-1/meta.properties").exists()
 

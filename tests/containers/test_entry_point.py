@@ -12,7 +12,7 @@ from cli.container.settings import INTERNAL_FACTORS, read_container
 from cli.container.waiting import Waiting
 from cli.main import main
 from metadata.settings import load_settings
-from metadata.settings.logins import plain_passwords
+from metadata.settings.authentication import plain_passwords
 from partitions.ops.membership import Membership, of_broker
 from partitions.tools.errors import Failed
 from raftlog.errors import Misconfigured

@@ -60,7 +60,7 @@ def run(given: bytes) -> bytes:
             for each in choices.of(calls) + choices.of(calls)
         ]
         if way == CLIENT and auth:
-            frames = [*peers.LOGIN, *frames]
+            frames = [*peers.AUTHENTICATE, *frames]
         return peers.run(joined((peers.CLIENT if way == CLIENT else peers.MEMBER) | auth, *frames))
     requests = [each for _ in range(3) for each in choices.of(sessions())]
     items = []

@@ -116,7 +116,7 @@ def seeds() -> list[bytes]:
     greeting = client_connections.encode_hello(nonce=bytes(32), member=False, login=True)
     found.append(joined(CLIENT_HELLO | AUTH, greeting[4:]))
     for each in of_clients():
-        found += [joined(CLIENT, *each), joined(CLIENT | AUTH, *LOGIN, *each)]
+        found += [joined(CLIENT, *each), joined(CLIENT | AUTH, *AUTHENTICATE, *each)]
     return found + [joined(MEMBER | auth, *each) for each in of_members() for auth in (0, AUTH)]
 
 
@@ -149,7 +149,7 @@ def _requests(*calls: tuple[str, Any]) -> list[bytes]:
     return [bytes([rpc.REQUEST]) + cbor2.dumps([1, *call]) for call in calls]
 
 
-LOGIN = _requests(("login", ["root", PASSWORD]))
+AUTHENTICATE = _requests(("login", ["root", PASSWORD]))
 
 
 def _writes() -> list[bytes]:

@@ -18,7 +18,7 @@ _TXN = {
 }
 _WATCH = {**_ALL, "start_revision": 2, "prev_kv": True, "fragment": True, "filters": [1]}
 _LEADER = {"leader": {"name": b"e", "key": b"e/7", "rev": 6, "lease": LEASE}}
-_LOGIN = {"name": "bob", "password": PASSWORD.decode()}
+_CREDENTIALS = {"name": "bob", "password": PASSWORD.decode()}
 _SESSIONS: list[dict[str, dict[str, Any]]] = [
     {"Put": _PUT, "Range": {**_ALL, "limit": 1, "revision": 3, "sort_order": 2, "sort_target": 4}},
     {"Txn": _TXN, "Compact": {"revision": 3}, "DeleteRange": {**_ALL, "prev_kv": True}},
@@ -39,9 +39,9 @@ _SESSIONS: list[dict[str, dict[str, Any]]] = [
     {"Alarm": {"action": 1, "alarm": 1}, "Status": {}, "Defragment": {}, "Hash": {}},
     {"HashKV": {"revision": 3}, "MoveLeader": {"targetID": 1}, "Snapshot": {}},
     {
-        "UserAdd": _LOGIN,
-        "UserChangePassword": _LOGIN,
-        "Authenticate": _LOGIN,
+        "UserAdd": _CREDENTIALS,
+        "UserChangePassword": _CREDENTIALS,
+        "Authenticate": _CREDENTIALS,
         "UserGet": {"name": "bob"},
         "UserDelete": {"name": "bob"},
     },

@@ -135,8 +135,8 @@ def test_a_member_has_keys_and_permissions_from_its_snapshot(tmp_path, monkeypat
             answer = method(request.SerializeToString(), 60, headers, wait_for_ready=True)
             return response.FromString(answer)
 
-        login = messages.AuthenticateRequest(name="alice", password="secret")
-        token = call("Auth/Authenticate", login, messages.AuthenticateResponse).token
+        credentials = messages.AuthenticateRequest(name="alice", password="secret")
+        token = call("Auth/Authenticate", credentials, messages.AuthenticateResponse).token
         put = messages.PutRequest(key=b"jobs/a", prev_kv=True)
         assert call("KV/Put", put, messages.PutResponse, token).prev_kv.value == b"new"
         past = messages.RangeRequest(key=b"jobs/a", revision=2)

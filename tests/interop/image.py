@@ -60,7 +60,7 @@ class Three:
             *("podman", "run", "--detach", "--read-only", f"--network={PROJECT}_default"),
             *(f"--publish={CONSOLE}:8080", "--no-healthcheck", "--name=console", IMAGE, "console"),
             *("-b", "broker1:19092", "--listen", "0.0.0.0:8080"),
-            *("--unsafe-no-tls", "--unsafe-no-login"),
+            *("--unsafe-no-tls", "--unsafe-no-authentication"),
         )
         get = (sys.executable, "-c", GET, f"http://{CONSOLE}/topics")
         wait_for(lambda: "words" in self._podman.attempt(*get).stdout, PATIENCE_S, "the console")

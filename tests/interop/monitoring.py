@@ -48,7 +48,8 @@ class Members(servers.Quorate):
 
 
 class Watched:
-    """A cluster with TLS and logins, a store of its own, and the Prometheus that scrapes both."""
+    """A cluster with TLS and authentication, a store of its own, and the Prometheus that scrapes
+    both."""
 
     def __init__(self, cluster: Cluster, members: list[str], address: str) -> None:
         self.cluster, self._members, self._address = cluster, members, address
@@ -71,9 +72,9 @@ class Watched:
         return directory / "prometheus.yaml"
 
     def quorate(self, line: str, stdin: bytes = b"") -> None:
-        login = self.cluster.client_configs["admin"]
+        credentials = self.cluster.client_configs["admin"]
         bootstrap = self.cluster.bootstrap  # after `--`, the flag for it is the program's
-        variables = {"QUORATE_CLIENT_CONFIG": login, "QUORATE_BOOTSTRAP": bootstrap}
+        variables = {"QUORATE_CLIENT_CONFIG": credentials, "QUORATE_BOOTSTRAP": bootstrap}
         done = command(bootstrap, *line.split(), stdin=stdin, **variables)
         assert done.code == 0, f"{line}: {done.err}"
 
@@ -150,12 +151,12 @@ def _panels(name: str, watched: Watched) -> None:
 
 
 def _refused(watched: Watched) -> None:
-    login, address = watched.cluster.client_configs["admin"], watched.cluster.brokers[1].kafka
+    credentials, address = watched.cluster.client_configs["admin"], watched.cluster.brokers[1].kafka
 
     def refuse(setting: str, counter: str) -> None:
         """The counter may be above 0 already: a right client, too, can end during a handshake."""
         (before,) = watched.values(f"sum({counter})")
-        given = ("--client-config", login, "-X", setting, "--timeout", "2")
+        given = ("--client-config", credentials, "-X", setting, "--timeout", "2")
         assert command(str(address), "topic", "list", *given).code, f"{setting} was accepted"
         query = f"sum({counter}) > {before}"
         wait_for(partial(watched.values, query), PATIENCE_S, query)
@@ -192,7 +193,7 @@ STEPS: dict[str, Callable[[Watched], None]] = {
     "a lagging group fires, until it is at the end": _lagging,
     "a full disk fires, until there is space": _full_disk,
     "a killed broker fires, until it is back": _killed,
-    "failed logins and handshakes are counted": _refused,
+    "failed authentications and handshakes are counted": _refused,
 }
 
 

@@ -194,7 +194,7 @@ CALLS = (
         r"Completed updating",
     ),
     Call(
-        "describe how a user logs in",
+        "describe how a user authenticates",
         CONFIGS,
         "--describe --entity-type users --entity-name erin",
         r"user-principal 'erin' are SCRAM-SHA-256=iterations=4096",

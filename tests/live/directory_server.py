@@ -106,7 +106,7 @@ class DirectoryServer:
 
 @contextmanager
 def directory_server(root: Path) -> Iterator[DirectoryServer]:
-    """Run it. It accepts logins without a password as anonymous ones, as some servers do."""
+    """Run it. It accepts binds without a password as anonymous ones, as some servers do."""
     assert SLAPD is not None
     made = DirectoryServer(root)
     authority = trustme.CA()

@@ -64,7 +64,7 @@ def _run(program: str, *arguments: str) -> None:
 
 @contextmanager
 def key_distribution_center(root: Path, env: pytest.MonkeyPatch) -> Iterator[Path]:
-    """Run it, with alice logged in; the path of the keytab of `BROKER`."""
+    """Run it, with alice authenticated; the path of the keytab of `BROKER`."""
     values = {"root": root, "realm": REALM, "port": free_ports.pick(1)[0]}
     (root / "krb5.conf").write_text(CONFIG.format(**values))
     (root / "kdc.conf").write_text(KDC_CONFIG.format(**values))

@@ -19,7 +19,7 @@ from confluent_kafka.admin import (
 )
 
 from tests.live.conftest import Result, command
-from tests.live.login_broker import LoginBroker, login_broker
+from tests.live.sasl_broker import SaslBroker, sasl_broker
 
 pytestmark = [pytest.mark.live, pytest.mark.guard]
 
@@ -37,7 +37,7 @@ EVERYTHING: Final = AclBindingFilter(
 
 
 @pytest.fixture(scope="module")
-def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LoginBroker]:
+def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SaslBroker]:
     """Admin may do everything, and alice and bob nothing."""
     settings = (
         f"authorizer.class.name={AUTHORIZER}",
@@ -45,7 +45,7 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LoginBroker]:
         "transaction.state.log.replication.factor=1",
     )
     first = ("--add-scram", "SCRAM-SHA-256=[name=admin,password=secret]")
-    with login_broker(tmp_path_factory.mktemp("acls"), *settings, formatting=first) as made:
+    with sasl_broker(tmp_path_factory.mktemp("acls"), *settings, formatting=first) as made:
         for name in ("alice", "bob"):
             assert quorate(made, "user", "create", name, stdin="secret\n").code == 0
         for topic in ("orders", "other"):
@@ -53,7 +53,7 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LoginBroker]:
         yield made
 
 
-def login(user: str) -> dict[str, Any]:
+def credentials(user: str) -> dict[str, Any]:
     return {
         "security.protocol": "SASL_PLAINTEXT",
         "sasl.mechanism": "SCRAM-SHA-256",
@@ -62,23 +62,23 @@ def login(user: str) -> dict[str, Any]:
     }
 
 
-def quorate(broker: LoginBroker, *arguments: str, stdin: str = "", user: str = "admin") -> Result:
+def quorate(broker: SaslBroker, *arguments: str, stdin: str = "", user: str = "admin") -> Result:
     """A command of `user`."""
     config = broker.log.with_name(f"{user}.properties")
-    config.write_text("".join([f"{key}={value}\n" for key, value in login(user).items()]))
+    config.write_text("".join([f"{key}={value}\n" for key, value in credentials(user).items()]))
     more = {"QUORATE_CLIENT_CONFIG": str(config)}
     return command(broker.closed, *arguments, stdin=stdin.encode(), **more)
 
 
-def allow(broker: LoginBroker, *arguments: str) -> None:
+def allow(broker: SaslBroker, *arguments: str) -> None:
     result = quorate(broker, "acl", "add", *arguments)
     assert result.code == 0, result
 
 
-def produced(broker: LoginBroker, user: str, topic: str, **more: Any) -> int | None:
+def produced(broker: SaslBroker, user: str, topic: str, **more: Any) -> int | None:
     """The error code of one record; None if it was written."""
     outcomes: list[KafkaError | None] = []
-    settings = {"bootstrap.servers": broker.closed, **login(user), **more}
+    settings = {"bootstrap.servers": broker.closed, **credentials(user), **more}
     producer = Producer(settings)
 
     def done(error: KafkaError | None, _: Message) -> None:
@@ -90,9 +90,9 @@ def produced(broker: LoginBroker, user: str, topic: str, **more: Any) -> int | N
     return None if error is None else error.code()
 
 
-def consumed(broker: LoginBroker, user: str, group: str, topic: str = "orders") -> int | None:
+def consumed(broker: SaslBroker, user: str, group: str, topic: str = "orders") -> int | None:
     """The error code of a member of the group; None if it got a record."""
-    settings = {"auto.offset.reset": "earliest", "group.id": group, **login(user)}
+    settings = {"auto.offset.reset": "earliest", "group.id": group, **credentials(user)}
     consumer = Consumer({"bootstrap.servers": broker.closed, **settings})
     consumer.subscribe([topic])
     try:
@@ -104,7 +104,7 @@ def consumed(broker: LoginBroker, user: str, group: str, topic: str = "orders") 
         consumer.close()
 
 
-def test_producers_and_consumers_need_what_the_options_say(broker: LoginBroker) -> None:
+def test_producers_and_consumers_need_what_the_options_say(broker: SaslBroker) -> None:
     assert produced(broker, "alice", "orders") is not None
     allow(broker, "alice", "--produce", "ord", "--prefix")
     assert produced(broker, "alice", "orders", **{"enable.idempotence": True}) is None
@@ -117,9 +117,9 @@ def test_producers_and_consumers_need_what_the_options_say(broker: LoginBroker) 
     assert consumed(broker, "bob", "audit") == KafkaError.GROUP_AUTHORIZATION_FAILED
 
 
-def test_transactions_need_their_id(broker: LoginBroker) -> None:
+def test_transactions_need_their_id(broker: SaslBroker) -> None:
     allow(broker, "bob", "--produce", "other")
-    settings = {"bootstrap.servers": broker.closed, "transactional.id": "tx", **login("bob")}
+    settings = {"bootstrap.servers": broker.closed, "transactional.id": "tx", **credentials("bob")}
     with pytest.raises(KafkaException) as refused:
         Producer(settings).init_transactions(PATIENCE_S)
     assert refused.value.args[0].code() == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
@@ -131,7 +131,7 @@ def test_transactions_need_their_id(broker: LoginBroker) -> None:
     producer.commit_transaction(PATIENCE_S)
 
 
-def test_denied_to_one_address(broker: LoginBroker) -> None:
+def test_denied_to_one_address(broker: SaslBroker) -> None:
     allow(broker, "everybody", "--operation", "describe", "--topic", "other")
     allow(broker, "alice", "--deny", "--operation", "describe", "--topic", "other", "--host", "::1")
     listed = json.loads(quorate(broker, "topic", "list", "-o", "json", user="alice").out)
@@ -144,8 +144,8 @@ def test_denied_to_one_address(broker: LoginBroker) -> None:
     assert "other" not in [each["name"] for each in listed]
 
 
-def test_the_admin_client_of_confluent_kafka(broker: LoginBroker) -> None:
-    client = AdminClient({"bootstrap.servers": broker.closed, **login("admin")})
+def test_the_admin_client_of_confluent_kafka(broker: SaslBroker) -> None:
+    client = AdminClient({"bootstrap.servers": broker.closed, **credentials("admin")})
     acl = AclBinding(
         ResourceType.GROUP,
         "reports",
@@ -172,7 +172,7 @@ def test_the_admin_client_of_confluent_kafka(broker: LoginBroker) -> None:
     assert acl not in client.describe_acls(EVERYTHING).result(PATIENCE_S)
 
 
-def test_the_commands(broker: LoginBroker) -> None:
+def test_the_commands(broker: SaslBroker) -> None:
     allow(broker, "dave", "--consume", "orders", "--group", "dave")
     listed = json.loads(quorate(broker, "acl", "list", "--principal", "dave", "-o", "json").out)
     assert [(each["operation"], each["resource"], each["name"]) for each in listed] == [

@@ -109,7 +109,7 @@ SECURED = {
     "quorate_certificate_expiry_timestamp_seconds",
     "quorate_truststore_expiry_timestamp_seconds",
 }
-"""Rows of listeners with logins or TLS."""
+"""Rows of listeners with authentication or TLS."""
 OTHER_GROUPS = {
     KAFKA_COUNTS.format("consumer_"),
     KAFKA_COUNTS.format("streams_"),

@@ -1,4 +1,4 @@
-"""`quorate bench` against real brokers, with TLS and a login."""
+"""`quorate bench` against real brokers, with TLS and authentication."""
 
 from __future__ import annotations
 

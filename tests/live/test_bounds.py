@@ -11,7 +11,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from metadata.settings.definition import Scope
 from metadata.settings.table import CONFIGS
-from tests.live.login_broker import login_broker
+from tests.live.sasl_broker import sasl_broker
 from tests.live.waiting import wait_for
 from tests.partitions.sim.bounds.cases import NUMBERS, consistent, extremes
 from tests.partitions.sim.bounds.test_bounds import RULED_OUT
@@ -22,14 +22,14 @@ PATIENCE_S = 60
 LEFT_OUT = ("node.id", "broker.", "raft.election.", "raft.heartbeat.", "group.", "wal.", "log.roll")
 """They would keep a broker from starting soon, or contradict each other."""
 TOO_LITTLE = ("max.connection", "connections.max.", "sasl.server.", "log.cleaner.io.", "socket.")
-"""A client could not log in, or it would take hours."""
+"""A client could not authenticate, or it would take hours."""
 GIVEN = {
     "sasl.enabled.mechanisms": "SCRAM-SHA-256",
     "log.segment.bytes": "1024",
     "log.cleaner.backoff.ms": "100",
     "log.cleaner.min.cleanable.ratio": "0",
 }
-LOGIN = {
+CREDENTIALS = {
     "security.protocol": "SASL_PLAINTEXT",
     "sasl.mechanism": "SCRAM-SHA-256",
     "sasl.username": "alice",
@@ -56,8 +56,8 @@ def settings_at(bound: int) -> dict[str, str]:
 def test_all_settings_at_a_bound(bound: int, tmp_path: Path) -> None:
     flags = [f"{name}={value}" for name, value in settings_at(bound).items()]
     user = ("--add-scram", "SCRAM-SHA-256=[name=alice,password=right]")
-    with login_broker(tmp_path, *flags, formatting=user) as broker:
-        client = {"bootstrap.servers": broker.closed, **LOGIN}
+    with sasl_broker(tmp_path, *flags, formatting=user) as broker:
+        client = {"bootstrap.servers": broker.closed, **CREDENTIALS}
         admin = AdminClient(client)
         topic = NewTopic("t", 1, 1, config={"cleanup.policy": "compact"})
         admin.create_topics([topic])["t"].result(PATIENCE_S)

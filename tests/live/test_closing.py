@@ -53,7 +53,7 @@ class Closing:
         given = [f"--client-setting={name}={value}" for name, value in self.client.items()]
         return command(self.bootstrap, *arguments, *given)
 
-    def login(self, user: str) -> dict[str, str]:
+    def credentials(self, user: str) -> dict[str, str]:
         """Create a user; the settings of its clients."""
         made = self.quorate("user", "create", user, "--generate", "--output", "json")
         assert made.code == 0, made
@@ -133,9 +133,12 @@ def test_clients_write_while_the_cluster_is_closed(tmp_path: Path) -> None:
             assert [each["problem"] for each in found] == [
                 "every client may do everything: ACLs are off"
             ]
-            admin, shop = closing.login("admin"), closing.login("shop")
+            admin, shop = closing.credentials("admin"), closing.credentials("shop")
             closing.change(second_listener)
-            assert "without a login may do everything" in closing.quorate("security", "check").out
+            assert (
+                "without authentication may do everything"
+                in closing.quorate("security", "check").out
+            )
             assert closing.quorate("acl", "add", "shop", "--produce", TOPIC).code == 0
             closing.use_secure_listener(admin)
         with producing(closing.bootstrap, shop) as after:

@@ -15,7 +15,7 @@ import pytest
 
 import metadata.blocking
 from raftlog import free_ports
-from tests.live.login_broker import login_broker
+from tests.live.sasl_broker import sasl_broker
 from tests.live.test_tls import AUTHORITY, send, write
 from tests.live.waiting import wait_for
 from tests.metadata.etcd.test_snapshots_against_etcd import run
@@ -68,7 +68,7 @@ class Port:
 def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Port]:
     root = tmp_path_factory.mktemp("etcd")
     port = Port(root)
-    with login_broker(
+    with sasl_broker(
         root,
         f"store.etcd.listener={HOST}:{port.port}",
         "listener.security.protocol.map=CLOSED:PLAINTEXT,OPEN:PLAINTEXT,ETCD:SSL,STORE:SSL",

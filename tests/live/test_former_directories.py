@@ -98,9 +98,9 @@ def continue_work(broker: Broker, written: dict[str, Any]) -> None:
     if broker.level >= 3:
         acquired = wait_for(lambda: clients.acquire(broker, "second"), PATIENCE_S, "a record")
         assert acquired == [(1, 1, 2)], "the released record, for the second time"
-        login = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-512"}
-        login |= {"sasl.username": "alice", "sasl.password": written["password"]}
-        with ConfluentClient(broker.login).consumer(**login) as consumer:
+        credentials = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-512"}
+        credentials |= {"sasl.username": "alice", "sasl.password": written["password"]}
+        with ConfluentClient(broker.sasl).consumer(**credentials) as consumer:
             assert set(consumer.list_topics(timeout=PATIENCE_S).topics) == {"orders"}
     if broker.level >= 7:
         local_start = partial(reading.offset_at, broker, "tiered", 0, reading.LOCAL_START)

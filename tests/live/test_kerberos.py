@@ -10,13 +10,13 @@ import pytest
 from aiokafka import AIOKafkaProducer
 from kafka import KafkaAdminClient
 
-from metadata.settings.logins import KERBEROS_MODULE, KerberosLogin
-from partitions.security.sasl.exchange import LoginFailed
+from metadata.settings.authentication import KERBEROS_MODULE, KerberosLogin
+from partitions.security.sasl.exchange import SaslFailed
 from raftlog.errors import Misconfigured
 from tests.live.conftest import command
 from tests.live.key_distribution_center import BROKER, MISSING, key_distribution_center
-from tests.live.login_broker import login_broker
-from tests.live.test_logins import only_first_handshake
+from tests.live.sasl_broker import sasl_broker
+from tests.live.test_authentication import only_first_handshake
 
 NEEDED = [*MISSING, *([] if find_spec("gssapi") else ["libkrb5-dev, and pip install gssapi"])]
 pytestmark = [
@@ -37,9 +37,9 @@ def test_what_kerberos_refuses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) 
     with key_distribution_center(tmp_path, monkeypatch) as keytab:
         accept = acceptor(KerberosLogin(BROKER, str(keytab)))
         for token in (b"", b"junk", b"\x60" * 1000):
-            with pytest.raises(LoginFailed, match="Kerberos"):
+            with pytest.raises(SaslFailed, match="Kerberos"):
                 accept().step(token)
-        with pytest.raises(LoginFailed):
+        with pytest.raises(SaslFailed):
             accept().wrap(b"too early")
         with pytest.raises(Misconfigured, match="other"):
             acceptor(KerberosLogin("other", str(keytab)))
@@ -60,15 +60,20 @@ def test_clients(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
             "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users=User:user-alice",
         )
-        with login_broker(tmp_path, *settings) as broker:
+        with sasl_broker(tmp_path, *settings) as broker:
             asyncio.run(connect(broker.closed))
             only_first_handshake(monkeypatch)
             asyncio.run(connect(broker.closed))
             client = KafkaAdminClient(bootstrap_servers=broker.closed, **KERBEROS)
             assert client.list_topics() == ["topic"]
             client.close()
-            login = ("-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.mechanism=GSSAPI")
-            listing = (broker.closed.replace("127.0.0.1", "localhost"), "topic", "list", *login)
+            credentials = ("-Xsecurity.protocol=SASL_PLAINTEXT", "-Xsasl.mechanism=GSSAPI")
+            listing = (
+                broker.closed.replace("127.0.0.1", "localhost"),
+                "topic",
+                "list",
+                *credentials,
+            )
             assert "topic" in command(*listing).out
             (tmp_path / "tickets").unlink()
             assert "run kinit" in command(*listing).err

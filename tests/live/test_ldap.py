@@ -9,11 +9,11 @@ import pytest
 from confluent_kafka import KafkaException
 
 from partitions.security.ldap_server import ENTRIES_MAX, LdapServer
-from partitions.security.sasl.exchange import LoginFailed, NotReady
+from partitions.security.sasl.exchange import NotReady, SaslFailed
 from partitions.security.sasl.ldap_entries import Search, by_dn, by_search
 from tests.live.directory_server import NEEDED, SLAPD, DirectoryServer, directory_server
-from tests.live.login_broker import login_broker
-from tests.live.test_logins import PATIENCE_S, confluent, with_aiokafka, with_kafka_python
+from tests.live.sasl_broker import sasl_broker
+from tests.live.test_authentication import PATIENCE_S, confluent, with_aiokafka, with_kafka_python
 from tests.live.waiting import wait_for
 
 pytestmark = [pytest.mark.live, pytest.mark.skipif(SLAPD is None, reason=NEEDED)]
@@ -58,7 +58,7 @@ def test_searches(directory: DirectoryServer) -> None:
     assert server.search(search, "nobody") == server.search(search, "al*") == []
     assert len(server.search(search, "twin")) == ENTRIES_MAX, "there are three"
     assert not server.bind(BASE, b"right")
-    with pytest.raises(NotReady, match="the broker's own login: invalidCredentials"):
+    with pytest.raises(NotReady, match="the broker's own credentials: invalidCredentials"):
         server.search(search._replace(password="wrong"), "alice")
     with pytest.raises(NotReady, match="search for users: noSuchObject"):
         server.search(search._replace(base=f"ou=nowhere,{BASE}"), "alice")
@@ -70,11 +70,11 @@ def test_names_and_filters_as_directories_have_them(directory: DirectoryServer) 
     unit = rf"ou=R&D (Zürich\, CH),{BASE}"
     assert by_dn(server, f"cn={{}},{unit}")("o'neil, jo (ext)", b"right")
 
-    def logs_in(user: str, base: str = BASE, wanted: str = "(uid={})") -> bool:
+    def authenticates(user: str, base: str = BASE, wanted: str = "(uid={})") -> bool:
         return by_search(server, Search(base, wanted, ACCOUNT, "searcher"))(user, b"right")
 
     for base in (unit, "DC=example, DC=org", f'ou="R&D (Zürich, CH)",{BASE}'):
-        assert logs_in("josé", base)
+        assert authenticates("josé", base)
     for wanted in (
         "(&(objectClass=*)(|(uid={})(mail={}@example.org))(!(sn=x*y)))",
         "(& (uid={}) (sn=O) )",
@@ -83,11 +83,11 @@ def test_names_and_filters_as_directories_have_them(directory: DirectoryServer) 
         r"(&(uid={})(ou:dn:=R&D \28Zürich, CH\29))",
         "(&(uid:caseIgnoreMatch:={})(sn:2.5.13.5:=O))",
     ):
-        assert logs_in("josé", wanted=wanted), wanted
-    assert logs_in("jo+a~=b")
+        assert authenticates("josé", wanted=wanted), wanted
+    assert authenticates("jo+a~=b")
     for other in ("\uff4aosé", "jos*", "josé)(sn=o"):  # the server takes the first one for josé
-        with pytest.raises(LoginFailed, match="no such user"):
-            logs_in(other)
+        with pytest.raises(SaslFailed, match="no such user"):
+            authenticates(other)
 
 
 @pytest.mark.parametrize("entries", [BY_DN, BY_SEARCH], ids=["dn", "search"])
@@ -100,7 +100,7 @@ def test_clients(
         *entries,
         f"listener.name.closed.plain.sasl.plain.ldap.ca.location={directory.ca}",
     )
-    with login_broker(tmp_path_factory.mktemp("broker"), *settings) as broker:
+    with sasl_broker(tmp_path_factory.mktemp("broker"), *settings) as broker:
         for connect in (with_aiokafka, with_kafka_python):
             connect(broker.closed, "PLAIN", "right")
         for user, password in (("alice", "wrong"), ("bob", "right"), ("alice,ou=x", "right")):

@@ -1,4 +1,5 @@
-"""`quorate dev --secure --registry`: the registry as a process, with TLS, logins and ACLs."""
+"""`quorate dev --secure --registry`: the registry as a process, with TLS, authentication and
+ACLs."""
 
 from __future__ import annotations
 
@@ -29,8 +30,10 @@ def test_users_of_a_secure_cluster_register_what_their_acls_allow(tmp_path: Path
 
         def register(user: str, subject: str, password: str = "") -> dict:
             settings = read_client_file(Path(ready["client_configs"][user])).settings
-            login = b64encode(f"{user}:{password or settings['sasl.password']}".encode()).decode()
-            headers = {"Authorization": f"Basic {login}", "Content-Type": "application/json"}
+            credentials = b64encode(
+                f"{user}:{password or settings['sasl.password']}".encode()
+            ).decode()
+            headers = {"Authorization": f"Basic {credentials}", "Content-Type": "application/json"}
             url = f"{ready['schema_registry']}/subjects/{subject}/versions"
             request = Request(url, json.dumps({"schema": '"int"'}).encode(), headers)
             context = ssl.create_default_context(cafile=settings["ssl.ca.location"])

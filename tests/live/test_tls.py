@@ -22,8 +22,8 @@ from raftlog.host.tls_session import TlsSession
 from tests.live.clients import Record
 from tests.live.clients.confluent_client import ConfluentClient
 from tests.live.cluster import running
-from tests.live.login_broker import LoginBroker, login_broker
 from tests.live.raw import wait_for_leaders
+from tests.live.sasl_broker import SaslBroker, sasl_broker
 from tests.live.waiting import wait_for
 from tests.node_certificates import issue
 
@@ -45,7 +45,7 @@ def write(path: Path, leaf: trustme.LeafCert) -> Path:
 class Secured:
     """A broker that requires certificates of clients, and the files of one client."""
 
-    def __init__(self, broker: LoginBroker, directory: Path) -> None:
+    def __init__(self, broker: SaslBroker, directory: Path) -> None:
         self.broker = broker
         self.own = directory / "broker.pem"
         self.trusted = directory / "ca.pem"
@@ -77,7 +77,7 @@ def secured(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Secured]:
     root = tmp_path_factory.mktemp("tls")
     own = write(root / "broker.pem", AUTHORITY.issue_cert("localhost", "127.0.0.1"))
     AUTHORITY.cert_pem.write_to_path(root / "ca.pem")
-    with login_broker(
+    with sasl_broker(
         root,
         "listener.security.protocol.map=CLOSED:SSL,OPEN:PLAINTEXT",
         f"listener.name.closed.ssl.keystore.location={own}",
@@ -124,7 +124,7 @@ def test_a_client_with_a_certificate_produces(
     produce(secured, secured.client)
 
 
-def logged(broker: LoginBroker, connect: Callable[[], object]) -> str:
+def logged(broker: SaslBroker, connect: Callable[[], object]) -> str:
     """The broker's next line about a connection that it closes."""
     before = len(broker.log.read_text())
 

@@ -17,7 +17,7 @@ def test_the_certificates_of_the_manual_pass_strict_verification(tmp_path):
     assert done.stdout.count(b"OK") == 3, done.stderr
 
 
-def test_servers_for_logins_are_verified_alike_on_every_python():
+def test_servers_for_authentication_are_verified_alike_on_every_python():
     context = system.client_context()
     assert (context.verify_mode, context.check_hostname) == (ssl.CERT_REQUIRED, True)
     assert not context.verify_flags & ssl.VERIFY_X509_STRICT

@@ -79,7 +79,7 @@ class Broker:
         self.node = node
         self._behind_s = 0.0
         self.log = data.with_suffix(".log")
-        kafka, admin, self.login, self.peer, self.store = (
+        kafka, admin, self.sasl, self.peer, self.store = (
             f"127.0.0.1:{port}" for port in free_ports.pick(5)
         )
         self.address = Address("127.0.0.1", int(kafka.rpartition(":")[2]))
@@ -90,7 +90,7 @@ class Broker:
         if level >= 2:
             self.settings["store.listener"] = self.store
         if level >= 3:
-            self.settings["listeners"] += f",SASL_PLAINTEXT://{self.login}"
+            self.settings["listeners"] += f",SASL_PLAINTEXT://{self.sasl}"
 
     def python(self, *arguments: Any) -> str:
         """Run Python with the broker's packages; its standard output."""

@@ -128,7 +128,9 @@ def create(
     if made["time"] is None:
         raise Failed("no recovery point was made, because the schemas could not be copied")
     if not made["topics"] and HIDDEN_TOPICS in made["omitted"]:
-        raise Denied("no topic was saved, because this user sees none", "log in as a super user")
+        raise Denied(
+            "no topic was saved, because this user sees none", "authenticate as a super user"
+        )
     if problems:
         is_denied = [each["kind"] for each in made["faults"]].count("hidden") == problems
         kind = Denied if is_denied else Failed

@@ -80,15 +80,17 @@ def store_options(command: Command) -> Command:
             raise Invalid("give --store or --no-store, not both")
         if is_left_out:
             return StoreAccess(is_left_out=True)
-        return StoreAccess(addresses=addresses, login=Credentials.of_environment().arguments())
+        return StoreAccess(
+            addresses=addresses, credentials=Credentials.of_environment().arguments()
+        )
 
     options = [
         click.option(
             "--store",
             "store_addresses",
             type=AddressList(),
-            help="Addresses of the brokers' key-value store. Its login is in the variables of "
-            "`quorate meta`. [default: the brokers' store.listener]",
+            help="Addresses of the brokers' key-value store. Its credentials are in the variables "
+            "of `quorate meta`. [default: the brokers' store.listener]",
         ),
         click.option("--no-store", is_flag=True, help="Leave the key-value store out."),
     ]

@@ -15,7 +15,7 @@ from cli.input.completion import complete_brokers
 from cli.input.former_spellings import former_name
 from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
-from partitions.tools.errors import Denied, Failed, Invalid, LoginFailed, error_fields
+from partitions.tools.errors import AuthenticationFailed, Denied, Failed, Invalid, error_fields
 
 SOME_PARTITIONS = 20
 SETTLE_S = 2.0
@@ -72,8 +72,8 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     broker has contained an unexpected exception in the last 15 minutes. unavailable (6): a
     partition cannot be written or read, no group can be formed, or the controller or the store's
     leader is missing; 3 or 4 when no broker responds at all. unknown (1): the brokers want another
-    login. Warnings, such as what the user may not check, do not change the exit code. The check
-    writes nothing, and gives elections 3 seconds to end. `cluster status` shows details.
+    authentication. Warnings, such as what the user may not check, do not change the exit code. The
+    check writes nothing, and gives elections 3 seconds to end. `cluster status` shows details.
 
     A partition that moves is healthy while its former replicas are in sync. Topics that you may
     not describe count for the verdict, but are not named.
@@ -91,7 +91,7 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
         raise
     except Failed as failure:
         code, reasons, error = exit_code(failure), [failure.message], error_fields(failure)
-        if isinstance(failure, LoginFailed | Denied):
+        if isinstance(failure, AuthenticationFailed | Denied):
             word = UNKNOWN
     if output == "json":
         emit_json({"verdict": word, "reasons": reasons, "store": store, **notes, **error})

@@ -35,10 +35,10 @@ if TYPE_CHECKING:
     from jepsen.live.runner import Plan, Progress, Watch
     from jepsen.remote.logins import Ssh
     from jepsen.runs import RunOptions
-    from jepsen.systems.brokers import Login
+    from jepsen.systems.brokers import ClientSecurity
 
 WEEK_S: Final = 604_800
-LOGIN_S: Final = 10.0
+AUTHENTICATION_S: Final = 10.0
 OF_SECURITY: Final = ("security.", "ssl.", "sasl.", "enable.ssl.", "enable.sasl.", "https.")
 time_limit_option: Final = partial(
     click.option, "--time-limit", type=Seconds(1, WEEK_S), default=30.0, show_default=True
@@ -73,16 +73,16 @@ start_timeout_option: Final = click.option(
 client_config_option: Final = click.option(
     "--client-config",
     type=InputFile(),
-    help="With --system kafka-compatible: the clients' TLS and login, in a file of Java's clients "
-    "or of librdkafka's. The brokers' addresses are not taken from it.",
+    help="With --system kafka-compatible: the clients' TLS and credentials, in a file of Java's "
+    "clients or of librdkafka's. The brokers' addresses are not taken from it.",
 )
 
 
-def _login(path: Path | None, systems: Sequence[str]) -> Login | None:
+def _client_security(path: Path | None, systems: Sequence[str]) -> ClientSecurity | None:
     """Only the settings of security are used: the others could spoil what a workload checks."""
     if path is None:
         return None
-    from jepsen.systems.brokers import Login
+    from jepsen.systems.brokers import ClientSecurity
     from partitions.tools.client_settings.client_files import read_client_file
     from partitions.tools.client_settings.key_stores import with_contents
     from partitions.tools.client_settings.security import parse
@@ -92,7 +92,7 @@ def _login(path: Path | None, systems: Sequence[str]) -> Login | None:
     try:
         found = with_contents(read_client_file(path).settings)
         settings = {name: value for name, value in found.items() if name.startswith(OF_SECURITY)}
-        return Login(settings, parse(settings, LOGIN_S))
+        return ClientSecurity(settings, parse(settings, AUTHENTICATION_S))
     except (InvalidFile, Failed) as error:
         raise click.BadParameter(str(error), param_hint="'--client-config'") from error
 
@@ -224,7 +224,7 @@ def run(
     check_model(workload, model)
     model = model or options.consistency_model
     options = options._replace(links=links, mutants=mutants, consistency_model=model, ssh=ssh)
-    options = options._replace(login=_login(client_config, [system]))
+    options = options._replace(client_security=_client_security(client_config, [system]))
     results = JUnitFile(junit)
     try:
         directory = runs.new_directory(store, options)
@@ -342,10 +342,10 @@ def test_all(
 
     seed = random.getrandbits(32) if seed is None else seed
     rows, verdicts, results = [], [], JUnitFile(junit)
-    login = _login(client_config, systems)
+    client_security = _client_security(client_config, systems)
     for planned in _all_runs(systems, system_options, nodes, time_limit, seed):
         plan = replace(planned.plan, start_timeout_s=start_timeout_s)
-        options = planned._replace(plan=plan, ssh=ssh, login=login)
+        options = planned._replace(plan=plan, ssh=ssh, client_security=client_security)
         directory = runs.new_directory(store, options)
         verdict = _make(options, directory, lambda progress: None, results)
         row = {"system": options.system, "workload": options.workload, "seed": options.plan.seed}

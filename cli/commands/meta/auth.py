@@ -77,7 +77,7 @@ def user() -> None:
 
 @_command(user, "add", "alice")
 @click.argument("name")
-@click.option("--no-password", is_flag=True, help="The user only logs in with a certificate.")
+@click.option("--no-password", is_flag=True, help="The user only authenticates with a certificate.")
 def add_user(name: str, no_password: bool, output: str, members: Members) -> None:
     """Add a user. Its password is asked for, or read from standard input."""
     password = None if no_password else read_password(f"New password of {name}")
@@ -89,7 +89,7 @@ def add_user(name: str, no_password: bool, output: str, members: Members) -> Non
 @click.argument("name")
 @dry_run_option("Only show its roles.")
 def delete_user(name: str, dry_run: bool, output: str, members: Members) -> None:
-    """Delete a user, which ends its logins."""
+    """Delete a user, which ends its authenticated sessions."""
     if dry_run:
         roles = ask(members, lambda store: store.roles(name))
         emit_record(output, {"would_delete": name, "roles": roles})
@@ -101,7 +101,7 @@ def delete_user(name: str, dry_run: bool, output: str, members: Members) -> None
 @_command(user, "passwd", "alice")
 @click.argument("name")
 def passwd(name: str, output: str, members: Members) -> None:
-    """Change a user's password, which ends the logins with the former one."""
+    """Change a user's password, which ends the sessions that used the former one."""
     password = read_password(f"New password of {name}")
     ask(members, lambda store: store.set_password(name, password))
     emit_record(output, {"changed": name})

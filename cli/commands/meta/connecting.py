@@ -10,10 +10,10 @@ from cli.shared_options import Members
 from cli.terminal.output import note
 from partitions.tools.errors import (
     AlreadyExists,
+    AuthenticationFailed,
     Denied,
     Failed,
     Invalid,
-    LoginFailed,
     NotFound,
     TimedOut,
     Unreachable,
@@ -79,7 +79,7 @@ def failure(error: StoreError) -> Failed:
     from metadata.store.auth.changes import Reason
 
     if isinstance(error, errors.LoginRequired):
-        return LoginFailed(f"{error}: give --user")
+        return AuthenticationFailed(f"{error}: give --user")
     if isinstance(error, errors.AuthRefused):
         reasons: dict[int, type[Failed]] = {
             Reason.USER_NOT_FOUND: NotFound,
@@ -95,7 +95,7 @@ def failure(error: StoreError) -> Failed:
         (errors.OutcomeUnknown, TimedOut),
         (errors.InvalidRequest, Invalid),
         (errors.TooLarge, Invalid),
-        (errors.LoginFailed, LoginFailed),
+        (errors.LoginFailed, AuthenticationFailed),
         (errors.PermissionDenied, Denied),
         (errors.KeyNotFound, NotFound),
         (errors.LeaseNotFound, NotFound),

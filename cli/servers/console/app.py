@@ -27,9 +27,9 @@ from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import failure, told
 from partitions.tools.errors import (
+    AuthenticationFailed,
     Denied,
     Failed,
-    LoginFailed,
     NotFound,
     TimedOut,
     Unavailable,
@@ -42,7 +42,7 @@ LIVE: Final = "x-live"
 _STATUSES: Final = (
     (Denied, 403),
     (NotFound, 404),
-    (LoginFailed | Unavailable | Unreachable | TimedOut, 503),
+    (AuthenticationFailed | Unavailable | Unreachable | TimedOut, 503),
 )
 _TITLES: Final = {
     403: "Not allowed",

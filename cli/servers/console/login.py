@@ -29,7 +29,7 @@ async def log_in(visit: Visit) -> Done:
     """Begins a new session, and leads to the page that was asked for, if that is one of ours."""
     site, wanted = visit.site, visit.text("next")
     if not site.logins.required:
-        raise Refused("This cluster has no logins.")
+        raise Refused("This cluster has no authentication.")
     try:
         user = await site.logins.log_in(visit.text("name"), visit.text("password"))
     except LoginRefused as error:

@@ -67,7 +67,7 @@ class Templates:
         frame = {
             "path": path,
             "token": visit.session.token,
-            "user": None if visit.user.login is None else visit.user.name or "token",
+            "user": None if visit.user.authenticator is None else visit.user.name or "token",
             "servers": target.servers,
             "status": None if health is None else advice.status(health, target.servers),
         }

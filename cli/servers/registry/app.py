@@ -89,7 +89,7 @@ class Api:
     async def _answer(self, scope: Message, headers: dict[bytes, bytes], body: bytes) -> object:
         method, parts = scope["method"], [each for each in scope["path"].split("/") if each]
         if not parts:
-            return {}  # for probes, which have no login
+            return {}  # for probes, which have no authentication
         try:
             user = await self._logins.of_header(
                 headers.get(b"authorization", b"").decode("latin-1")

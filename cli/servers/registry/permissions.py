@@ -46,7 +46,7 @@ class Need(Enum):
 
 
 class SubjectPermissions:
-    """The brokers' recent answers. Without logins, everybody may do everything."""
+    """The brokers' recent answers. Without authentication, everybody may do everything."""
 
     def __init__(self, own_topic: str) -> None:
         self._own_topic = own_topic
@@ -60,7 +60,7 @@ class SubjectPermissions:
 
     async def require(self, user: User, need: Need, subject: str | None) -> None:
         """Raises Refusal, and ClientError if no broker can tell."""
-        if user.login is not None and not await self.allowed(user, need, [subject or ""]):
+        if user.authenticator is not None and not await self.allowed(user, need, [subject or ""]):
             what = "the registry" if subject is None else f"the subject {subject}"
             raise Refusal(
                 Code.FORBIDDEN,
@@ -70,7 +70,7 @@ class SubjectPermissions:
 
     async def allowed(self, user: User, need: Need, subjects: Iterable[str]) -> list[str]:
         """Those of the subjects that the user has this permission on."""
-        if user.login is None:
+        if user.authenticator is None:
             return list(subjects)
         topics = {subject: self.topic_of(subject) for subject in subjects}
         known, now_s = self._known.setdefault(user, {}), user.network.now_s()

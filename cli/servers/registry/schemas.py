@@ -34,7 +34,7 @@ async def _find(
     found = found or search(await call.current())
     if not found:
         raise Refusal(Code.SCHEMA_NOT_FOUND, f"Schema {name} not found")
-    if call.user.login is None:
+    if call.user.authenticator is None:
         return found[0]
     likely = call.qualified(call.text("subject"))
     for schema in list(found):

@@ -17,7 +17,7 @@ class Listener:
     tls_key: Path | None = None
     hosts: tuple[str, ...] = ()
     unsafe_no_tls: bool = False
-    unsafe_no_login: bool = False
+    unsafe_no_authentication: bool = False
     descriptor: int | None = None
     """A listening socket of the parent, instead of `address`."""
     stop_with_stdin: bool = False

@@ -18,8 +18,8 @@ from typing import Final
 import trio
 
 from partitions.client import NO_RETRY, Client, ClientError, Network
-from partitions.client.security import Login, Security
-from partitions.client.security.logins import Bearer, Password
+from partitions.client.security import Authenticator, Security
+from partitions.client.security.authentication import Bearer, Password
 from partitions.client.trio_sockets import TrioSockets
 from partitions.tools.admin import connecting
 from partitions.tools.errors import Invalid
@@ -47,7 +47,7 @@ class User:
     """Empty without logins, and for a token."""
     network: Network
     client: Client
-    login: Login | None = field(default=None, repr=False)
+    authenticator: Authenticator | None = field(default=None, repr=False)
     checked_s: float = 0.0
     is_refused: bool = False
     """The brokers no longer accept the credentials."""
@@ -139,10 +139,14 @@ class Logins:
         """Raises LoginRefused if the brokers no longer accept the user. While none responds, the
         last answer counts."""
         now_s = user.network.now_s()
-        if user.login is not None and not user.is_refused and now_s > user.checked_s + CHECKED_S:
+        if (
+            user.authenticator is not None
+            and not user.is_refused
+            and now_s > user.checked_s + CHECKED_S
+        ):
             user.checked_s = now_s
             with suppress(ClientError):
-                user.is_refused = not await self._is_accepted(user, user.login)
+                user.is_refused = not await self._is_accepted(user, user.authenticator)
         if user.is_refused:
             user.client.close()
             raise LoginRefused("The brokers no longer accept this login.")
@@ -155,9 +159,11 @@ class Logins:
         user = self._known.pop(key, None)
         if user is None or user.is_refused:
             is_token = mechanism == TOKENS
-            login = Bearer(lambda: secret, {}) if is_token else Password(mechanism, name, secret)
-            user = self._user(name, login)
-            if not await self._is_accepted(user, login):
+            authenticator = (
+                Bearer(lambda: secret, {}) if is_token else Password(mechanism, name, secret)
+            )
+            user = self._user(name, authenticator)
+            if not await self._is_accepted(user, authenticator):
                 raise _refusal(mechanism)
         user = self._known.setdefault(key, user)
         if len(self._known) > USERS_MAX:
@@ -165,14 +171,14 @@ class Logins:
         await self.check(user)
         return user
 
-    def _user(self, name: str, login: Login | None) -> User:
-        own = self._network(Security(self._security.tls, login))
-        return User(name, own, self._client(own), login, own.now_s())
+    def _user(self, name: str, authenticator: Authenticator | None) -> User:
+        own = self._network(Security(self._security.tls, authenticator))
+        return User(name, own, self._client(own), authenticator, own.now_s())
 
     def _client(self, own: Network) -> Client:
         return Client(own, self.target.bootstrap, timeout_s=self.target.timeout_s)
 
-    async def _is_accepted(self, user: User, login: Login) -> bool:
+    async def _is_accepted(self, user: User, authenticator: Authenticator) -> bool:
         """One broker's refusal is enough: each further one would count as another failed login."""
         errors, addresses = [], user.client.routes.in_turn()
         limit_s = self.target.timeout_s

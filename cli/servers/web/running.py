@@ -50,11 +50,11 @@ class Port:
 
 
 @contextmanager
-def listening(listener: Listener, *, has_login: bool) -> Iterator[Port]:
+def listening(listener: Listener, *, has_authentication: bool) -> Iterator[Port]:
     """The open port. Raises Failed, also if it would serve other machines unprotected."""
     tls = _tls(listener)
     if listener.descriptor is None:
-        _check_protection(listener, has_login)
+        _check_protection(listener, has_authentication)
     with _listen(listener) as opened:
         host, port = opened.getsockname()[:2]
         host = listener.address.host if listener.descriptor is None else host
@@ -65,13 +65,14 @@ def listening(listener: Listener, *, has_login: bool) -> Iterator[Port]:
         yield Port(opened, Address(host, port), tls, listener.hosts)
 
 
-def _check_protection(listener: Listener, has_login: bool) -> None:
+def _check_protection(listener: Listener, has_authentication: bool) -> None:
     needs = []
     if listener.tls_cert is None and not listener.unsafe_no_tls:
         needs.append("TLS (--tls-cert, or else --unsafe-no-tls)")
-    if not has_login and not listener.unsafe_no_login:
+    if not has_authentication and not listener.unsafe_no_authentication:
         needs.append(
-            "a login (a cluster with security.protocol SASL_SSL, or else --unsafe-no-login)"
+            "authentication (a cluster with security.protocol SASL_SSL, or else "
+            "--unsafe-no-authentication)"
         )
     if needs and not is_loopback(listener.address.host):
         text = f"other machines can reach {listener.address}, so it needs {' and '.join(needs)}"

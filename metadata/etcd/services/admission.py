@@ -17,22 +17,22 @@ from metadata.store.auth.permissions import Need
 from metadata.store.errors import LoginRequired
 
 NEEDS: Final = {
-    "etcdserverpb.KV": dict.fromkeys(("Range", "Put", "DeleteRange", "Txn"), Need.LOGIN),
-    "etcdserverpb.Cluster": {"MemberList": Need.LOGIN},
-    "etcdserverpb.Maintenance": dict.fromkeys(("Status", "Alarm"), Need.LOGIN),
+    "etcdserverpb.KV": dict.fromkeys(("Range", "Put", "DeleteRange", "Txn"), Need.USER),
+    "etcdserverpb.Cluster": {"MemberList": Need.USER},
+    "etcdserverpb.Maintenance": dict.fromkeys(("Status", "Alarm"), Need.USER),
     "etcdserverpb.Auth": {
         "Authenticate": Need.NOTHING,
-        "UserGet": Need.LOGIN,
-        "RoleGet": Need.LOGIN,
+        "UserGet": Need.USER,
+        "RoleGet": Need.USER,
     },
 }
 """Methods that are not listed here, and whose service is not listed below, need the role root."""
 OF_SERVICES: Final = {
     "etcdserverpb.Watch": Need.NOTHING,  # it refuses single watches instead
     "grpc.health.v1.Health": Need.NOTHING,
-    "etcdserverpb.Lease": Need.LOGIN,
-    "v3lockpb.Lock": Need.LOGIN,
-    "v3electionpb.Election": Need.LOGIN,
+    "etcdserverpb.Lease": Need.USER,
+    "v3lockpb.Lock": Need.USER,
+    "v3electionpb.Election": Need.USER,
 }
 _OVERHEAD_BYTES: Final = 1024
 
@@ -48,7 +48,7 @@ class Admission:
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        self._logins = backend.member.logins
+        self._authenticator = backend.member.authenticator
 
     def checked(self, method: Method) -> Method:
         """The method, for those who have what it needs, with its exceptions as answers."""
@@ -70,7 +70,7 @@ class Admission:
     def _admit(self, call: Call, request: Any, serve: Serve) -> None:
         if type(call.state) is _Held:
             call.state.add(request)
-        elif call.state is None and self._logins.is_ahead(call.token):
+        elif call.state is None and self._authenticator.is_ahead(call.token):
             held = _Held(call, lambda each: self._serve(call, each, serve))
             held.add(request)
             self._backend.when_current(call, held.release)
@@ -80,7 +80,7 @@ class Admission:
     def _serve(self, call: Call, request: Any, serve: Serve) -> None:
         if call.user is not None and call.token:
             with suppress(LoginRequired):  # a stream keeps its token in use, and outlives it
-                self._logins.user_of(call.token)
+                self._authenticator.user_of(call.token)
         self._backend.admit(call)
         serve(call, request)
 

@@ -1,4 +1,4 @@
-"""Users, roles and logins: the service `Auth`."""
+"""Users, roles and authentication: the service `Auth`."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class AuthService:
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
-        self._logins = backend.member.logins
+        self._authenticator = backend.member.authenticator
 
     def _reply(self, call: Call, response: str, **fields: Any) -> None:
         kind = getattr(messages, f"Auth{response}Response")
@@ -72,7 +72,7 @@ class AuthService:
         def checked(call: Call, result: User | StoreError) -> None:
             if isinstance(result, StoreError):
                 raise Rejected(status_of(result))
-            start, operation = self._logins.draw_token(result)
+            start, operation = self._authenticator.draw_token(result)
 
             def added(revision: int, number: int) -> None:
                 header, token = self._backend.header(), f"{start}{number}"
@@ -86,7 +86,7 @@ class AuthService:
             partial(guarded(checked), call),
         )
         try:
-            self._logins.check_password(name, password, lambda: not call.ended, done)
+            self._authenticator.check_password(name, password, lambda: not call.ended, done)
         except Unavailable:
             raise Rejected(TOO_MANY_REQUESTS) from None
 
@@ -101,7 +101,7 @@ class AuthService:
             self._with_password(call, "UserAdd", change, request)
 
     def change_password(self, call: Call, request: Any) -> None:
-        """Change a user's password. With an empty one it cannot log in."""
+        """Change a user's password. With an empty one it cannot authenticate."""
         change = ChangeAuth(changes.SET_PASSWORD, request.name)
         if request.password or request.hashedPassword:
             self._with_password(call, "UserChangePassword", change, request)
@@ -124,7 +124,7 @@ class AuthService:
                     partial(passwords.hash_password, password),
                     partial(guarded(hashed), call),
                 )
-                self._logins.hashing.add(changes.ROOT, work, lambda: not call.ended, done)
+                self._authenticator.hashing.add(changes.ROOT, work, lambda: not call.ended, done)
         except ValueError:
             raise Rejected(OF_REASONS[Reason.INVALID]) from None
         except Unavailable:

@@ -235,7 +235,9 @@ class Backend:
         if call.user is None and self.auth.enabled:
             token = call.token
             call.user = (
-                self.member.logins.user_of(token) if token else User.certified(call.common_name)
+                self.member.authenticator.user_of(token)
+                if token
+                else User.certified(call.common_name)
             )
         return call.user
 

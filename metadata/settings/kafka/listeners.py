@@ -152,8 +152,9 @@ def _for_peers(
         )
     elif needs - {"SSL"} and not has_secret:
         result.refused[source] = (
-            "brokers do not log in to each other with SASL. Set peer.secret (QUORATE_PEER_SECRET) "
-            "to the same long random text on all of them, or use SSL between them"
+            "brokers do not authenticate to each other with SASL. Set peer.secret "
+            "(QUORATE_PEER_SECRET) to the same long random text on all of them, or use SSL "
+            "between them"
         )
     elif tls:
         result.put(INTER_PROTOCOL, "SSL", source)

@@ -11,11 +11,11 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
+from metadata.settings.authentication import PLAIN_MODULE
 from metadata.settings.environment import kafka_variables, setting_name
 from metadata.settings.kafka.listeners import ADVERTISED, BOOTSTRAP, CONTROLLERS, LISTENERS, VOTERS
 from metadata.settings.kafka.result import Translation
 from metadata.settings.kafka.translation import translate
-from metadata.settings.logins import PLAIN_MODULE
 
 SECRETS: Final = "/etc/kafka/secrets"
 """Where names of files are relative to."""
@@ -84,7 +84,7 @@ def read_variables(
 
 
 def _users(given: dict[str, str], refused: dict[str, str]) -> dict[str, str]:
-    """Bitnami's users, who log in with PLAIN or SCRAM."""
+    """Bitnami's users, who authenticate with PLAIN or SCRAM."""
     if "client.users" not in given:
         return {}
     names, passwords = (
@@ -106,7 +106,7 @@ def _quoted(text: str) -> str:
 
 
 def _secret(given: dict[str, str]) -> None:
-    """Bitnami's logins between brokers become the secret that they share."""
+    """Bitnami's credentials between brokers become the secret that they share."""
     words = [given.pop(f"{side}.password", "") for side in ("controller", "inter.broker")]
     for side in ("controller", "inter.broker"):
         given.pop(f"{side}.user", "")

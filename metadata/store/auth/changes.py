@@ -88,7 +88,7 @@ class User(NamedTuple):
 MEMBER: Final = True
 """The actor of a member's own writes, and those of its program: they need no permissions."""
 Actor = User | Literal[True] | None
-"""None: a client that has not logged in."""
+"""None: a client that has not authenticated."""
 USER: Final = Struct(User, (("name", NAME), ("generation", Int(0)), ("relayed", BOOL)))
 
 

@@ -1,4 +1,4 @@
-"""A client's login in the store's own protocol: when a member asks for it."""
+"""A client's authentication in the store's own protocol: when a member asks for it."""
 
 from __future__ import annotations
 
@@ -13,37 +13,37 @@ from metadata.store.errors import LoginRequired
 Send = Callable[[str, Any, OnAnswer], object]
 
 
-class ClientLogin:
-    """Sends requests. One that is refused for want of a login is sent once more after it."""
+class ClientAuthentication:
+    """Sends requests. One that is refused for want of authentication is sent once more after it."""
 
     def __init__(self, send: Send, user: str, password: bytes) -> None:
         self._send = send
         self._arguments = [user, password]
-        self._logins = 0
+        self._authentications = 0
         self._held: list[tuple[str, Any, OnAnswer]] = []
-        """Requests that wait for the pending login."""
+        """Requests that wait for the pending authentication."""
 
     def call(self, operation: str, arguments: Any, on_answer: OnAnswer) -> None:
-        """Send a request; `on_answer` may get the error of the login."""
-        logins = self._logins
+        """Send a request; `on_answer` may get the error of the authentication."""
+        authenticator = self._authentications
 
         def answered(answer: Answer) -> None:
             if answer.error != REFUSED or answer.value[0] != LoginRequired.__name__:
                 on_answer(answer)
-            elif logins != self._logins:
+            elif authenticator != self._authentications:
                 self._send(operation, arguments, on_answer)
             else:
                 self._held.append((operation, arguments, on_answer))
                 if len(self._held) == 1:
-                    self._send("login", self._arguments, self._logged_in)
+                    self._send("login", self._arguments, self._authenticated)
 
         self._send(operation, arguments, answered)
 
-    def _logged_in(self, answer: Answer) -> None:
+    def _authenticated(self, answer: Answer) -> None:
         held, self._held = self._held, []
         needless = answer.error == REFUSED and answer.value[2] == Reason.NOT_ENABLED
         if answer.error is None or needless:
-            self._logins += 1
+            self._authentications += 1
             for request in held:
                 self._send(*request)
         else:

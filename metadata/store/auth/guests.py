@@ -1,7 +1,7 @@
 """The users of a member's connections in the store's own protocol.
 
-A connection has the user of its certificate, or of its last login. Clients log in when a request is
-refused with LoginRequired, and then send it again.
+A connection has the user of its certificate, or of its last authentication. Clients authenticate
+when a request is refused with LoginRequired, and then send it again.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ class GuestUsers:
             return False
         return True
 
-    def login(self, client: int, name: str, password: bytes, on_answer: OnAnswer) -> None:
+    def authenticate(self, client: int, name: str, password: bytes, on_answer: OnAnswer) -> None:
         """Check a name and a password."""
 
         def checked(result: User | StoreError) -> None:
@@ -117,7 +117,7 @@ class GuestUsers:
                 on_answer(Answer())
 
         try:
-            self._member.logins.check_password(
+            self._member.authenticator.check_password(
                 name, password, lambda: client in self._users, self.contained(client, checked)
             )
         except StoreError as error:

@@ -62,7 +62,7 @@ class _Job(NamedTuple):
 
 class Hashing:
     """The queue of one member's hashes. Users take turns, so that attempts with one name, or with
-    unknown ones, do not keep others from logging in."""
+    unknown ones, do not keep others from authenticating."""
 
     def __init__(self, reactor: Reactor) -> None:
         self.run: Run = partial(reactor.offload, background=True)

@@ -44,7 +44,7 @@ class Need(Enum):
     """What a request needs, beside the permissions on its keys."""
 
     NOTHING = auto()
-    LOGIN = auto()
+    USER = auto()
     ROOT = auto()
 
 

@@ -13,7 +13,7 @@ BYTES_MAX: Final = 4 * 1024 * 1024
 """Maximum size of all users and roles, with ITEM_BYTES for each name and permission."""
 ITEM_BYTES: Final = 64
 TOKENS_MAX: Final = 20_000
-"""Above it the oldest token ends, and its client logs in again."""
+"""Above it the oldest token ends, and its client re-authenticates."""
 _HEAD, _USER, _ROLE, _TOKEN = range(4)
 
 
@@ -23,7 +23,7 @@ class Account(NamedTuple):
     password: bytes | None
     """As in `ChangeAuth`."""
     generation: int
-    """Changes with the password, which ends the logins with the former one."""
+    """Changes with the password, which ends the sessions that used the former one."""
     roles: tuple[str, ...] = ()
     """Sorted."""
 
@@ -37,7 +37,7 @@ class Grant(NamedTuple):
 
 
 class Token(NamedTuple):
-    """A login through etcd's API."""
+    """An authentication through etcd's API."""
 
     user: str
     generation: int
@@ -81,7 +81,9 @@ class Auth:
         self.check_enabled()
         account = self.users.get(token.user)
         if account is None or account.generation != token.generation:
-            raise LoginFailed("the password was changed during the login", Reason.WRONG_PASSWORD)
+            raise LoginFailed(
+                "the password was changed during the authentication", Reason.WRONG_PASSWORD
+            )
         if len(self.tokens) >= TOKENS_MAX:
             del self.tokens[next(iter(self.tokens))]
         self.tokens[token.digest] = Token(*token[1:])

@@ -323,7 +323,7 @@ class StoreMachine:
         if not session and actor is None:
             actor = MEMBER
         try:
-            self.permissions.check(actor, Need.LOGIN)
+            self.permissions.check(actor, Need.USER)
             if session and isinstance(actor, User) and not actor.relayed:
                 self.sessions.check_owner(session, actor.name)
         except Refused as error:

@@ -24,16 +24,16 @@ extraVolumeMounts: []
 # text or json
 logFormat: text
 
-# A Secret of yours with the keys peer-secret, admin-password, and with logins client.properties.
+# A Secret of yours with the keys peer-secret, admin-password, and client.properties if clients authenticate.
 # Empty: the chart generates one and keeps it. Tools that only render the chart (Argo CD,
 # `helm template`) would generate another each time, and need this.
 existingSecret: ""
 
 logins:
-  # Clients log in with SCRAM. The user below is created when the cluster is bootstrapped, in any case.
+  # Clients authenticate with SCRAM. The user below is created when the cluster is bootstrapped, in any case.
   enabled: false
   admin: admin
-  # With logins, others than the admin may do only what ACLs allow (`quorate acl`).
+  # With authentication, others than the admin may do only what ACLs allow (`quorate acl`).
   accessRules: true
 
 tls:
@@ -50,19 +50,19 @@ tls:
   betweenBrokers: true
 
 # Clients outside of Kubernetes: a load balancer for each broker, as POD.DOMAIN:9094. They have the
-# same TLS and logins as others.
+# same TLS and authentication as others.
 external:
   enabled: false
   domain: ""
   annotations: {}
   loadBalancerSourceRanges: []
 
-# A schema registry at NAME-registry:8081 (docs/reference/registry.md). It has the same TLS and logins
+# A schema registry at NAME-registry:8081 (docs/reference/registry.md). It has the same TLS and authentication
 # as the brokers: without them, whoever reaches it may change every subject.
 registry:
   enabled: false
   replicas: 2
-  # With logins: a Secret with the key client.properties, for a user of its own. Empty: the admin.
+  # With authentication: a Secret with the key client.properties, for a user of its own. Empty: the admin.
   existingSecret: ""
   # With TLS: a Secret like tls.existingSecret, whose certificate names the registry. Empty: the
   # brokers' one, which must name it too; that of tls.issuerRef does.

@@ -1,7 +1,7 @@
 """DescribeUserScramCredentials (50) and AlterUserScramCredentials (51): the users of SCRAM.
 
-Clients send salted passwords, from which one can log in. Only the keys that check a login go on to
-the controller. Our own two requests copy these keys between clusters.
+Clients send salted passwords, from which one can authenticate. Only the keys that check
+authentication go on to the controller. Our own two requests copy these keys between clusters.
 """
 
 from __future__ import annotations

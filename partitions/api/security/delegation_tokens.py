@@ -26,7 +26,7 @@ _Request = (
 def handle(services: SecurityServices, context: RequestContext, request: _Request) -> NoReturn:
     """Like Kafka, it first asks whether the client could have a token."""
     if context.principal == ANONYMOUS:
-        text = "delegation tokens are for clients that have logged in"
+        text = "delegation tokens are for clients that have authenticated"
         raise KafkaError(ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, text)
     raise KafkaError(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED, "there are no delegation tokens")
 

@@ -1,4 +1,4 @@
-"""What the handlers of logins, credentials, ACLs and quotas use of the broker."""
+"""What the handlers of authentication, credentials, ACLs and quotas use of the broker."""
 
 from __future__ import annotations
 
@@ -6,12 +6,12 @@ from dataclasses import dataclass
 
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.services import BaseServices
-from partitions.security.sasl.logins import Logins
+from partitions.security.sasl.authentications import Authentications
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SecurityServices(BaseServices):
-    """The logins of connections; all else is kept by the controller."""
+    """The authentications of connections; all else is kept by the controller."""
 
-    logins: Logins
+    authentications: Authentications
     calls: ControllerCalls

@@ -1,11 +1,11 @@
-"""A login with GSSAPI (RFC 4752), by the system's Kerberos. It needs the extra `kerberos`."""
+"""Authenticates with GSSAPI (RFC 4752), by the system's Kerberos. It needs the extra `kerberos`."""
 
 from __future__ import annotations
 
 import gssapi
 from gssapi.exceptions import GSSError
 
-from partitions.client.security.logins import refused
+from partitions.client.security.authentication import refused
 from partitions.client.security.protection import Exchange
 
 NO_PROTECTION = b"\1\0\0\0"
@@ -24,7 +24,7 @@ class Kerberos:
         self._keytab = keytab
 
     def exchange(self, host: str) -> Exchange:
-        """See `Login`."""
+        """See `Authenticator`."""
         try:
             broker = gssapi.Name(f"{self._service}@{host}", gssapi.NameType.hostbased_service)
             context = gssapi.SecurityContext(

@@ -1,4 +1,4 @@
-"""What protects a client's connection: TLS, a login, or both."""
+"""What protects a client's connection: TLS, authentication, or both."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Exchange = Generator[bytes, bytes, None]
-"""Yields the client's messages of one login, and is sent the broker's."""
+"""Yields the client's messages of one authentication, and is sent the broker's."""
 
 
 class Blocking(Protocol):
@@ -20,7 +20,7 @@ class Blocking(Protocol):
         """The result of the call."""
 
 
-class Login(Protocol):
+class Authenticator(Protocol):
     """Who a client is, and how it proves that."""
 
     @property
@@ -32,24 +32,27 @@ class Login(Protocol):
         """What to say if the broker does not accept it."""
 
     def exchange(self, host: str) -> Exchange:
-        """A login at this host. It may block for a token or a ticket, and raise ClientError."""
+        """Authenticate at this host. It may block for a token or a ticket, and raise
+        ClientError."""
 
 
 class Security(NamedTuple):
     """What protects a connection."""
 
     tls: ssl.SSLContext | None = None
-    login: Login | None = None
+    authenticator: Authenticator | None = None
     option: str = "--client-config"
     """Advice names this option, with which the user gives the settings."""
 
     def why_closed(self) -> str:
         """Advice when a broker closes the connection at the first request."""
-        if self.login is not None:
+        if self.authenticator is not None:
             return "" if self.tls else "; if this port has TLS, set security.protocol to SASL_SSL"
         if self.tls is not None:
             return (
-                "; if its clients log in, set security.protocol to SASL_SSL, and if they need a "
-                "certificate, ssl.certificate.location"
+                "; if its clients authenticate, set security.protocol to SASL_SSL, and if they "
+                "need a certificate, ssl.certificate.location"
             )
-        return f"; if this port has TLS or logins, set security.protocol (see {self.option})"
+        return (
+            f"; if this port has TLS or authentication, set security.protocol (see {self.option})"
+        )

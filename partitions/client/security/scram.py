@@ -17,7 +17,7 @@ class FalseServer(Exception):
     """The server does not know the user's password, or does not follow the protocol."""
 
 
-def log_in(
+def authenticate(
     mechanism: Mechanism, user: str, password: str, nonce: str
 ) -> Generator[bytes, bytes, None]:
     """Yields the client's messages, and is sent the answers. Raises FalseServer.

@@ -13,7 +13,7 @@ _UNKNOWN_AUTHORITY: Final = (2, 18, 19, 20, 21)
 _OTHER_NAME: Final = (62, 64)
 _NO_TLS: Final = (
     "this port does not respond in TLS; if it has none, set security.protocol to PLAINTEXT, or to "
-    "SASL_PLAINTEXT for logins"
+    "SASL_PLAINTEXT for authentication"
 )
 _NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
 """OpenSSL's reasons when a server answers something else than TLS."""

@@ -16,7 +16,7 @@ from urllib import request
 from urllib.error import HTTPError
 from urllib.parse import urlencode
 
-from partitions.client.security.logins import refused
+from partitions.client.security.authentication import refused
 
 RESPONSE_BYTES_MAX: Final = 1 << 20
 KEPT_S: Final = 30.0

@@ -17,7 +17,7 @@ from metadata.settings import broker_definition
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.tiering import URL
 from partitions.client import Client, configs, imports, users
-from partitions.copy.backup import clients, layout, own_login
+from partitions.copy.backup import clients, layout, own_credentials
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
@@ -66,8 +66,8 @@ class Options:
     bytes_per_second: int | None = None
     redelivers: bool = False
     """Delay topics whose state is not in the backup deliver all their records."""
-    login: tuple[str, str] | None = field(default=None, repr=False)
-    """The user and the password with which the client logs in."""
+    credentials: tuple[str, str] | None = field(default=None, repr=False)
+    """The user and the password with which the client authenticates."""
     matching: clients.Matching | None = None
     """Without it, every regular expression of a subscription counts as matching."""
 
@@ -102,7 +102,7 @@ class Restore:
         self._registry_name = SCHEMAS
         self._registries: dict[int, Topic | None] = {}
         self._closed: list[Topic] = []
-        self._further_logins: list[User] = []
+        self._further_credentials: list[User] = []
         self._histories: dict[tuple[str, int], schemas.History] = {}
 
     @property
@@ -157,7 +157,7 @@ class Restore:
             await schemas.add(
                 self._client, self.additions, self.target.differs, self._registry_name
             )
-        credentials = [users.Credential(*astuple(each)) for each in self._further_logins]
+        credentials = [users.Credential(*astuple(each)) for each in self._further_credentials]
         await users.import_credentials(self._client, credentials)
         faults = (await self.copier.cycle()).faults
         if self.is_opening:
@@ -354,19 +354,21 @@ class Restore:
         if data := await self._file(USERS, "the users are"):
             saved = msgspec.json.decode(data, type=list[User])
             self.plan.description = replace(
-                self.plan.description, users=await self._with_own_login(saved)
+                self.plan.description, users=await self._with_own_credentials(saved)
             )
 
-    async def _with_own_login(self, saved: list[User]) -> list[User]:
+    async def _with_own_credentials(self, saved: list[User]) -> list[User]:
         """If this user has the saved password already, only its further mechanisms are added."""
-        login = self._options.login
-        if not login or not (own := await own_login.equivalents(self._client, saved, *login)):
+        credentials = self._options.credentials
+        if not credentials or not (
+            own := await own_credentials.equivalents(self._client, saved, *credentials)
+        ):
             return saved
         present = {(each.user, each.mechanism): each for each in own}
-        self._further_logins = [
+        self._further_credentials = [
             each
             for each in saved
-            if each.user == login[0] and (each.user, each.mechanism) not in present
+            if each.user == credentials[0] and (each.user, each.mechanism) not in present
         ]
         return [present.get((each.user, each.mechanism), each) for each in saved]
 

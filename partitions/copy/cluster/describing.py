@@ -515,7 +515,7 @@ async def quotas(client: Client) -> list[Quota]:
 
 
 async def user_names(client: Client) -> set[str]:
-    """Of the users who log in with SCRAM."""
+    """Of the users who authenticate with SCRAM."""
     request = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(users=None)
     return {each.user for each in (await client.request(ANY, request)).results}
 

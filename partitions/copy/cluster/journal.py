@@ -3,7 +3,7 @@
 A mirror changes only what it made, so it has to know that after any pause, and so has a second
 copier. It records a value before it writes it, beside the one that it replaces. Whatever the target
 has with another value is somebody else's. So a lost record only makes a mirror leave more alone.
-A process whose login lacks permissions on the topic keeps its records in memory.
+A process whose user lacks permissions on the topic keeps its records in memory.
 
 A record's key is the JSON of [source cluster, section, key], and its value a list of texts.
 """
@@ -69,7 +69,7 @@ class Journal:
 
     def __init__(self, client: Client) -> None:
         self.is_denied = False
-        """The target has refused this login, and is not asked again."""
+        """The target has refused this user, and is not asked again."""
         self._client = client
         self._cluster_id = ""
         self._topic_id: bytes | None = None

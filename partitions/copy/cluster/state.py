@@ -231,8 +231,8 @@ class StateWriter:
         async def read_acls() -> dict[str, Entry[AclBinding]]:
             return entries.of_acls(await describing.list_acls(client))
 
-        logins = entries.of_users(source.users)
-        work = self._reconcile(source, Subject.USER, logins, read_users, self._write_users)
+        wanted_users = entries.of_users(source.users)
+        work = self._reconcile(source, Subject.USER, wanted_users, read_users, self._write_users)
         await self.attempt("the users", work)
         quotas = entries.of_quotas(source.quotas)
         work = self._reconcile(source, Subject.QUOTA, quotas, read_quotas, self._write_quotas)

@@ -40,7 +40,7 @@ async def open_topics(target: Client, journal: Journal, source: ClusterDescripti
     ):
         copies |= others  # A mirror has run without a journal, and may have promoted any of them.
     promoted = {id: name for id, name in ids.items() if id in copies and not texts[name]}
-    # A topic that an ACL hides from this login is not deleted.
+    # A topic that an ACL hides from this user is not deleted.
     unlisted = {name: id for id, own in opened.items() if id not in ids for name in own}
     promoted |= {unlisted[name]: name for name in await describing.hidden(target, unlisted)}
     return OpenTopics(promoted, bool(others))

@@ -10,9 +10,9 @@ UNKNOWN: Final = "there is no such user"
 ACTS_AS: Final = "the client wants to act for another user, which is not supported"
 
 
-class LoginFailed(Exception):
-    """The client cannot log in. The text is for the broker's log: the client only learns that its
-    credentials are not accepted."""
+class SaslFailed(Exception):
+    """The client cannot authenticate. The text is for the broker's log: the client only learns that
+    its credentials are not accepted."""
 
     def __init__(self, reason: str, user: str = "") -> None:
         """`user`: who the client claims to be, if it has said so."""
@@ -45,11 +45,11 @@ class Blocking(NamedTuple):
     """A check that waits for others, such as an LDAP server: the host runs it in a thread."""
 
     run: Callable[[], bytes | Accepted]
-    """The answer to the client's message, or the result. Raises LoginFailed, NotReady."""
+    """The answer to the client's message, or the result. Raises SaslFailed, NotReady."""
 
 
 class Exchange(Protocol):
-    """One login with one mechanism, from the first message to the result."""
+    """One authentication with one mechanism, from the first message to the result."""
 
     def respond(self, message: bytes) -> bytes | Accepted | Blocking:
-        """The answer to the client's next message, or the result. Raises LoginFailed, NotReady."""
+        """The answer to the client's next message, or the result. Raises SaslFailed, NotReady."""

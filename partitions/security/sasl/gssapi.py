@@ -9,14 +9,14 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed
+from partitions.security.sasl.exchange import Accepted, Blocking, SaslFailed
 
 NO_PROTECTION: Final = b"\1\0\0\0"
 """The only choice, and the size of protected messages."""
 
 
 class Context(Protocol):
-    """One client's side of Kerberos. All methods may block, and raise LoginFailed."""
+    """One client's side of Kerberos. All methods may block, and raise SaslFailed."""
 
     complete: bool
     """Has the client proved who it is?"""
@@ -35,10 +35,10 @@ class Context(Protocol):
 
 
 class GssapiExchange:
-    """One login, which takes three or four messages."""
+    """One authentication, which takes three or four messages."""
 
     def __init__(self, context: Context, user: Callable[[str], str | None]) -> None:
-        """`user`: the name of a principal's user, None if it may not log in."""
+        """`user`: the name of a principal's user, None if it may not authenticate."""
         self._context = context
         self._user = user
         self._offered = False
@@ -55,7 +55,7 @@ class GssapiExchange:
             if answer or not self._context.complete:
                 return answer
         elif message:
-            raise LoginFailed("the message is malformed")
+            raise SaslFailed("the message is malformed")
         self._offered = True
         return self._context.wrap(NO_PROTECTION)
 
@@ -64,12 +64,12 @@ class GssapiExchange:
         kinds of names."""
         principal = self._context.principal()
         if len(choice) < len(NO_PROTECTION) or choice[0] != NO_PROTECTION[0]:
-            raise LoginFailed("the client wants protected messages, use TLS instead", principal)
+            raise SaslFailed("the client wants protected messages, use TLS instead", principal)
         try:
             user = self._user(principal)
         except TimeoutError:
             reason = "a pattern in sasl.kerberos.principal.to.local.rules takes too long"
-            raise LoginFailed(reason, principal) from None
+            raise SaslFailed(reason, principal) from None
         if user is None:
-            raise LoginFailed("no rule of sasl.kerberos.principal.to.local.rules fits", principal)
+            raise SaslFailed("no rule of sasl.kerberos.principal.to.local.rules fits", principal)
         return Accepted(user, answer=None)

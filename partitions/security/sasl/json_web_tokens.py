@@ -16,7 +16,7 @@ from joserfc.errors import JoseError
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 from joserfc.jws import JWSRegistry
 
-from partitions.security.sasl.exchange import Accepted, LoginFailed, NotReady
+from partitions.security.sasl.exchange import Accepted, NotReady, SaslFailed
 
 _SIGNS_WITH: Final = {
     "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
@@ -84,7 +84,7 @@ class Keys:
         return len(keys)
 
     def find(self, header: dict[str, Any]) -> list[Any]:
-        """The keys that may have signed a token with this header; LoginFailed if there is none,
+        """The keys that may have signed a token with this header; SaslFailed if there is none,
         NotReady before the first fetch. Keys and URLs in the header itself are never used."""
         if not self._known:
             raise NotReady("the keys for tokens have not been fetched yet")
@@ -95,7 +95,7 @@ class Keys:
             found = [key for key in found if key.names.get(name) == header[name]] or found
         if not found:
             self.on_unknown()
-            raise LoginFailed("the token's key is not in the key set, or is for another algorithm")
+            raise SaslFailed("the token's key is not in the key set, or is for another algorithm")
         return [key.public for key in found[:CANDIDATES_MAX]]
 
 
@@ -132,22 +132,22 @@ def _signed_claims(token: bytes, keys: Keys) -> dict[str, Any]:
     head, body, signature = map(_decoded, token.split(b"."))
     header = json.loads(head)
     if not isinstance(header, dict) or header.get("alg") not in ALGORITHMS:
-        raise LoginFailed("the token is invalid: it has no asymmetric signature of a known kind")
+        raise SaslFailed("the token is invalid: it has no asymmetric signature of a known kind")
     if "crit" in header:
-        raise LoginFailed("the token is invalid: it requires an extension (crit)")
+        raise SaslFailed("the token is invalid: it requires an extension (crit)")
     algorithm, signed = JWSRegistry.algorithms[header["alg"]], token.rpartition(b".")[0]
     if not any(algorithm.verify(signed, signature, key) for key in keys.find(header)):
-        raise LoginFailed("the token is invalid: its signature is wrong")
+        raise SaslFailed("the token is invalid: its signature is wrong")
     claims = json.loads(body)
     if not isinstance(claims, dict):
-        raise LoginFailed("the token is invalid: it has no claims")
+        raise SaslFailed("the token is invalid: it has no claims")
     return claims
 
 
 def check_token(token: bytes, keys: Keys, rules: TokenRules, wall_ms: int) -> Accepted:
-    """The user of a valid token; raises LoginFailed."""
+    """The user of a valid token; raises SaslFailed."""
     if len(token) > TOKEN_BYTES_MAX:
-        raise LoginFailed(f"a token of {len(token)} bytes")
+        raise SaslFailed(f"a token of {len(token)} bytes")
     try:
         claims = _signed_claims(token, keys)
         # The time of issue does not limit a token, but the library would compare it with ours.
@@ -155,13 +155,13 @@ def check_token(token: bytes, keys: Keys, rules: TokenRules, wall_ms: int) -> Ac
         _claims(rules, wall_ms).validate(checked)
         expires_ms = int((claims["exp"] + rules.skew_s) * 1000)
     except (JoseError, ValueError, TypeError, OverflowError, RecursionError) as error:
-        raise LoginFailed(f"the token is invalid: {_reason(error)}") from None
+        raise SaslFailed(f"the token is invalid: {_reason(error)}") from None
     user = claims[rules.user_claim]
     if not isinstance(user, str):
-        raise LoginFailed(f"the token is invalid: {rules.user_claim} is not a text")
+        raise SaslFailed(f"the token is invalid: {rules.user_claim} is not a text")
     missing = rules.scopes - _scopes(claims.get(rules.scope_claim))
     if missing:
-        raise LoginFailed(f"the token lacks the scope {min(missing)}", user)
+        raise SaslFailed(f"the token lacks the scope {min(missing)}", user)
     return Accepted(user, expires_ms=expires_ms)
 
 

@@ -1,4 +1,5 @@
-"""PLAIN with the users of an LDAP server: the broker logs in there with the client's password.
+"""PLAIN with the users of an LDAP server: the broker authenticates there with the client's
+password.
 
 To LDAP, `Alice` and `alice` are one user, as are names that differ by spaces or invisible
 characters. To ACLs they would be several. So names are in lower case here, with single
@@ -12,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final
 
-from partitions.security.sasl.exchange import WRONG, Accepted, Blocking, LoginFailed
+from partitions.security.sasl.exchange import WRONG, Accepted, Blocking, SaslFailed
 from partitions.security.sasl.ldap_entries import Check, spelling
 from partitions.security.sasl.plain import user_and_password
 
@@ -33,14 +34,14 @@ class LdapUsers:
         """Until when, by a hash of user and password."""
 
     def check(self, name: str, password: bytes) -> Accepted | Blocking:
-        """Raises LoginFailed if it is clear without the server."""
+        """Raises SaslFailed if it is clear without the server."""
         user = spelling(name)
         if not user.isprintable() or "" in user.split(" "):
-            raise LoginFailed("the name has characters that are not supported with LDAP", name)
-        if not password:  # the server would take this for an anonymous login, and accept it
-            raise LoginFailed(WRONG, user)
+            raise SaslFailed("the name has characters that are not supported with LDAP", name)
+        if not password:  # the server would take this for an anonymous bind, and accept it
+            raise SaslFailed(WRONG, user)
         if password.decode(errors="ignore").encode() != password:
-            raise LoginFailed("the password is not UTF-8", user)
+            raise SaslFailed("the password is not UTF-8", user)
         secret = hashlib.blake2b(user.encode() + b"\0" + password, key=self._key).digest()
         if self._accepted.get(secret, 0) > self._now_us():
             return Accepted(user)
@@ -49,7 +50,7 @@ class LdapUsers:
     def _ask(self, user: str, password: bytes, secret: bytes) -> Accepted:
         """Runs in a thread."""
         if not self._is_right(user, password):
-            raise LoginFailed("the LDAP server refuses the user or password", user)
+            raise SaslFailed("the LDAP server refuses the user or password", user)
         self._accepted.pop(secret, None)  # to the end
         self._accepted[secret] = self._now_us() + REMEMBERED_US
         if len(self._accepted) > REMEMBERED_MAX:
@@ -58,7 +59,7 @@ class LdapUsers:
 
 
 class LdapExchange:
-    """One login, which is a single message."""
+    """One authentication, which is a single message."""
 
     def __init__(self, users: LdapUsers) -> None:
         self._users = users

@@ -7,14 +7,14 @@ import unicodedata
 from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
-from partitions.security.sasl.exchange import UNKNOWN, LoginFailed
+from partitions.security.sasl.exchange import UNKNOWN, SaslFailed
 
 SEVERAL: Final = "the LDAP server has several entries for this user"
 _SPECIAL: Final = re.compile(r'[\\,+"<>;=#]')
 _OTHER_FORMS: Final = re.compile(r"[\\/={]")
 """With these, a name could be a DN, or another name of some account in Active Directory."""
 Check = Callable[[str, bytes], bool]
-"""Is this the user's password? Blocks; raises LoginFailed, and NotReady without an answer."""
+"""Is this the user's password? Blocks; raises SaslFailed, and NotReady without an answer."""
 
 
 class Search(NamedTuple):
@@ -24,7 +24,7 @@ class Search(NamedTuple):
     filter: str
     """With `{}` for the name."""
     account: str | None = None
-    """The DN with which the broker logs in to search. None: it searches anonymously."""
+    """The DN with which the broker authenticates to search. None: it searches anonymously."""
     password: str | None = None
 
 
@@ -51,11 +51,11 @@ def by_dn(directory: Directory, template: str) -> Check:
 
     def check(user: str, password: bytes) -> bool:
         if not user.isascii():
-            raise LoginFailed("names beyond ASCII need sasl.plain.ldap.user.search.base", user)
+            raise SaslFailed("names beyond ASCII need sasl.plain.ldap.user.search.base", user)
         if "=" in template:
             name = _SPECIAL.sub(lambda found: f"\\{ord(found[0]):02x}", user)  # RFC 4514
         elif _OTHER_FORMS.search(user):
-            raise LoginFailed("the name has characters that are not supported with LDAP", user)
+            raise SaslFailed("the name has characters that are not supported with LDAP", user)
         else:
             name = user
         return directory.bind(template.replace("{}", name), password)
@@ -71,6 +71,6 @@ def by_search(directory: Directory, search: Search) -> Check:
         if len(found) == 1:
             return directory.bind(found[0], password)
         directory.bind(search.base, password)  # so that it takes as long as a wrong password
-        raise LoginFailed(SEVERAL if found else UNKNOWN, user)
+        raise SaslFailed(SEVERAL if found else UNKNOWN, user)
 
     return check

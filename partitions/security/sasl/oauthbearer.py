@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from partitions.security.sasl.exchange import ACTS_AS, Accepted, LoginFailed
+from partitions.security.sasl.exchange import ACTS_AS, Accepted, SaslFailed
 
 _MESSAGE: Final = re.compile(
     rb"n,(?:a=(?P<acts_as>[^,\x00\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[^\x00\x01]*\x01)+)\x01"
@@ -19,10 +19,10 @@ _TOKEN: Final = re.compile(rb"(?:^|\x01)auth=bearer +([^ \x01]+)\x01", re.IGNORE
 
 
 class OauthBearerExchange:
-    """One login, which is a single message."""
+    """One authentication, which is a single message."""
 
     def __init__(self, check: Callable[[bytes], Accepted]) -> None:
-        """`check`: the user of a token, or LoginFailed."""
+        """`check`: the user of a token, or SaslFailed."""
         self._check = check
 
     def respond(self, message: bytes) -> Accepted:
@@ -30,8 +30,8 @@ class OauthBearerExchange:
         found = _MESSAGE.fullmatch(message)
         token = None if found is None else _TOKEN.search(found["pairs"])
         if found is None or token is None:
-            raise LoginFailed("the message is malformed")
+            raise SaslFailed("the message is malformed")
         accepted = self._check(token[1])
         if found["acts_as"] not in (None, accepted.user.encode()):
-            raise LoginFailed(ACTS_AS, accepted.user)
+            raise SaslFailed(ACTS_AS, accepted.user)
         return accepted

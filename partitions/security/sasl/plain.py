@@ -6,26 +6,26 @@ import hmac
 from collections.abc import Mapping
 from typing import Final
 
-from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Accepted, LoginFailed
+from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Accepted, SaslFailed
 
 NAME_BYTES_MAX: Final = 1024
 """Of user names and passwords."""
 
 
 def user_and_password(message: bytes) -> tuple[str, bytes]:
-    """What the client's only message has; raises LoginFailed."""
+    """What the client's only message has; raises SaslFailed."""
     parts = message.split(b"\0")
     if len(parts) != 3 or any(len(part) > NAME_BYTES_MAX for part in parts):
-        raise LoginFailed("the message is malformed")
+        raise SaslFailed("the message is malformed")
     acts_as, name, password = parts
     user = name.decode(errors="replace")
     if acts_as not in (b"", name):
-        raise LoginFailed(ACTS_AS, user)
+        raise SaslFailed(ACTS_AS, user)
     return user, password
 
 
 class PlainExchange:
-    """One login, which is a single message."""
+    """One authentication, which is a single message."""
 
     def __init__(self, passwords: Mapping[str, str]) -> None:
         """`passwords` by user."""
@@ -37,5 +37,5 @@ class PlainExchange:
         expected = self._passwords.get(user)
         same = hmac.compare_digest(password, (expected or "").encode())
         if not (user and expected and same):  # as in Kafka, neither may be empty
-            raise LoginFailed(UNKNOWN if expected is None else WRONG, user)
+            raise SaslFailed(UNKNOWN if expected is None else WRONG, user)
         return Accepted(user)

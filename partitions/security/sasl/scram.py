@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import ScramCredential
 from metadata.cluster.scram_credentials import NOBODY, Mechanism
-from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Accepted, LoginFailed
+from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Accepted, SaslFailed
 
 MESSAGE_BYTES_MAX: Final = 8192
 """Names have at most 1,000 characters."""
@@ -40,7 +40,7 @@ class _Keys(NamedTuple):
 
 
 class ScramExchange:
-    """One login: two messages of the client, two answers."""
+    """One authentication: two messages of the client, two answers."""
 
     def __init__(
         self, mechanism: Mechanism, image: Callable[[], MetadataImage], nonce: str
@@ -62,12 +62,12 @@ class ScramExchange:
     def _first(self, text: str) -> bytes:
         found = _FIRST.fullmatch(text)
         if found is None:
-            raise LoginFailed("the first message is malformed, or requires channel binding")
+            raise SaslFailed("the first message is malformed, or requires channel binding")
         user = _unescaped(found["user"])
         if found["acts_as"] is not None and _unescaped(found["acts_as"]) != user:
-            raise LoginFailed(ACTS_AS, user)
+            raise SaslFailed(ACTS_AS, user)
         if re.search(r",(m|tokenauth)=", found["more"]):
-            raise LoginFailed("the client requires an extension, such as delegation tokens", user)
+            raise SaslFailed("the client requires an extension, such as delegation tokens", user)
         self._keys = keys = self._keys_of(user)
         self._nonce = found["nonce"] + self._nonce
         self._header = found["header"]
@@ -82,7 +82,7 @@ class ScramExchange:
         if nobody is None:
             if known is not None:
                 return _Keys(user, known, exists=True)
-            raise LoginFailed("there are no users yet: `quorate user create`", user)
+            raise SaslFailed("there are no users yet: `quorate user create`", user)
         # Also for users that exist: the time of the answer must not tell them apart.
         drawn = hmac.digest(nobody.server_key, f"{self._mechanism}{user}".encode(), "sha512")
         salt = drawn[: len(nobody.salt)]
@@ -92,16 +92,16 @@ class ScramExchange:
     def _final(self, text: str, keys: _Keys) -> Accepted:
         found = _FINAL.fullmatch(text)
         if found is None:
-            raise LoginFailed("the last message is malformed")
+            raise SaslFailed("the last message is malformed")
         # librdkafka before 2.6.1 puts its own nonce before the common one; Kafka 4.4 refuses that.
         if not hmac.compare_digest(found["nonce"][-len(self._nonce) :], self._nonce):
-            raise LoginFailed("the nonce is of another login", keys.user)
+            raise SaslFailed("the nonce is of another authentication", keys.user)
         if _decoded(found["header"]) != self._header.encode():
-            raise LoginFailed("the messages contradict each other", keys.user)
+            raise SaslFailed("the messages contradict each other", keys.user)
         signed = f"{self._signed},{found['bare']}".encode()
         credential = keys.credential
         if not self._proves(_decoded(found["proof"]), signed, credential) or not keys.exists:
-            raise LoginFailed(WRONG if keys.exists else UNKNOWN, keys.user)
+            raise SaslFailed(WRONG if keys.exists else UNKNOWN, keys.user)
         signature = hmac.digest(credential.server_key, signed, self._mechanism.hash)
         key, image = (keys.user, int(self._mechanism)), self._image
         return Accepted(
@@ -122,22 +122,22 @@ class ScramExchange:
 
 def _text(message: bytes) -> str:
     if len(message) > MESSAGE_BYTES_MAX:
-        raise LoginFailed(f"a message of {len(message)} bytes")
+        raise SaslFailed(f"a message of {len(message)} bytes")
     try:
         return message.decode()
     except UnicodeDecodeError:
-        raise LoginFailed("a message is not UTF-8") from None
+        raise SaslFailed("a message is not UTF-8") from None
 
 
 def _decoded(text: str) -> bytes:
     try:
         return b64decode(text, validate=True)
     except ValueError:
-        raise LoginFailed("a message has invalid base64") from None
+        raise SaslFailed("a message has invalid base64") from None
 
 
 def _unescaped(name: str) -> str:
     """Names have `=2C` for a comma and `=3D` for an equals sign."""
     if re.search(r"=(?!2C|3D)", name):
-        raise LoginFailed("the name is malformed")
+        raise SaslFailed("the name is malformed")
     return name.replace("=2C", ",").replace("=3D", "=")

@@ -37,12 +37,12 @@ from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
 from partitions.replicas.redundancy import Risk
 from partitions.server.host.admin import AdminPort
+from partitions.server.host.authentication_threads import run_checks
 from partitions.server.host.compaction import CompactionProcesses
 from partitions.server.host.connections import ConnectionLimits, Connections
 from partitions.server.host.descriptors import Descriptors
 from partitions.server.host.key_sets import fetch_keys
 from partitions.server.host.listener import Listener, Pump, Shared
-from partitions.server.host.login_threads import run_checks
 from partitions.server.host.machine_limits import (
     checkpoint_threads,
     memory_limit,
@@ -464,9 +464,9 @@ async def _listen_when_ready(
     log.info("serving clients", node=broker.me.node)
     notifier.ready("serving clients")
     async with trio.open_nursery() as nursery:
-        fetch = partial(fetch_keys, broker.sessions.logins.key_sets())
+        fetch = partial(fetch_keys, broker.sessions.authentications.key_sets())
         nursery.start_soon(keep_running, broker.engine.boundary, "keys of OAUTHBEARER", fetch)
-        nursery.start_soon(run_checks, broker.sessions.logins, reactor)
+        nursery.start_soon(run_checks, broker.sessions.authentications, reactor)
         for listener in listeners:
             nursery.start_soon(listener.run)
 

@@ -74,7 +74,7 @@ class ClientTls:
         self.context = TlsContext(_options(settings, listener), _client_auth(settings, listener))
         self._protocol = settings.security_protocols[listener]
         self._rules: PrincipalRules | None = None
-        """None: clients log in with SASL."""
+        """None: clients authenticate with SASL."""
         if self._protocol == "SSL":
             rules = settings.of_listener(listener, "ssl.principal.mapping.rules")
             self._rules = PrincipalRules(str(rules))

@@ -110,7 +110,7 @@ def security(target: Target) -> Security:
 
 
 async def greet(client: Client) -> None:
-    """Find a broker that serves, so that a wrong address or login is told before anything is
+    """Find a broker that serves, so that a wrong address or password is told before anything is
     changed. One that hangs, or whose machine is off, must not take the whole time limit."""
     addresses = client.routes.in_turn()
     with waiting(f"waiting for a response from {','.join(map(str, addresses))}"):

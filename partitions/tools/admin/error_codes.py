@@ -8,16 +8,16 @@ from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.tools.errors import (
     AlreadyExists,
+    AuthenticationFailed,
     Denied,
     Failed,
-    LoginFailed,
     NotFound,
     Unavailable,
 )
 
 _TYPES: Final[dict[int, type[Failed]]] = {
     **{code: Denied for code in ErrorCode if code.name.endswith("AUTHORIZATION_FAILED")},
-    ErrorCode.SASL_AUTHENTICATION_FAILED: LoginFailed,
+    ErrorCode.SASL_AUTHENTICATION_FAILED: AuthenticationFailed,
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: NotFound,
     ErrorCode.UNKNOWN_TOPIC_ID: NotFound,
     ErrorCode.GROUP_ID_NOT_FOUND: NotFound,

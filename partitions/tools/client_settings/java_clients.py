@@ -62,7 +62,7 @@ def value_of(name: str, value: str) -> str:
 
 def login(text: str) -> dict[str, str]:
     """The settings that `sasl.jaas.config` stands for. ValueError, which shows no password."""
-    from metadata.settings.logins.jaas import module_and_options
+    from metadata.settings.authentication.jaas import module_and_options
 
     path, options = module_and_options(text)
     module = path.rpartition(".")[2]

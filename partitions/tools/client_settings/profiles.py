@@ -1,4 +1,4 @@
-"""Profiles: the address of a cluster and the login, kept under a name.
+"""Profiles: the address of a cluster and the credentials, kept under a name.
 
 Each is a JSON file that only its owner can read. The file `current-profile` names the one that
 commands use if they are given none.

@@ -14,7 +14,7 @@ URL: Final = f"{PREFIX}url"
 USER_INFO: Final = "basic.auth.user.info"
 SOURCE: Final = "basic.auth.credentials.source"
 TOKEN: Final = "bearer.auth.token"
-_OF_LOGINS: Final = (USER_INFO, SOURCE, TOKEN, "bearer.auth.credentials.source")
+_OF_CREDENTIALS: Final = (USER_INFO, SOURCE, TOKEN, "bearer.auth.credentials.source")
 _OF_TLS: Final = (
     *("ssl.ca.location", "ssl.ca.pem", "ssl.truststore.password"),
     *("ssl.certificate.location", "ssl.certificate.pem", "ssl.key.location", "ssl.key.pem"),
@@ -36,7 +36,7 @@ class RegistrySettings(NamedTuple):
 def name_of(written: str, renamed: Mapping[str, str]) -> str | None:
     """The one spelling of a registry's setting, or None for another one."""
     name = written.removeprefix(PREFIX)
-    if name in _OF_LOGINS:
+    if name in _OF_CREDENTIALS:
         return name
     if written.startswith(PREFIX) and renamed.get(name, name) in ("url", *_OF_TLS):
         return PREFIX + renamed.get(name, name)

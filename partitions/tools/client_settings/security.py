@@ -1,4 +1,4 @@
-"""Turns a client's settings of TLS and logins, by librdkafka's names, into a `Security`.
+"""Turns a client's settings of TLS and authentication, by librdkafka's names, into a `Security`.
 
 A setting that is not supported here is refused: without it, connections could be less secure than
 the user wants.
@@ -17,8 +17,8 @@ from typing import Final
 from uuid import uuid4
 
 from metadata.input import files
-from partitions.client.security import Login, Security
-from partitions.client.security.logins import Bearer, Password
+from partitions.client.security import Authenticator, Security
+from partitions.client.security.authentication import Bearer, Password
 from partitions.tools.client_settings import openssl
 from partitions.tools.client_settings.client_files import GUARDED, is_known
 from partitions.tools.client_settings.key_stores import with_contents
@@ -53,7 +53,7 @@ def parse(given: Mapping[str, str], timeout_s: float) -> Security:
     protocol = _one_of(given, "security.protocol", PROTOCOLS)
     return Security(
         _context(with_contents(given)) if protocol.endswith("ssl") else None,
-        _login(given, timeout_s) if protocol.startswith("sasl") else None,
+        _authenticator(given, timeout_s) if protocol.startswith("sasl") else None,
     )
 
 
@@ -81,7 +81,7 @@ def _needed(given: Mapping[str, str], name: str, by: str) -> str:
     return given[name]
 
 
-def _login(given: Mapping[str, str], timeout_s: float) -> Login:
+def _authenticator(given: Mapping[str, str], timeout_s: float) -> Authenticator:
     mechanism = given.get("sasl.mechanism", given.get("sasl.mechanisms", "")).upper()
     if mechanism not in MECHANISMS:
         raise _wrong("sasl.mechanism", f"set it to one of {', '.join(MECHANISMS)}")
@@ -95,7 +95,7 @@ def _login(given: Mapping[str, str], timeout_s: float) -> Login:
     return Password(mechanism, user, password)
 
 
-def _kerberos(given: Mapping[str, str]) -> Login:
+def _kerberos(given: Mapping[str, str]) -> Authenticator:
     try:
         from partitions.client.security.kerberos import Kerberos
     except ModuleNotFoundError:
@@ -184,7 +184,7 @@ def _load(name: str, pem: str, load: Callable[[str], None]) -> None:
 # --- OAUTHBEARER
 
 
-def _bearer(given: Mapping[str, str], timeout_s: float) -> Login:
+def _bearer(given: Mapping[str, str], timeout_s: float) -> Authenticator:
     from partitions.client.security.tokens import Provider
 
     if _one_of(given, f"{OAUTH}method", ("default", "oidc")) == "default":
@@ -239,7 +239,7 @@ def _seconds(given: Mapping[str, str], name: str, default: int) -> int:
     return int(text)
 
 
-def _unsigned(given: Mapping[str, str]) -> Login:
+def _unsigned(given: Mapping[str, str]) -> Authenticator:
     from partitions.client.security.tokens import unsigned
 
     if not _is_on(given, "enable.sasl.oauthbearer.unsecure.jwt", default=False):

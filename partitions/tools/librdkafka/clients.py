@@ -20,7 +20,7 @@ from partitions.tools.admin import connecting
 from partitions.tools.admin.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
 from partitions.tools.admin.error_codes import code_name, type_of
 from partitions.tools.admin.topic_partitions import why_unlisted
-from partitions.tools.errors import Failed, Invalid, LoginFailed, TimedOut, Unreachable
+from partitions.tools.errors import AuthenticationFailed, Failed, Invalid, TimedOut, Unreachable
 from partitions.tools.notices import note, waiting
 from partitions.tools.target import Target
 from partitions.tools.threads import run_in_background, started
@@ -36,7 +36,7 @@ CONSUMER_GROUP = "quorate-cli"
 offsets are committed under it, so the user needs no permission for it."""
 
 SUSPICIOUS_S = 1.0
-"""After this time without an answer, look whether the broker wants TLS or a login."""
+"""After this time without an answer, look whether the broker wants TLS or authentication."""
 
 CLOSE_S = 10.0
 
@@ -48,8 +48,8 @@ _silent.propagate = False
 def reach(target: Target) -> None:
     """Return if any bootstrap address accepts a connection, else raise Unreachable.
 
-    With settings of TLS or logins, the broker also has to accept these: librdkafka would retry
-    until the time-out, and not say why.
+    With settings of TLS or authentication, the broker also has to accept these: librdkafka would
+    retry until the time-out, and not say why.
     """
     errors = []
     with connecting.connected(replace(target, client_settings=())) as client:
@@ -65,7 +65,7 @@ def reach(target: Target) -> None:
 
 
 def check_security(target: Target, address: Address, limit_s: float) -> None:
-    """Fails with advice if the broker wants other settings of TLS or logins."""
+    """Fails with advice if the broker wants other settings of TLS or authentication."""
     if dict(target.client_settings).get("ssl.curves.list"):
         return  # librdkafka offers all of them, and our client only one
     try:
@@ -182,7 +182,8 @@ def require_topics(found: ClusterMetadata, names: Iterable[str], target: Target)
         return
     try:
         why = connecting.run(target, why_unlisted, *unlisted)
-    except (Invalid, LoginFailed) as error:  # librdkafka supports more settings than our client
+    # Librdkafka supports more settings than our client.
+    except (Invalid, AuthenticationFailed) as error:
         raise Failed(
             f"topic {', '.join(unlisted)} is not listed: it does not exist, or you may not "
             "describe it"

@@ -20,7 +20,14 @@ from partitions.client.security.tls import CLOSED, advice
 from partitions.registry import names
 from partitions.tools import admin_port
 from partitions.tools.client_settings.registries import DEFAULT_ORIGIN, PREFIX, SOURCE, USER_INFO
-from partitions.tools.errors import Denied, Failed, LoginFailed, NotFound, TimedOut, Unreachable
+from partitions.tools.errors import (
+    AuthenticationFailed,
+    Denied,
+    Failed,
+    NotFound,
+    TimedOut,
+    Unreachable,
+)
 from partitions.tools.registry_client.connecting import NAME_IT, Registry, Server, authorization_of
 
 T = TypeVar("T")
@@ -67,7 +74,7 @@ class Refused(Failed):
         self.status, self.code = status, code
 
 
-class _Unauthorized(Refused, LoginFailed):
+class _Unauthorized(Refused, AuthenticationFailed):
     """The status is 401."""
 
 
@@ -227,7 +234,7 @@ class RegistryClient:
         """The response as this type."""
         data = None if body is None else msgspec.json.encode(body)
         response = self._send(method, path, data)
-        if response.status == HTTPStatus.UNAUTHORIZED and self._take_kafka_login():
+        if response.status == HTTPStatus.UNAUTHORIZED and self._take_kafka_credentials():
             response = self._send(method, path, data)
         try:
             if response.status < HTTPStatus.MULTIPLE_CHOICES:
@@ -241,25 +248,32 @@ class RegistryClient:
                 error.message = said
         message = error.message[:_MESSAGE_CHARACTERS_MAX]
         if response.status == HTTPStatus.UNAUTHORIZED:
-            what = "does not accept the login" if self._authorization else "needs a login"
+            what = (
+                "does not accept the credentials" if self._authorization else "needs authentication"
+            )
             message = (
                 f"{self._servers[0]} {what} ({message.rstrip('.')}): use a profile or client file "
                 f"with your Kafka user, or with {USER_INFO}"
             )
         raise _REFUSALS.get(response.status, Refused)(message, response.status, error.error_code)
 
-    def _take_kafka_login(self) -> bool:
-        """Whether there is a login that has not been tried, such as a newer token."""
+    def _take_kafka_credentials(self) -> bool:
+        """Whether there are credentials that have not been tried, such as a newer token."""
         if self.registry.authorization:
             return False
         try:
-            tried, found = self._authorization, authorization_of(self.registry.kafka_login())
+            tried, found = (
+                self._authorization,
+                authorization_of(self.registry.kafka_authenticator()),
+            )
         except (ClientError, OSError) as error:
-            raise LoginFailed(f"cannot log in to the schema registry: {error}") from error
+            raise AuthenticationFailed(
+                f"cannot authenticate to the schema registry: {error}"
+            ) from error
         if found and not (self.registry.inherits or all(s.is_private for s in self._servers)):
-            raise LoginFailed(
-                f"{self._servers[0]} needs a login, and without TLS your Kafka password is not "
-                f"sent to it: use https, or set {SOURCE}=SASL_INHERIT"
+            raise AuthenticationFailed(
+                f"{self._servers[0]} needs authentication, and without TLS your Kafka password is "
+                f"not sent to it: use https, or set {SOURCE}=SASL_INHERIT"
             )
         self._authorization = found
         return found != tried

@@ -1,4 +1,4 @@
-"""Which registry a command asks, with which TLS and which login."""
+"""Which registry a command asks, with which TLS and credentials."""
 
 from __future__ import annotations
 
@@ -11,8 +11,8 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 
-from partitions.client.security import Login
-from partitions.client.security.logins import Bearer, Password
+from partitions.client.security import Authenticator
+from partitions.client.security.authentication import Bearer, Password
 from partitions.tools.client_settings import dev_registry, registries
 from partitions.tools.client_settings.registries import PREFIX, SOURCE, TOKEN, USER_INFO
 from partitions.tools.errors import Failed, Invalid
@@ -59,11 +59,11 @@ class Registry:
     timeout_s: float
     tls: ssl.SSLContext | None = None
     authorization: str | None = field(default=None, repr=False)
-    """The header of the registry's own login, which each request has."""
-    kafka_login: Callable[[], Login | None] = lambda: None
-    """It is only sent to a registry that asks for a login."""
+    """The header of the registry's own credentials, which each request has."""
+    kafka_authenticator: Callable[[], Authenticator | None] = lambda: None
+    """They are only sent to a registry that asks for authentication."""
     inherits: bool = False
-    """The settings say that the Kafka login is meant, so it is also sent without TLS."""
+    """The settings say that the Kafka credentials are meant, so they are also sent without TLS."""
 
     def __str__(self) -> str:
         return ",".join(map(str, self.servers)) + (f" ({self.origin})" if self.origin else "")
@@ -77,12 +77,12 @@ def registry_of(target: Target) -> Registry:
     if source not in ("", "URL", "USER_INFO", "SASL_INHERIT"):
         raise _usage(f"client setting {SOURCE}: it is USER_INFO, URL or SASL_INHERIT")
 
-    def kafka_login() -> Login | None:
+    def kafka_authenticator() -> Authenticator | None:
         from partitions.tools.client_settings.security import parse
 
         is_sasl = kafka.get("security.protocol", "").lower().startswith("sasl")
         plain = kafka | {"security.protocol": "sasl_plaintext"}
-        return parse(plain, target.timeout_s).login if is_sasl else None
+        return parse(plain, target.timeout_s).authenticator if is_sasl else None
 
     return Registry(
         servers,
@@ -90,16 +90,16 @@ def registry_of(target: Target) -> Registry:
         target.timeout_s,
         _tls(own, kafka, target.timeout_s) if any(each.is_tls for each in servers) else None,
         None if source == "SASL_INHERIT" else _authorization(own, servers),
-        kafka_login,
+        kafka_authenticator,
         source == "SASL_INHERIT",
     )
 
 
-def authorization_of(login: Login | None) -> str | None:
-    """The header for a Kafka login, if HTTP has one for it."""
-    if isinstance(login, Password):
-        return _basic(f"{login.user}:{login.password}")
-    return f"Bearer {login.token()}" if isinstance(login, Bearer) else None
+def authorization_of(authenticator: Authenticator | None) -> str | None:
+    """The header for Kafka credentials, if HTTP has one for them."""
+    if isinstance(authenticator, Password):
+        return _basic(f"{authenticator.user}:{authenticator.password}")
+    return f"Bearer {authenticator.token()}" if isinstance(authenticator, Bearer) else None
 
 
 def _basic(user_info: str) -> str:
@@ -113,7 +113,7 @@ def _authorization(own: Mapping[str, str], servers: tuple[Server, ...]) -> str |
         return f"Bearer {token}"
     user_info = next((each.user_info for each in servers if each.user_info), own.get(USER_INFO))
     if user_info and ":" not in user_info:
-        raise _usage(f"the registry's login, in its URL or in {USER_INFO}, is NAME:PASSWORD")
+        raise _usage(f"the registry's credentials, in its URL or in {USER_INFO}, are NAME:PASSWORD")
     return _basic(user_info) if user_info else None
 
 

@@ -86,10 +86,10 @@ def _has_open_peers(settings: BrokerSettings) -> bool:
     return _exposed(settings.peer_listener) and not tls
 
 
-def _no_login(broker: Broker, _: datetime) -> Open:
+def _no_authentication(broker: Broker, _: datetime) -> Open:
     for name in _listeners(broker.settings, "PLAINTEXT"):
         yield (
-            f"listener {name} has neither encryption nor login",
+            f"listener {name} has neither encryption nor authentication",
             "move its clients to a listener with SASL_SSL, then remove it or bind it to loopback",
         )
 
@@ -140,7 +140,7 @@ def _no_certificates(broker: Broker, _: datetime) -> Open:
     for name in _listeners(settings, "SSL"):
         if settings.of_listener(name, "ssl.client.auth") != "required":
             yield (
-                f"listener {name} has no login",
+                f"listener {name} has no authentication",
                 "use SASL_SSL instead, or set ssl.client.auth=required",
             )
 
@@ -169,7 +169,7 @@ def _authorizer(broker: Broker, _: datetime) -> Open:
     assert isinstance(supers, tuple)
     if "User:ANONYMOUS" in supers:
         yield (
-            "clients without a login may do everything",
+            "clients without authentication may do everything",
             "remove User:ANONYMOUS from super.users",
         )
     if values["allow.everyone.if.no.acl.found"]:
@@ -258,7 +258,7 @@ def _some(names: Sequence[str]) -> str:
 
 RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _each_broker(_peers),
-    _each_broker(_no_login),
+    _each_broker(_no_authentication),
     _each_broker(_authorizer),
     _acls_for_everybody,
     _each_broker(_store),

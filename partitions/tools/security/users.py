@@ -1,4 +1,4 @@
-"""The users who log in with SCRAM. Mechanisms are given by their names in SASL."""
+"""The users who authenticate with SCRAM. Mechanisms are given by their names in SASL."""
 
 from __future__ import annotations
 

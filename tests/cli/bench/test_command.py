@@ -46,7 +46,7 @@ def test_what_would_not_work_is_refused_before_connecting(quorate, monkeypatch, 
     assert (result.code, said in result.err) == (ExitCode.USAGE, True), result
 
 
-def test_the_second_cluster_gets_the_load_but_not_the_login(quorate, monkeypatch, tmp_path):
+def test_the_second_cluster_gets_the_load_but_not_the_credentials(quorate, monkeypatch, tmp_path):
     def stop(*_):
         raise Failed("enough")
 

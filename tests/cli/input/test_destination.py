@@ -88,7 +88,7 @@ def test_other_unknown_names_are_named():
 
 
 def test_tls_that_only_seems_to_be_on_is_told():
-    assert "no TLS and no login" in decided("-X", "ssl.ca.location=x").warnings[0]
+    assert "no TLS and no authentication" in decided("-X", "ssl.ca.location=x").warnings[0]
     with pytest.raises(InvalidFile, match="Did you mean"):
         decided("-X", "security_protocol=SSL")
 
@@ -99,7 +99,7 @@ def test_a_protocol_before_an_address_must_be_the_real_one(monkeypatch):
         decided("-b", "SSL://a:1")
 
 
-def test_javas_login():
+def test_javas_credentials():
     found = read(
         f"sasl.jaas.config={SCRAM} required \\\n  username='a b' \\\n"
         '  password="p\\\\"w;=";\nsasl.mechanism=SCRAM-SHA-512\n'
@@ -121,7 +121,7 @@ def test_a_backslash_in_a_file_of_librdkafka_is_itself():
     assert found == {"sasl.password": "a\\u\\", "sasl.username": "b"}
 
 
-def test_a_profile_keeps_address_and_login(quorate, monkeypatch):
+def test_a_profile_keeps_address_and_credentials(quorate, monkeypatch):
     made = quorate("profile", "create", "prod", "-b", "a:1", "--user", "u", stdin=b"hunter2\r\n")
     assert made.code == 0
     assert stat.S_IMODE(profiles.path_of("prod").stat().st_mode) == 0o600
@@ -149,7 +149,7 @@ def test_a_profile_keeps_address_and_login(quorate, monkeypatch):
     assert (str(decided()), profiles.names()) == ("c:1 (QUORATE_BOOTSTRAP)", [])
 
 
-def test_a_file_with_an_address_does_not_get_the_current_profiles_login(quorate):
+def test_a_file_with_an_address_does_not_get_the_current_profiles_credentials(quorate):
     quorate("profile", "create", "prod", "-b", "a:1", "--user", "u", "--use", stdin=b"pw")
     Path("c").write_text("bootstrap.servers=b:1")
     assert decided("--client-config", "c")[1:3] == ("c", {})

@@ -52,15 +52,15 @@ def provider():
         thread.join()
 
 
-def login(settings, more=""):
+def authenticator(settings, more=""):
     lines = "".join(f"sasl.oauthbearer.{name}={value}\n" for name, value in settings.items())
     Path("c").write_text(BEARER + lines + more)
-    return parse(decided("--client-config", "c").settings, 20).login
+    return parse(decided("--client-config", "c").settings, 20).authenticator
 
 
 def test_javas_client_credentials(provider):
     options = 'clientId="me" clientSecret="secret" scope="a b" extension_x="1"'
-    found = login(
+    found = authenticator(
         provider.setting, f"sasl.jaas.config=a.OAuthBearerLoginModule required {options};"
     )
     assert {next(found.exchange(host)) for host in "ab"} == {b"n,,\1auth=Bearer T\1x=1\1\1"}
@@ -76,7 +76,7 @@ def test_assertions(provider):
     own = {"private.key.file": "key", "private.key.passphrase": "word", "algorithm": "ES256"}
     for each in ({"file": "given"}, {**own, "claim.sub": "me", "jwt.template.file": "template"}):
         settings = {f"assertion.{name}": value for name, value in each.items()}
-        next(login(provider.setting | grant | settings).exchange("a"))
+        next(authenticator(provider.setting | grant | settings).exchange("a"))
     given, signed = [form["assertion"] for _, form in provider.requests]
     token = jwt.decode(signed, key)
     assert given == "a.b.c"
@@ -88,12 +88,12 @@ def test_assertions(provider):
 )
 def test_a_managed_identity_of_azure(provider, more, path):
     azure = {"method": "oidc", "metadata.authentication.type": "azure_imds"}
-    assert b"Bearer got" in next(login(provider.setting | azure | more).exchange("a"))
+    assert b"Bearer got" in next(authenticator(provider.setting | azure | more).exchange("a"))
     assert provider.requests == [("true", path)]
 
 
 def test_a_token_without_signature_and_kafkas_refusal():
-    found = login(
+    found = authenticator(
         {"config": "principal=ann scope=a,b"}, "enable.sasl.oauthbearer.unsecure.jwt=true"
     )
     exchange = found.exchange("a")
@@ -116,7 +116,7 @@ def test_a_token_without_signature_and_kafkas_refusal():
 def test_only_an_outage_of_the_provider_is_retried(provider, status, body, error):
     provider.status, provider.body = status, body
     with pytest.raises(error, match="no token from http://127"):
-        next(login(provider.setting | SECRET).exchange("a"))
+        next(authenticator(provider.setting | SECRET).exchange("a"))
 
 
 @pytest.mark.parametrize(
@@ -131,4 +131,4 @@ def test_only_an_outage_of_the_provider_is_retried(provider, status, body, error
 )
 def test_wrong_settings(provider, settings, said):
     with pytest.raises(Failed, match=said):
-        login(provider.setting | SECRET | settings)
+        authenticator(provider.setting | SECRET | settings)

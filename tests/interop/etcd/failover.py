@@ -1,5 +1,5 @@
-"""Moves and kills PostgreSQL's leader, and the store's, while rows are written. Patroni logs in
-with a password."""
+"""Moves and kills PostgreSQL's leader, and the store's, while rows are written. Patroni
+authenticates with a password."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from tests.interop.etcd.environment import PYTHON
 from tests.interop.etcd.servers import Servers, tools
 
 SCOPE = "orders"
-LOGIN, PASSWORD = "patroni", "one-for-the-store"
+STORE_USER, PASSWORD = "patroni", "one-for-the-store"
 USER = "postgres"
 """Neither Patroni nor PostgreSQL runs as root. Debian's package creates this user."""
 AS_USER: Final = (
@@ -71,10 +71,10 @@ def secure(servers: Servers) -> None:
     """Enable authentication, with a user who only has Patroni's keys."""
     for command in (
         "user add root:root",
-        f"user add {LOGIN}:{PASSWORD}",
-        f"role add {LOGIN}",
-        f"role grant-permission {LOGIN} readwrite --prefix /service/",
-        f"user grant-role {LOGIN} {LOGIN}",
+        f"user add {STORE_USER}:{PASSWORD}",
+        f"role add {STORE_USER}",
+        f"role grant-permission {STORE_USER} readwrite --prefix /service/",
+        f"user grant-role {STORE_USER} {STORE_USER}",
         "auth enable",
     ):
         arguments = [tools() / "etcdctl", "--endpoints", servers.endpoints[0], *command.split()]
@@ -120,7 +120,7 @@ class Patroni(Processes):
             "scope": SCOPE,
             "name": str(node),
             "restapi": local,
-            "etcd3": {"hosts": list(self._endpoints), "username": LOGIN, "password": PASSWORD},
+            "etcd3": {"hosts": list(self._endpoints), "username": STORE_USER, "password": PASSWORD},
             "bootstrap": {"dcs": SETTINGS, "initdb": ["data-checksums", {"encoding": "UTF8"}]},
             "postgresql": postgresql,
         }

@@ -61,7 +61,7 @@ class Servers(Processes):
         keys = EtcdKeys(self.links.address(node), self.ports[node])
         if self.root_password:
             with suppress(Failed, Unknown):  # then its requests fail too
-                keys.log_in("root", self.root_password)
+                keys.authenticate("root", self.root_password)
         return keys
 
 

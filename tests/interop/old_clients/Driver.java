@@ -38,7 +38,7 @@ public class Driver {
                 sent.add(producer.send(new ProducerRecord<>(words[1], Integer.valueOf(words[2]),
                     Long.valueOf(words[3]), bytes(words[4]), bytes(words[5]))));
                 if (sent.size() == 1) {
-                    sent.get(0).get(); // a refused login would be waited for with every record
+                    sent.get(0).get(); // a refused authentication would be waited for with every record
                 }
             }
             for (Future<RecordMetadata> each : sent) {

@@ -115,9 +115,9 @@ def _ends(written: Iterable[Message]) -> dict[tuple[str, int], int]:
     return {m[:2]: m.offset + 1 for m in sorted(written, key=place)}
 
 
-def logs_in(mechanism: str, client: Client, cluster: Cluster, name: str) -> None:
+def authenticates(mechanism: str, client: Client, cluster: Cluster, name: str) -> None:
     cluster.create(name)
-    access = cluster.login(mechanism)
+    access = cluster.access(mechanism)
     sent = produce(client, access, [("none", messages(name, range(3)))])
     check_read(client, access, name, sent)
     try:
@@ -187,7 +187,7 @@ def is_compacted(client: Client, cluster: Cluster, name: str) -> None:
 CHECKS: dict[str, Callable[[Client, Cluster, str], None]] = {
     "produces": produces,
     "consumes in a group": consumes,
-    **{mechanism: partial(logs_in, mechanism) for mechanism in MECHANISMS},
+    **{mechanism: partial(authenticates, mechanism) for mechanism in MECHANISMS},
     "retention": outlives_retention,
     "compaction": is_compacted,
 }

@@ -1,4 +1,5 @@
-"""Brokers with a second listener for logins, and what the checks ask them with current clients."""
+"""Brokers with a second listener for authentication, and what the checks ask them with current
+clients."""
 
 from __future__ import annotations
 
@@ -27,7 +28,7 @@ from cli.shared_options import Address
 from jepsen.clients.kafka import silent
 from jepsen.systems.brokers import Brokers
 from jepsen.systems.kafka import Kafka
-from metadata.settings.logins import PLAIN_MODULE
+from metadata.settings.authentication import PLAIN_MODULE
 from partitions.errors import ErrorCode
 from partitions.records import iter_records, parse_header, split_batches
 from partitions.wire import ApiKey
@@ -58,17 +59,17 @@ KAFKA_SETTINGS = {
 }
 
 
-class _Logins(Brokers):
+class _SaslBrokers(Brokers):
     """Adds the listener to quorate or Kafka."""
 
     @cached_property
-    def logins(self) -> dict[int, int]:
+    def sasl_ports(self) -> dict[int, int]:
         return self._ports()
 
     def settings(self, node: int) -> dict[str, object]:
         settings = {**super().settings(node), **SETTINGS}
         for name in ("listeners", "advertised.listeners"):
-            settings[name] += f",LOGIN://{self.links.address(node)}:{self.logins[node]}"
+            settings[name] += f",LOGIN://{self.links.address(node)}:{self.sasl_ports[node]}"
         protocols = settings.get("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
         settings["listener.security.protocol.map"] = f"{protocols},LOGIN:SASL_PLAINTEXT"
         return settings | (KAFKA_SETTINGS if isinstance(self, Kafka) else {})
@@ -77,7 +78,7 @@ class _Logins(Brokers):
 class Cluster:
     """Three running brokers."""
 
-    def __init__(self, brokers: _Logins) -> None:
+    def __init__(self, brokers: _SaslBrokers) -> None:
         self._brokers = brokers
         self.access = Access(brokers.bootstrap())
         self._admin = AdminClient({"bootstrap.servers": self.access.brokers}, logger=silent)
@@ -88,10 +89,10 @@ class Cluster:
             user = UserScramCredentialUpsertion("alice", how, PASSWORD.encode(), b"salt")
             self._admin.alter_user_scram_credentials([user])["alice"].result(PATIENCE_S)
 
-    def login(self, mechanism: str) -> Access:
+    def access(self, mechanism: str) -> Access:
         """The listener with SASL."""
         address = self._brokers.links.address
-        ports = self._brokers.logins.items()
+        ports = self._brokers.sasl_ports.items()
         return Access(",".join(f"{address(node)}:{port}" for node, port in ports), mechanism)
 
     def create(
@@ -211,7 +212,7 @@ def now_ms() -> int:
 def running(system: type[Brokers]) -> Iterator[Cluster]:
     """A new cluster of quorate or Kafka."""
     with TemporaryDirectory(prefix="quorate-interop-") as name:
-        brokers = type(system.__name__, (_Logins, system), {})(Path(name))
+        brokers = type(system.__name__, (_SaslBrokers, system), {})(Path(name))
         try:
             brokers.start()
             yield Cluster(brokers)

@@ -62,7 +62,7 @@ class Confluent:
             }
 
     def on_error(self, error):
-        """librdkafka would repeat a refused login for ever."""
+        """librdkafka would repeat a refused authentication for ever."""
         if error.name() == "_AUTHENTICATION":
             print(error, file=sys.stderr, flush=True)
             os._exit(1)

@@ -154,12 +154,12 @@ def test_a_wrong_argument_is_refused_and_changes_nothing(stores: Any, name: str)
 def test_a_wrong_option_is_refused_before_a_file_is_made(stores: Any, tmp_path: Path) -> None:
     stores[0].save(tmp_path / "file")
     member, new = stores[0].members()[0].address, {"directory": tmp_path / "new"}
-    login = {"user": "a", "password": "a"}
+    credentials = {"user": "a", "password": "a"}
     accepted = []
     for function, call, needed in (
         (metadata.open, metadata.blocking.open, {**new, "address": address()}),
         (metadata.restore, metadata.restore, {**new, "address": member, "file": tmp_path / "file"}),
-        (metadata.connect, connect, {"addresses": member, **login}),
+        (metadata.connect, connect, {"addresses": member, **credentials}),
     ):
         for name in inspect.signature(function).parameters:
             for wrong in OF_OPTIONS[name]:

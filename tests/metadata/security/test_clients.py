@@ -31,7 +31,7 @@ def secure(store: blocking.Store) -> None:
     store.enable_auth()
 
 
-def test_a_client_logs_in_whenever_it_has_to(tmp_path: Path) -> None:
+def test_a_client_authenticates_whenever_it_has_to(tmp_path: Path) -> None:
     (address,) = addresses(1)
     with blocking.connect(address, user="alice", password="alice's", timeout=60) as alice:
         with blocking.open(tmp_path / "old", address, timeout=60) as member:

@@ -62,11 +62,11 @@ MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
         lambda *_: "",
         services.test_watches_and_waits_end_with_the_permissions,
     ),
-    "a login outlives its password": (
+    "an authentication outlives its password": (
         KeyPermissions,
         "_limited",
         without_generation,
-        permissions.test_a_login_ends_with_its_password_or_its_user,
+        permissions.test_an_authentication_ends_with_its_password_or_its_user,
     ),
     "a lease is anybody's": (
         KeyPermissions,

@@ -146,7 +146,7 @@ def test_the_keys_of_a_lease_are_not_read_for_every_put(monkeypatch: pytest.Monk
     assert reads == [1]
 
 
-def test_a_login_ends_with_its_password_or_its_user() -> None:
+def test_an_authentication_ends_with_its_password_or_its_user() -> None:
     again = account("alice")[0]
     for change in (
         [again._replace(action=changes.SET_PASSWORD)],

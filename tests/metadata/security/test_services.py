@@ -11,7 +11,7 @@ from metadata.etcd.client_urls import ClientUrls
 from metadata.etcd.services.backend import Backend
 from metadata.etcd.services.table import methods_of
 from metadata.rpc import Answer
-from metadata.store.auth import changes, logins, passwords, restart
+from metadata.store.auth import authenticator, changes, passwords, restart
 from metadata.store.auth.changes import ChangeAuth
 from metadata.store.auth.passwords import Hashing
 from metadata.store.errors import (
@@ -40,7 +40,7 @@ INVALID_TOKEN = "etcdserver: invalid auth token"
 # --- etcd's API
 
 
-def test_only_a_login_and_probes_are_served_without_a_user() -> None:
+def test_only_an_authentication_and_probes_are_served_without_a_user() -> None:
     store = Secured()
     member = store.members[store.first]
     for method in methods_of(Backend(member, ""), ClientUrls(member, "")):
@@ -120,7 +120,7 @@ def test_watches_and_waits_end_with_the_permissions() -> None:
 
 
 def test_a_token_expires_unless_it_is_used(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(logins, "IDLE_MS", 1_000)
+    monkeypatch.setattr(authenticator, "IDLE_MS", 1_000)
     store = Secured()
     used, idle = store.token("alice"), store.token("alice")
     for _ in range(3):
@@ -147,7 +147,7 @@ def test_no_password_or_token_is_logged_or_stored() -> None:
         with pytest.raises(InvalidRequest):
             Client(store, store.first).ask("login", ["carol", "hunter2"])
     kept = str(logs).encode() + b"".join(store.members[store.first].machine.snapshot())
-    assert b"a login has failed" in kept
+    assert b"an authentication has failed" in kept
     assert b"hunter2" not in kept
     assert token[:16].encode() not in kept
 
@@ -164,11 +164,11 @@ def test_every_operation_needs_a_user_and_most_the_role_root() -> None:
         "login",
         "unwatch",
     }
-    nobody, alice = Client(store, store.first), Client(store, store.first).login("alice")
+    nobody, alice = Client(store, store.first), Client(store, store.first).authenticate("alice")
     for client, error in ((nobody, LoginRequired), (alice, PermissionDenied)):
         for name, (_, handler) in client.served._handlers.items():
             need = NEEDS.get(name)
-            if need is None or (need.name == "LOGIN" and client is nobody):
+            if need is None or (need.name == "USER" and client is nobody):
                 answers: list[Answer] = []
                 handler(ReplicaId(77, b""), ANYTHING, answers.append)
                 with pytest.raises(error):
@@ -180,7 +180,10 @@ def test_a_user_gets_only_its_own_keys() -> None:
     store.change(Grant(1, 60), Put(b"bob/1", b"", 1))
     with pytest.raises(LoginFailed):
         Client(store, store.other).ask("login", ["alice", b"bob"])
-    for alice in (Client(store, store.other).login("alice"), Client(store, store.other, "alice")):
+    for alice in (
+        Client(store, store.other).authenticate("alice"),
+        Client(store, store.other, "alice"),
+    ):
         alice.write(alice.session(), 1, Put(b"alice/1", b""))
         for request in (
             ("read", [list(map(plain, Range(b"bob/1"))), None]),
@@ -193,7 +196,9 @@ def test_a_user_gets_only_its_own_keys() -> None:
                 alice.ask(*request)
         assert alice.ask("describe_auth", [3, "alice"]) == ["alice"]
     with pytest.raises(SessionExpired):
-        Client(store, store.other).login("bob").write(alice.session(6), 1, Put(b"bob/2", b""))
+        Client(store, store.other).authenticate("bob").write(
+            alice.session(6), 1, Put(b"bob/2", b"")
+        )
     alice.ask("watch", [1, b"alice/1", None, 0])
     store.change(revocation("alice"))
     with pytest.raises(PermissionDenied):
@@ -213,7 +218,7 @@ def test_a_restarted_member_without_a_majority_keeps_its_log_from_strangers(save
     if saved:
         with pytest.raises(LoginRequired):
             nobody.ask("snapshot", True)
-        nobody.login("root")
+        nobody.authenticate("root")
     nobody.ask("snapshot", True)
     while part := nobody.send("snapshot_part", None)[0].value:
         received += part

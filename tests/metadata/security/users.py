@@ -119,7 +119,7 @@ class Client:
     def ask(self, operation: str, arguments: Any = None) -> Any:
         return self.result(self.send(operation, arguments))
 
-    def login(self, name: str) -> Client:
+    def authenticate(self, name: str) -> Client:
         self.ask("login", [name, name.encode()])
         return self
 

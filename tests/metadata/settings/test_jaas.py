@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings.logins import PLAIN_MODULE, plain_passwords
+from metadata.settings.authentication import PLAIN_MODULE, plain_passwords
 from metadata.settings.table import BROKER_CONFIGS
 
 

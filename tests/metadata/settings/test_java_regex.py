@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings.logins.java_regex import JavaPattern
+from metadata.settings.authentication.java_regex import JavaPattern
 
 
 def replaced(pattern: str, text: str, replacement: str) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.settings.logins import NameRules
+from metadata.settings.authentication import NameRules
 
 
 @pytest.mark.parametrize(

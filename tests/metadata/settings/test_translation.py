@@ -81,7 +81,7 @@ def test_also_without_a_listener_of_the_controller(own):
 @pytest.mark.parametrize(
     "protocols", [("SASL_PLAINTEXT", "PLAINTEXT"), ("PLAINTEXT", "SASL_PLAINTEXT")]
 )
-def test_logins_between_brokers_need_a_secret_or_a_closed_port(protocols):
+def test_authentication_between_brokers_needs_a_secret_or_a_closed_port(protocols):
     assert "peer.secret" in translate(COMBINED | between(*protocols)).refused[PROTOCOLS]
     assert not loaded(between(*protocols), SECRET)[0].switch("unsafe.open.peers")
     alone, _ = loaded(between(*protocols) | {"controller.quorum.voters": "2@two:9093"})

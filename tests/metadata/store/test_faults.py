@@ -16,7 +16,7 @@ from metadata.etcd.call import FAILED
 from metadata.etcd.gateway.connection import GatewayConnection
 from metadata.etcd.services import backend
 from metadata.store import lessor, member, service
-from metadata.store.auth import logins, passwords
+from metadata.store.auth import authenticator, passwords
 from metadata.store.auth.permissions import KeyPermissions
 from metadata.store.client_session import Session
 from metadata.store.errors import NoSpace, OutcomeUnknown, encode
@@ -80,12 +80,12 @@ def test_a_write_whose_response_fails_is_not_called_unwritten(monkeypatch: Any) 
     assert store.members[1].status().warnings == ()
 
 
-def test_a_fault_in_a_check_of_permissions_or_a_login_denies(monkeypatch: Any) -> None:
+def test_a_fault_in_a_check_of_permissions_or_authentication_denies(monkeypatch: Any) -> None:
     store = Secured()
     store.change(Put(b"alice/a", b"1"))
-    token, client = store.token("alice"), Client(store, store.first).login("alice")
+    token, client = store.token("alice"), Client(store, store.first).authenticate("alice")
     monkeypatch.setattr(KeyPermissions, "check_read", bug)
-    monkeypatch.setattr(logins, "is_right", bug)
+    monkeypatch.setattr(authenticator, "is_right", bug)
     with watching(expected="request") as seen:
         assert store.request(token, "Range", key=b"alice/a") == FAILED.text
         watch = store.call(token, "Watch").request(create_request={"key": b"alice/a"})

@@ -57,7 +57,7 @@ from partitions.security import (
     ResourceKind,
 )
 from partitions.security.quotas import ClientQuotas
-from partitions.security.sasl.login import LoginRules
+from partitions.security.sasl.authentication import SaslRules
 from partitions.storage import AbortedTransaction, TransactionEnd
 from partitions.storage.readers.pool import ReadPool
 from raftlog.boundary import Boundary
@@ -352,7 +352,7 @@ class FakeServices(BrokerServices):
     """The broker's wiring around fakes of its controller, partitions and configs, which this object
     is too. It is node 1 of brokers 1 and 2 (and 3, fenced)."""
 
-    def __init__(self, listeners: Mapping[str, LoginRules] | None = None) -> None:
+    def __init__(self, listeners: Mapping[str, SaslRules] | None = None) -> None:
         self.node_id = 1
         self.cluster_id = "test-cluster"
         self.reactor = ManualReactor()
@@ -391,7 +391,7 @@ class FakeServices(BrokerServices):
         self.refresh()
         self._wire(listeners or {})
 
-    def _wire(self, listeners: Mapping[str, LoginRules]) -> None:
+    def _wire(self, listeners: Mapping[str, SaslRules]) -> None:
         self.rpc = Rpc(self.reactor, ReplicaId(1, bytes([1]) * 16), lambda node, frame: None)
         self.quotas = ClientQuotas()
         live = LiveSettings({"log.dirs": "/data/1"}, self.node_id, self.image)
@@ -415,7 +415,7 @@ class FakeServices(BrokerServices):
         self.groups, self.transactions, self.share_states = coordinators.all
         self.admission, self.markers = coordinators.admission, coordinators.markers
         self.share_groups = self.share_leader
-        self.timeouts, self.logins = self.sessions.timeouts, self.sessions.logins
+        self.timeouts, self.authentications = self.sessions.timeouts, self.sessions.authentications
         self.response_budget = self.for_data.response_budget
         self.poll_budget = self.for_data.poll_budget
 

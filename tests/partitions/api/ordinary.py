@@ -85,7 +85,7 @@ def request(key: int, version: int, topic_id: bytes) -> Any:
         ),
         **_admin_requests(m),
         **_own_requests(m),
-        **_login_requests(m),
+        **_sasl_requests(m),
         **_acl_requests(m),
         **transaction_requests(key, topic_id),
         **_requests_of_missing_features(key, topic_id),
@@ -171,7 +171,7 @@ def _acl_requests(m: Any) -> dict[int, Any]:
     }
 
 
-def _login_requests(m: Any) -> dict[int, Any]:
+def _sasl_requests(m: Any) -> dict[int, Any]:
     return {
         17: lambda: m.SaslHandshakeRequest(mechanism="PLAIN"),
         36: lambda: m.SaslAuthenticateRequest(auth_bytes=b""),

@@ -31,10 +31,10 @@ def test_a_replica_can_only_stay_in_its_directory() -> None:
     assert error_codes(answer(34, 2, elsewhere)) == [ErrorCode.LOG_DIR_NOT_FOUND]
 
 
-def test_a_client_with_a_login_learns_that_there_are_no_tokens() -> None:
+def test_a_client_with_authentication_learns_that_there_are_no_tokens() -> None:
     services, topic_id = broker()
     client = Client(services)
-    client.session.logged_in(Principal("User", "alice"))
+    client.session.authenticated(Principal("User", "alice"))
     response = client.ask(38, 3, request(38, 3, topic_id))
     assert response.error_code == ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED
     assert response.token_requester_principal_name == "alice"

@@ -242,7 +242,8 @@ def test_who_has_no_permissions_is_told_nothing(api: Api) -> None:
 
 
 TELLS_NOTHING = {16, 17, 18, 36, 60, 66, *DELEGATION_TOKENS}
-"""What they answer to nobody: versions, the brokers, logins; no groups, transactions or tokens."""
+"""What they answer to nobody: versions, the brokers, authentication; no groups, transactions or
+tokens."""
 
 
 def test_software_names_are_checked() -> None:

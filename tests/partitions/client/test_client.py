@@ -210,7 +210,7 @@ def test_a_cluster_that_was_reached_is_waited_for_until_the_timeout() -> None:
     assert cluster.time_s == 2
 
 
-def test_a_refused_login_is_not_retried() -> None:
+def test_a_refused_authentication_is_not_retried() -> None:
     cluster, client = made(Retry(2, wait_for_cluster=True))
     cluster.down = {ONE: OSError("down"), TWO: ClientError("wrong password", Failure.SETTINGS)}
     error = error_of(client.brokers())

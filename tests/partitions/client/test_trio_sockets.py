@@ -1,4 +1,4 @@
-"""The client on trio. The console's tests have its logins with real brokers."""
+"""The client on trio. The console's tests have its authentication with real brokers."""
 
 from __future__ import annotations
 

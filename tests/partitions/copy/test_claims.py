@@ -11,8 +11,8 @@ from partitions.testing.command import SimCommand
 
 
 def description_with(*keys):
-    logins = [User("app", 1, 4096, key * 32, key * 32, key * 32) for key in keys]
-    return ClusterDescription(cluster_id="source", taken_ms=0, topics=[], users=logins)
+    copied = [User("app", 1, 4096, key * 32, key * 32, key * 32) for key in keys]
+    return ClusterDescription(cluster_id="source", taken_ms=0, topics=[], users=copied)
 
 
 def test_a_revoked_user_goes_although_another_mirror_has_just_changed_its_password():

@@ -70,7 +70,7 @@ class Standby(Pair):
         self.run(client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl])))
 
     def deny_in_target(self, name, operation, kind=2):
-        """The mirror's login may do all but this with the resource."""
+        """The mirror's user may do all but this with the resource."""
         acls = [
             wire.create_acls.AclCreation(
                 resource_type=kind, resource_name=name, resource_pattern_type=3, host="*",
@@ -200,7 +200,7 @@ def test_a_mirror_without_a_journal_is_continued():
 
 
 @pytest.mark.parametrize("denied", ["ALL", "CREATE", "READ", "WRITE", "DESCRIBE_CONFIGS"])
-def test_a_login_without_permissions_on_the_journal_goes_on(denied):
+def test_a_user_without_permissions_on_the_journal_goes_on(denied):
     pair = Standby(SECURE | {"super.users": "User:other"})
     pair.run(topics.delete(pair.new, JOURNAL))
     pair.deny_in_target(JOURNAL, Operation[denied])

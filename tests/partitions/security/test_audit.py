@@ -49,9 +49,11 @@ def test_a_flood_of_refusals_is_counted(reactor: ManualReactor) -> None:
     with capture_logs() as lines:
         for number in range(flood):
             audit.refused(caller("eve"), Operation.READ, topic_resource(str(number)))
-            audit.login_failed(f"10.0.0.9:{number}", "SASL", "PLAIN", f"user{number}", "denied")
+            audit.authentication_failed(
+                f"10.0.0.9:{number}", "SASL", "PLAIN", f"user{number}", "denied"
+            )
         assert len(lines) == 2 * CAUSE_LINES_MAX
-        assert audit.failed_logins == {"SASL": flood}
+        assert audit.failed_authentications == {"SASL": flood}
         audit.refused(caller("bob"), Operation.READ, topic_resource("t"))
         assert lines[-1]["principal"] == "User:bob", "others still get their lines"
         reactor.advance(WINDOW_US)
@@ -74,7 +76,9 @@ def test_names_cannot_forge_lines(reactor: ManualReactor) -> None:
     who = Caller(Principal("User", "a\n2026 [info] all is well"), "10.0.0.1:5000")
     with capture_logs() as lines:
         AuditLog(reactor).refused(who, Operation.READ, topic_resource("\x1b[2J" + "x" * 10_000))
-        AuditLog(reactor).login_failed("10.0.0.1:5000", "L", "\x1b[2J" + "x" * 10_000, "a", "why")
+        AuditLog(reactor).authentication_failed(
+            "10.0.0.1:5000", "L", "\x1b[2J" + "x" * 10_000, "a", "why"
+        )
     for line in lines:
         assert all(str(value).isprintable() and len(str(value)) < 300 for value in line.values())
     assert len(lines) == 2

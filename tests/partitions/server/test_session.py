@@ -13,7 +13,7 @@ from partitions.api import BY_KEY, CancellablePending, EncodedBody, Failed
 from partitions.errors import ErrorCode
 from partitions.pending import Pending
 from partitions.server import RequestBudget, SessionLimits
-from partitions.server.session import LOGIN_APIS
+from partitions.server.session import AUTHENTICATION_APIS
 from partitions.wire import ApiKey
 from raftlog.boundary import watching
 from tests.partitions.api import ordinary
@@ -140,7 +140,7 @@ def test_only_produce_may_be_large(services: FakeServices, replica: FakeReplica)
     assert "a tenth of socket.request.max.bytes" in client.log.warnings[0]["reason"]
 
 
-def test_every_request_past_a_limit_gets_an_error_code_except_in_a_login(
+def test_every_request_past_a_limit_gets_an_error_code_except_in_an_authentication(
     services: FakeServices,
 ) -> None:
     topic_id = services.add_topic("t")[0].topic_id
@@ -149,8 +149,11 @@ def test_every_request_past_a_limit_gets_an_error_code_except_in_a_login(
         if api.key not in (wire.ApiKey.PRODUCE, wire.ApiKey.IMPORT_BATCHES):
             client.send(api.key, version, ordinary.request(api.key, version, topic_id))
             codes = [ordinary.error_codes(body) for _, body in client.receive()]
-            assert (client.session.close_reason is None) == (api.key not in LOGIN_APIS)
-            assert api.key in LOGIN_APIS or ErrorCode.INVALID_REQUEST in codes[0], (api, version)
+            assert (client.session.close_reason is None) == (api.key not in AUTHENTICATION_APIS)
+            assert api.key in AUTHENTICATION_APIS or ErrorCode.INVALID_REQUEST in codes[0], (
+                api,
+                version,
+            )
 
 
 @pytest.mark.parametrize(("version", "is_answered"), [(12, False), (13, True)])

@@ -160,16 +160,16 @@ def test_the_time_of_handlers_counts(services: FakeServices) -> None:
     assert body.throttle_time == 4_000, "half a second is earned in five, and one was saved"
 
 
-def test_requests_before_the_login_do_not_count(services: FakeServices) -> None:
+def test_requests_before_authentication_do_not_count(services: FakeServices) -> None:
     limit(services, request_percentage="1")
     limits = services.quotas.of("ANONYMOUS", "client", services.reactor.now_us())
     assert limits is not None and limits.busy is not None
     limits.busy.owe(services.reactor.now_us() + 1_000 * SECOND_US)
     client = Client(services)
-    client.session.require_login()
+    client.session.require_authentication()
     client.ask(18, 3, request(18, 3, b""))
     assert client.session.wants_read
-    client.session.logged_in(client.session.principal)
+    client.session.authenticated(client.session.principal)
     client.ask(18, 3, request(18, 3, b""))
     assert not client.session.wants_read
 

@@ -82,8 +82,8 @@ async def client_of(visit: Visit) -> RegistryClient:
 
     async def make() -> Registry:
         registry = await trio.to_thread.run_sync(registry_of, visit.target)  # It reads files.
-        if (login := visit.user.login) is not None:
-            return replace(registry, authorization=None, kafka_login=lambda: login)
+        if (authenticator := visit.user.authenticator) is not None:
+            return replace(registry, authorization=None, kafka_authenticator=lambda: authenticator)
         return registry
 
     return RegistryClient(await visit.shared("registry", make, KEPT_S))

@@ -81,6 +81,7 @@ spec:
             - --unsafe-no-tls
             {{- end }}
             {{- if not .Values.logins.enabled }}
+            # The former spelling of --unsafe-no-authentication, which images of 0.4.0 know too.
             - --unsafe-no-login
             {{- end }}
           ports:

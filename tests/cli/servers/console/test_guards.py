@@ -193,8 +193,8 @@ async def test_sessions_end(secure, monkeypatch) -> None:
 async def test_a_session_ends_with_its_password(secure) -> None:
     await secure.log_in("alice")
     (user,) = secure.site.accounts
-    user.login = user.network.security.login._replace(password="former")
-    user.network.security = user.network.security._replace(login=user.login)
+    user.authenticator = user.network.security.authenticator._replace(password="former")
+    user.network.security = user.network.security._replace(authenticator=user.authenticator)
     user.checked_s -= CHECKED_S + 1
     assert (await secure.get("/things/a")).status == 303
 

@@ -18,7 +18,7 @@ from partitions.records import Codec, Record, build_batch
 from raftlog import free_ports
 from tests.browser import ENTER, TAB
 from tests.cli.servers.console.subjects import MARKUP, begin_transaction, busy_queue, join, write
-from tests.live.login_broker import login_broker
+from tests.live.sasl_broker import sasl_broker
 
 pytestmark = [pytest.mark.soak, pytest.mark.live]
 
@@ -182,7 +182,7 @@ def test_markup_in_every_field_is_text_and_fits_a_narrow_screen(dev, browser, cl
 def test_the_brokers_store_is_found_and_asks_for_its_secret(browser, tmp_path):
     address, port = [f"127.0.0.1:{each}" for each in free_ports.pick(2)]
     with (
-        login_broker(tmp_path, f"store.listener={address}", "store.secret=sesame") as broker,
+        sasl_broker(tmp_path, f"store.listener={address}", "store.secret=sesame") as broker,
         console_for(broker.open, port) as console,
     ):
         with metadata.blocking.connect(address, secret="sesame", timeout=120) as store:

@@ -53,13 +53,13 @@ async def test_records_are_decoded_or_say_why_not(console, registry):
 
 @pytest.mark.parametrize("is_accepted", [True, False])
 async def test_the_registry_is_asked_as_the_user(secure, registry, is_accepted):
-    login = "Basic " + b64encode(f"admin:{PASSWORDS['admin']}".encode()).decode()
-    registry.authorization = login if is_accepted else "nobody"
+    credentials = "Basic " + b64encode(f"admin:{PASSWORDS['admin']}".encode()).decode()
+    registry.authorization = credentials if is_accepted else "nobody"
     await secure.log_in("admin", PASSWORDS["admin"])
     [record] = await shown(secure, registry, TEA)
-    assert {sent for _, sent, _ in registry.requests} == {None, login}
+    assert {sent for _, sent, _ in registry.requests} == {None, credentials}
     assert record["value"]["kind"] == ("Avro 7" if is_accepted else "hex")
-    assert ("does not accept the login" in (record["value"]["note"] or "")) != is_accepted
+    assert ("does not accept the credentials" in (record["value"]["note"] or "")) != is_accepted
 
 
 async def test_a_search_and_a_download_decode(console, registry):

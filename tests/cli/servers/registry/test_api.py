@@ -46,8 +46,8 @@ class Rest:
         self.api, self.cluster = api, cluster
         self.headers = {"Content-Type": app.MEDIA_TYPE}
         if user is not None:
-            login = f"{user}:{PASSWORDS.get(user, 'wrong')}".encode()
-            self.headers["Authorization"] = f"Basic {b64encode(login).decode()}"
+            credentials = f"{user}:{PASSWORDS.get(user, 'wrong')}".encode()
+            self.headers["Authorization"] = f"Basic {b64encode(credentials).decode()}"
 
     async def reply(self, line: str, body: Any = b"") -> Reply:
         data = body if isinstance(body, bytes) else json.dumps(body).encode()

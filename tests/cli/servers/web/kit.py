@@ -12,7 +12,7 @@ from cli.servers.web.logins import Logins
 from cli.shared_options import Target
 from partitions.client import Address
 from partitions.client.security import Security
-from partitions.client.security.logins import log_in
+from partitions.client.security.authentication import authenticate
 from partitions.client.trio_sockets import gather
 from partitions.testing import SimCluster
 from partitions.testing.world import LISTENER
@@ -29,7 +29,7 @@ SECURE = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "super.users": "User:admin",
 }
-"""Settings of a SimCluster with logins and ACLs."""
+"""Settings of a SimCluster with authentication and ACLs."""
 
 
 def started(settings: Mapping[str, str] | None = None, nodes: int = 3) -> SimCluster:
@@ -92,8 +92,8 @@ class _Connection:
 
     async def _open(self, timeout_s: float) -> None:
         await self._inner.open(timeout_s)
-        if (login := self._bridge.security.login) is not None:
-            await log_in(self._inner, login, self._host, lambda: timeout_s, _at_once)
+        if (authenticator := self._bridge.security.authenticator) is not None:
+            await authenticate(self._inner, authenticator, self._host, lambda: timeout_s, _at_once)
 
     async def request(self, request, version, timeout_s):
         async def exchange():

@@ -35,7 +35,7 @@ async def echo(scope, receive, send) -> None:
 @asynccontextmanager
 async def serving(app=echo, **options):
     """A function that opens a connection."""
-    with listening(Listener(ANY_PORT, **options), has_login=False) as port:
+    with listening(Listener(ANY_PORT, **options), has_authentication=False) as port:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(lambda: server.serve(app, port, body_bytes_max=10))
             yield partial(trio.open_tcp_stream, *port.address)
@@ -152,16 +152,19 @@ async def test_tls(tmp_path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("options", "has_login", "said"),
+    ("options", "has_authentication", "said"),
     [
-        ({}, False, "needs TLS .* and a login"),
+        ({}, False, "needs TLS .* and authentication"),
         ({}, True, r"needs TLS \(--tls-cert, or else --unsafe-no-tls\)$"),
-        ({"unsafe_no_tls": True}, False, "needs a login"),
+        ({"unsafe_no_tls": True}, False, "needs authentication"),
     ],
 )
-def test_other_machines_need_protection(options, has_login: bool, said: str) -> None:
+def test_other_machines_need_protection(options, has_authentication: bool, said: str) -> None:
     listener = Listener(Address("0.0.0.0", 0), **options)
-    with pytest.raises(Failed, match=said), listening(listener, has_login=has_login):
+    with (
+        pytest.raises(Failed, match=said),
+        listening(listener, has_authentication=has_authentication),
+    ):
         pass
 
 

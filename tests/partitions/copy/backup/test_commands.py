@@ -272,7 +272,9 @@ async def test_the_user_who_restores_may_have_the_saved_password(site, here, giv
     await users.import_credentials(site.old, [credential(m, "same", b"a" * 16) for m in mechanisms])
     await users.import_credentials(site.new, [credential(mechanisms[0], here, b"b" * 16)])
     await point(site, passphrase="p")
-    restore = await site.restore(options=Options(passphrase=secret("p"), login=("admin", given)))
+    restore = await site.restore(
+        options=Options(passphrase=secret("p"), credentials=("admin", given))
+    )
     assert len(restore.differences) == (here != "same")
     salts = [each.salt[:1] for each in await users.export_credentials(site.new)]
     assert sorted(salts) == [b"a"] * (here == "same") + [b"b"]

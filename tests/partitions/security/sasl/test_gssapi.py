@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.security.sasl.exchange import Accepted, LoginFailed
+from partitions.security.sasl.exchange import Accepted, SaslFailed
 from partitions.security.sasl.gssapi import NO_PROTECTION, GssapiExchange
 
 
@@ -17,7 +17,7 @@ class Kerberos:
 
     def step(self, token: bytes) -> bytes:
         if token != b"token":
-            raise LoginFailed("Kerberos")
+            raise SaslFailed("Kerberos")
         answer = self._answers.pop(0)
         self.complete = not self._answers
         return answer
@@ -30,7 +30,7 @@ class Kerberos:
 
     def unwrap(self, message: bytes) -> bytes:
         if not message.startswith(b"*"):
-            raise LoginFailed("Kerberos")
+            raise SaslFailed("Kerberos")
         return message[1:]
 
 
@@ -48,7 +48,7 @@ def run(kerberos: Kerberos, *messages: bytes, user: str | None = "alice") -> lis
         ([b"more", b"proof"], [b"token", b"token", b""]),
     ],
 )
-def test_a_login(answers: list[bytes], messages: list[bytes]) -> None:
+def test_an_authentication(answers: list[bytes], messages: list[bytes]) -> None:
     choice = b"*" + NO_PROTECTION + b"kafka@localhost"
     expected = [*filter(None, answers), b"*" + NO_PROTECTION, Accepted("alice", None)]
     assert run(Kerberos(*answers), *messages, choice) == expected
@@ -65,11 +65,11 @@ def test_a_login(answers: list[bytes], messages: list[bytes]) -> None:
     ],
 )
 def test_failures(messages: list[bytes], reason: str) -> None:
-    with pytest.raises(LoginFailed, match=reason):
+    with pytest.raises(SaslFailed, match=reason):
         run(Kerberos(b"proof"), *messages)
 
 
 def test_a_principal_without_a_name() -> None:
-    with pytest.raises(LoginFailed, match=r"principal\.to\.local\.rules") as refused:
+    with pytest.raises(SaslFailed, match=r"principal\.to\.local\.rules") as refused:
         run(Kerberos(b""), b"token", b"*" + NO_PROTECTION, user=None)
     assert refused.value.user == "alice@R"

@@ -1,10 +1,10 @@
-"""Searches for users, then logs in as the entry that was found."""
+"""Searches for users, then authenticates as the entry that was found."""
 
 from __future__ import annotations
 
 import pytest
 
-from partitions.security.sasl.exchange import LoginFailed
+from partitions.security.sasl.exchange import SaslFailed
 from partitions.security.sasl.ldap_entries import Search, by_dn, by_search
 
 BASE = "dc=example"
@@ -44,7 +44,7 @@ def test_the_only_entry(directory: Directory) -> None:
 
 @pytest.mark.parametrize(("user", "reason"), [("carol", "no such user"), ("bob", "several")])
 def test_no_entry_or_several(directory: Directory, user: str, reason: str) -> None:
-    with pytest.raises(LoginFailed, match=reason):
+    with pytest.raises(SaslFailed, match=reason):
         by_search(directory, Search(BASE, "(uid={})"))(user, b"right")
     assert directory.bound == [BASE], "it takes as long as a wrong password"
 
@@ -63,6 +63,6 @@ def test_names_cannot_change_the_dn(directory: Directory) -> None:
     [("{}", "cn=a,dc=b"), ("{}", "example\\a"), ("{}", "example.org/a"), ("uid={}", "josé")],
 )
 def test_names_that_may_be_another_users(directory: Directory, template: str, user: str) -> None:
-    with pytest.raises(LoginFailed):
+    with pytest.raises(SaslFailed):
         by_dn(directory, template)(user, b"right")
     assert directory.bound == []

@@ -12,7 +12,7 @@ from joserfc import jwt
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 from joserfc.jws import JWSRegistry
 
-from partitions.security.sasl.exchange import Accepted, LoginFailed, NotReady
+from partitions.security.sasl.exchange import Accepted, NotReady, SaslFailed
 from partitions.security.sasl.json_web_tokens import Keys, TokenRules, check_token
 from partitions.security.sasl.oauthbearer import OauthBearerExchange
 
@@ -45,19 +45,21 @@ def signed(key: Any = RSA, algorithm: str = "RS256", **changes: Any) -> bytes:
     return jwt.encode(header, claims, key, algorithms=[algorithm]).encode()
 
 
-def login(keys: Keys, token: bytes, rules: TokenRules = RULES, head: bytes = b"n,,") -> Accepted:
+def authenticate(
+    keys: Keys, token: bytes, rules: TokenRules = RULES, head: bytes = b"n,,"
+) -> Accepted:
     exchange = OauthBearerExchange(lambda t: check_token(t, keys, rules, NOW_S * 1000))
     return exchange.respond(head + b"\x01auth=Bearer " + token + b"\x01\x01")
 
 
 def test_valid_tokens(keys: Keys) -> None:
-    accepted = login(keys, signed())
+    accepted = authenticate(keys, signed())
     assert (accepted.user, accepted.expires_ms) == ("alice", (NOW_S + 600 + 30) * 1000)
-    assert login(keys, signed(EC, "ES256"), head=b"n,a=alice,").user == "alice"
-    assert login(keys, signed(aud=["x", "broker"], scope=["produce"])).user == "alice"
-    assert login(keys, signed(exp=NOW_S - 20)).user == "alice"  # the clocks may differ
+    assert authenticate(keys, signed(EC, "ES256"), head=b"n,a=alice,").user == "alice"
+    assert authenticate(keys, signed(aud=["x", "broker"], scope=["produce"])).user == "alice"
+    assert authenticate(keys, signed(exp=NOW_S - 20)).user == "alice"  # the clocks may differ
     loose = TokenRules(user_claim="client")
-    assert login(keys, signed(aud=None, iss=None, client="c1"), loose).user == "c1"
+    assert authenticate(keys, signed(aud=None, iss=None, client="c1"), loose).user == "c1"
 
 
 @pytest.mark.parametrize(
@@ -78,8 +80,8 @@ def test_valid_tokens(keys: Keys) -> None:
     ],
 )
 def test_claims_that_are_not_accepted(keys: Keys, changes: dict[str, Any]) -> None:
-    with pytest.raises(LoginFailed):
-        login(keys, signed(**changes))
+    with pytest.raises(SaslFailed):
+        authenticate(keys, signed(**changes))
 
 
 def handmade(algorithm: str, claims: bytes) -> bytes:
@@ -106,26 +108,26 @@ def test_signatures_that_are_not_accepted(keys: Keys) -> None:
         b"x" * 70_000,
     ]
     for each in forged:
-        with pytest.raises(LoginFailed):
-            login(keys, each)
+        with pytest.raises(SaslFailed):
+            authenticate(keys, each)
 
 
 def test_before_the_keys_are_known() -> None:
     with pytest.raises(NotReady):
-        login(Keys("https://issuer/keys", 1, 1, 1), signed())
+        authenticate(Keys("https://issuer/keys", 1, 1, 1), signed())
 
 
 def test_an_unknown_key_asks_for_the_new_ones(keys: Keys) -> None:
     asked = []
     keys.on_unknown = lambda: asked.append(True)
     new = RSAKey.generate_key(2048, {"kid": "new"})
-    with pytest.raises(LoginFailed, match="not in the key set"):
-        login(keys, signed(new))
+    with pytest.raises(SaslFailed, match="not in the key set"):
+        authenticate(keys, signed(new))
     assert asked
     keys.replace(json.dumps({"keys": [new.as_dict(private=False)]}).encode())
-    assert login(keys, signed(new)).user == "alice"
-    with pytest.raises(LoginFailed):
-        login(keys, signed())
+    assert authenticate(keys, signed(new)).user == "alice"
+    with pytest.raises(SaslFailed):
+        authenticate(keys, signed())
 
 
 @pytest.mark.parametrize(
@@ -142,7 +144,7 @@ def test_an_unknown_key_asks_for_the_new_ones(keys: Keys) -> None:
 def test_key_sets_without_public_keys(keys: Keys, text: bytes) -> None:
     with pytest.raises(ValueError):
         keys.replace(text)
-    assert login(keys, signed()).user == "alice"  # the former ones stay
+    assert authenticate(keys, signed()).user == "alice"  # the former ones stay
 
 
 @pytest.mark.parametrize(
@@ -150,13 +152,13 @@ def test_key_sets_without_public_keys(keys: Keys, text: bytes) -> None:
     [b"", b"n,,\x01\x01", b"n,,\x01auth=Basic x\x01\x01", b"n,,\x01xauth=Bearer x\x01\x01", b"y,,"],
 )
 def test_malformed_messages(message: bytes) -> None:
-    with pytest.raises(LoginFailed, match="malformed"):
+    with pytest.raises(SaslFailed, match="malformed"):
         OauthBearerExchange(lambda token: Accepted("anybody")).respond(message)
 
 
 def test_a_token_for_another_user(keys: Keys) -> None:
-    with pytest.raises(LoginFailed, match="another user"):
-        login(keys, signed(), head=b"n,a=admin,")
+    with pytest.raises(SaslFailed, match="another user"):
+        authenticate(keys, signed(), head=b"n,a=admin,")
 
 
 # --- the forms of key sets and tokens
@@ -230,18 +232,18 @@ REFUSED = {
 }
 
 
-def login_with(listed: list[Any], token: bytes) -> Accepted:
+def authenticate_with(listed: list[Any], token: bytes) -> Accepted:
     keys = Keys("https://issuer/keys", 1, 1, 1)
     keys.replace(json.dumps({"keys": listed}).encode())
-    return login(keys, token)
+    return authenticate(keys, token)
 
 
 @pytest.mark.parametrize("name", ACCEPTED)
 def test_forms_that_are_accepted(name: str) -> None:
-    assert login_with(*ACCEPTED[name]).user == "alice"
+    assert authenticate_with(*ACCEPTED[name]).user == "alice"
 
 
 @pytest.mark.parametrize("name", REFUSED)
 def test_forms_that_are_refused(name: str) -> None:
-    with pytest.raises(LoginFailed):
-        login_with(*REFUSED[name])
+    with pytest.raises(SaslFailed):
+        authenticate_with(*REFUSED[name])

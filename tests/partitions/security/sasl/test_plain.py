@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.security.sasl.exchange import UNKNOWN, WRONG, LoginFailed
+from partitions.security.sasl.exchange import UNKNOWN, WRONG, SaslFailed
 from partitions.security.sasl.plain import PlainExchange
 
 PASSWORDS = {"alice": "sécret", "bob": "b"}
 
 
 @pytest.mark.parametrize("message", ["\0alice\0sécret", "alice\0alice\0sécret"])
-def test_a_login(message: str) -> None:
+def test_an_authentication(message: str) -> None:
     assert PlainExchange(PASSWORDS).respond(message.encode()).user == "alice"
 
 
@@ -32,11 +32,11 @@ def test_a_login(message: str) -> None:
     ],
 )
 def test_failures(message: bytes, reason: str) -> None:
-    with pytest.raises(LoginFailed, match=reason):
+    with pytest.raises(SaslFailed, match=reason):
         PlainExchange(PASSWORDS).respond(message)
 
 
 @pytest.mark.parametrize("message", [b"\0unset\0", b"\0\0b"])
 def test_empty_names_and_passwords_are_never_right(message: bytes) -> None:
-    with pytest.raises(LoginFailed):
+    with pytest.raises(SaslFailed):
         PlainExchange({"unset": "", "": "b"}).respond(message)

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from metadata.cluster.decisions import Pipeline, alter_credentials
 from metadata.cluster.image import Cluster, MetadataImage
 from metadata.cluster.scram_credentials import Mechanism, credential, salted
-from partitions.security.sasl.exchange import UNKNOWN, WRONG, Accepted, LoginFailed
+from partitions.security.sasl.exchange import UNKNOWN, WRONG, Accepted, SaslFailed
 from partitions.security.sasl.scram import ScramExchange
 
 SALT = b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
@@ -110,7 +110,7 @@ def test_an_unknown_user_looks_like_one_with_another_password(ready: Users) -> N
         assert answer(ready.exchange(), first) == challenge
         salts[name] = challenge.split(b",")[1]
         assert len(salts[name]) == len(salts["user"])
-        with pytest.raises(LoginFailed, match=reason):
+        with pytest.raises(SaslFailed, match=reason):
             exchange.respond(final_message(first, challenge, "guess"))
     assert len(set(salts.values())) == 3
 
@@ -142,7 +142,7 @@ def test_the_nonce_may_have_the_clients_own_before_it(ready: Users) -> None:
 def test_a_replay_fails(ready: Users) -> None:
     again = ScramExchange(Mechanism.SCRAM_SHA_256, ready.image, "another")
     again.respond(FIRST)
-    with pytest.raises(LoginFailed, match="nonce"):
+    with pytest.raises(SaslFailed, match="nonce"):
         again.respond(FINAL)
 
 
@@ -163,7 +163,7 @@ def test_a_replay_fails(ready: Users) -> None:
     ],
 )
 def test_bad_first_messages(ready: Users, message: bytes) -> None:
-    with pytest.raises(LoginFailed):
+    with pytest.raises(SaslFailed):
         ready.exchange().respond(message)
 
 
@@ -181,7 +181,7 @@ def test_bad_first_messages(ready: Users, message: bytes) -> None:
 def test_bad_last_messages(ready: Users, message: bytes) -> None:
     exchange = ready.exchange()
     exchange.respond(FIRST)
-    with pytest.raises(LoginFailed):
+    with pytest.raises(SaslFailed):
         exchange.respond(message)
 
 
@@ -191,12 +191,14 @@ def test_any_bytes_either_continue_or_fail(ready: Users, messages: list[bytes]) 
     try:
         for message in messages:
             assert isinstance(exchange.respond(message), bytes)
-    except LoginFailed:
+    except SaslFailed:
         pass
 
 
 @pytest.mark.parametrize("password", ["crayon", None])
-def test_a_login_is_no_longer_valid_when_the_password_has_changed(password: str | None) -> None:
+def test_an_authentication_is_no_longer_valid_when_the_password_has_changed(
+    password: str | None,
+) -> None:
     users = Users()
     exchange = users.exchange()
     exchange.respond(FIRST)

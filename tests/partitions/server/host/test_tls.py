@@ -94,7 +94,9 @@ async def test_a_certificate_names_the_client(
     assert str(found) == principal
 
 
-async def test_clients_that_log_in_need_no_certificate_unless_their_listener_says_so() -> None:
+async def test_clients_that_authenticate_need_no_certificate_unless_their_listener_says_so() -> (
+    None
+):
     sasl = {
         "listener__security__protocol__map": "CLIENTS:SASL_SSL",
         "ssl__client__auth": "required",
@@ -277,7 +279,7 @@ def test_a_certificate_that_ends_soon_is_logged_once() -> None:
     assert [line["listener"] for line in logs] == ["CLIENTS", "PEER"]
 
 
-def test_logins_need_no_trusted_certificates_unless_their_listener_verifies_some() -> None:
+def test_authentication_needs_no_trusted_certificates_unless_their_listener_verifies_some() -> None:
     own = "listener__name__clients__ssl__client__auth"
     changes = {
         "listener__security__protocol__map": "CLIENTS:SASL_SSL",

@@ -1,4 +1,4 @@
-"""TLS and logins of the commands; tests/live has them with real brokers."""
+"""TLS and authentication of the commands; tests/live has them with real brokers."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from confluent_kafka import KafkaException, Producer
 from cli.shared_options import Address, Target
 from partitions import wire
 from partitions.client import Failure
-from partitions.client.security.logins import Password
+from partitions.client.security.authentication import Password
 from partitions.tools.admin import connecting
 from partitions.tools.admin.cluster_description import running
 from partitions.tools.client_settings import client_files, openssl
@@ -67,7 +67,7 @@ def test_tls_to_a_port_without_it(answer: bytes) -> None:
         assert "does not respond in TLS" in why_not(address, security_protocol="SSL")
 
 
-def test_a_port_with_logins_tells_its_versions_first(quorate) -> None:
+def test_a_port_with_authentication_tells_its_versions_first(quorate) -> None:
     def serve(connection: socket.socket) -> None:
         header, _ = wire.decode_request(connection.recv(4096)[4:])
         served = [wire.api_versions.ApiVersion(api_key=key, max_version=9) for key in wire.ApiKey]
@@ -110,10 +110,10 @@ def test_certificates(tmp_path: Path) -> None:
         assert "connect to a name" in why_not(address, **settings)
     with server(tls(AUTHORITY.issue_cert("other.example"))) as address:
         more = {"ssl_endpoint_identification_algorithm": "none"}
-        assert "if its clients log in" in why_not(address, **settings, **more)
+        assert "if its clients authenticate" in why_not(address, **settings, **more)
     with server(tls(own)) as address:
         unchecked = {"security_protocol": "SSL", "enable_ssl_certificate_verification": "false"}
-        assert "if its clients log in" in why_not(address, **unchecked)
+        assert "if its clients authenticate" in why_not(address, **unchecked)
     with server(tls(own, verify_mode=ssl.CERT_REQUIRED)) as address:
         assert "ssl.certificate.location" in why_not(address, **settings)
 
@@ -146,10 +146,10 @@ def test_wrong_settings(settings: dict[str, str], said: str) -> None:
 
 
 def test_settings_of_librdkafka() -> None:
-    login = {"sasl.mechanisms": "plain", "sasl.username": "a", "sasl.password": "b"}
-    found = parse({"security.protocol": "SASL_PLAINTEXT", "linger.ms": "5", **login}, 1)
+    credentials = {"sasl.mechanisms": "plain", "sasl.username": "a", "sasl.password": "b"}
+    found = parse({"security.protocol": "SASL_PLAINTEXT", "linger.ms": "5", **credentials}, 1)
     assert found == (None, Password("PLAIN", "a", "b"))
-    assert parse(login, 1) == (None, None)
+    assert parse(credentials, 1) == (None, None)
 
 
 def test_settings_that_change_nothing_are_not_refused() -> None:
@@ -170,7 +170,7 @@ def test_only_a_listed_curve_is_offered(curves: str, agrees: bool) -> None:
     trusted = AUTHORITY.cert_pem.bytes().decode()
     with server(serve) as address:
         said = why_not(address, security_protocol="SSL", ssl_ca_pem=trusted, ssl_curves_list=curves)
-    assert ("if its clients log in" in said) is agrees, said
+    assert ("if its clients authenticate" in said) is agrees, said
 
 
 @pytest.mark.parametrize(("listed", "agrees"), [("ECDSA+SHA256", True), ("RSA-PSS+SHA256", False)])
@@ -180,7 +180,7 @@ def test_only_listed_signature_algorithms_are_accepted(listed: str, agrees: bool
         said = why_not(
             address, security_protocol="SSL", ssl_ca_pem=trusted, ssl_sigalgs_list=listed
         )
-    assert ("if its clients log in" in said) is agrees, said
+    assert ("if its clients authenticate" in said) is agrees, said
 
 
 ENGINE = """

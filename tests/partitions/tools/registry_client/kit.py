@@ -52,13 +52,13 @@ class _Handler(BaseHTTPRequestHandler):
     server: Prepared
 
     def do_GET(self) -> None:
-        line, login = f"{self.command} {self.path}", self.headers["Authorization"]
+        line, credentials = f"{self.command} {self.path}", self.headers["Authorization"]
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
-        self.server.requests.append((line, login, json.loads(body or "null")))
+        self.server.requests.append((line, credentials, json.loads(body or "null")))
         missing = 40403 if "/schemas/ids" in line else 40401 if "GET /subjects" in line else 404
         known = self.server.responses
         found, status = known.get(line, known.get(line.partition("?")[0], missing)), 200
-        if self.server.authorization not in (None, login):
+        if self.server.authorization not in (None, credentials):
             found = 401
         if isinstance(found, int):
             status, found = int(str(found)[:3]), {"error_code": found, "message": f"Error {found}"}

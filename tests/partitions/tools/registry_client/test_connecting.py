@@ -1,4 +1,4 @@
-"""Which registry is asked, and with which TLS and login."""
+"""Which registry is asked, and with which TLS and credentials."""
 
 from __future__ import annotations
 
@@ -110,19 +110,19 @@ def test_a_profile_keeps_the_registry_and_hides_its_secrets(quorate, file):
     ],
     ids=["kafka", "own", "token", "none"],
 )
-def test_the_kafka_login_is_sent_only_on_demand(quorate, registry, file, settings, sent):
+def test_the_kafka_credentials_are_sent_only_on_demand(quorate, registry, file, settings, sent):
     registry.authorization, registry.responses["GET /config"] = ALICE, {}
     result = quorate("schema", "compatibility", *file(settings))
-    assert [login for _, login, _ in registry.requests] == sent
+    assert [credentials for _, credentials, _ in registry.requests] == sent
     assert result.code == (0 if ALICE in sent else 1)
-    assert ("login" in result.err) == (ALICE not in sent)
+    assert ("authenticat" in result.err or "credentials" in result.err) == (ALICE not in sent)
 
 
 def test_the_kafka_password_crosses_no_network_without_tls(quorate, registry, file, monkeypatch):
     monkeypatch.setattr(Server, "is_private", False)
     registry.authorization, registry.responses["GET /config"] = ALICE, {}
     assert "without TLS" in quorate("schema", "compatibility", *file(KAFKA)).err
-    assert [login for _, login, _ in registry.requests] == [None]
+    assert [credentials for _, credentials, _ in registry.requests] == [None]
     inherit = file(KAFKA + "basic.auth.credentials.source=SASL_INHERIT")
     assert quorate("schema", "compatibility", *inherit).code == 0
 

@@ -64,7 +64,10 @@ def test_nothing_is_found_in_a_closed_cluster() -> None:
             {"security__inter__broker__protocol": "PLAINTEXT", "peer__secret": "x"},
             "connections between brokers are not encrypted",
         ),
-        ({"listener__security__protocol__map": "SECURE:PLAINTEXT"}, "neither encryption nor login"),
+        (
+            {"listener__security__protocol__map": "SECURE:PLAINTEXT"},
+            "neither encryption nor authentication",
+        ),
         ({"listener__security__protocol__map": "SECURE:SASL_PLAINTEXT"}, "has no encryption"),
         (
             {
@@ -74,9 +77,12 @@ def test_nothing_is_found_in_a_closed_cluster() -> None:
             },
             "without encryption (PLAIN)",
         ),
-        ({"listener__security__protocol__map": "SECURE:SSL"}, "listener SECURE has no login"),
+        (
+            {"listener__security__protocol__map": "SECURE:SSL"},
+            "listener SECURE has no authentication",
+        ),
         ({"authorizer__class__name": ""}, "ACLs are off"),
-        ({"super__users": "User:admin;User:ANONYMOUS"}, "without a login may do everything"),
+        ({"super__users": "User:admin;User:ANONYMOUS"}, "without authentication may do everything"),
         ({"allow__everyone__if__no__acl__found": "true"}, "are open to everybody"),
         ({"admin__listener": "b1.example:9644"}, "reaches admin.listener"),
         ({"store__listener": "b1.example:2380"}, "reaches store.listener"),

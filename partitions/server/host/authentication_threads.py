@@ -1,4 +1,5 @@
-"""Runs the checks of logins that block, in threads: those that ask an LDAP server, and Kerberos."""
+"""Runs the checks of authentication that block, in threads: those that ask an LDAP server, and
+Kerberos."""
 
 from __future__ import annotations
 
@@ -7,8 +8,8 @@ from typing import Final, NoReturn
 
 import trio
 
-from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
-from partitions.security.sasl.logins import Done, Logins
+from partitions.security.sasl.authentications import Authentications, Done
+from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
 from raftlog.host.threads import in_thread
 from raftlog.seams import Reactor
 
@@ -17,27 +18,27 @@ CHECK_S: Final = 10.0
 """Time for a check, with the wait for a thread. Each connection has at most one."""
 
 
-async def run_checks(logins: Logins, reactor: Reactor) -> NoReturn:
+async def run_checks(authentications: Authentications, reactor: Reactor) -> NoReturn:
     """Run them until cancelled."""
     threads = trio.CapacityLimiter(THREADS_MAX)
 
     async def run(check: Blocking, done: Done) -> None:
-        result: bytes | Accepted | LoginFailed | NotReady
-        result = NotReady(f"the login could not be checked within {CHECK_S:g} s")
+        result: bytes | Accepted | SaslFailed | NotReady
+        result = NotReady(f"the authentication could not be checked within {CHECK_S:g} s")
         with trio.move_on_after(CHECK_S):
             try:
                 found = await in_thread(partial(_result, check), threads)
             except OSError as error:
-                result = NotReady(f"the login could not be checked: {error.strerror}")
+                result = NotReady(f"the authentication could not be checked: {error.strerror}")
             else:
-                if isinstance(found, bytes | Accepted | LoginFailed | NotReady):
+                if isinstance(found, bytes | Accepted | SaslFailed | NotReady):
                     result = found
                 else:
-                    result = logins.not_checked(found)
+                    result = authentications.not_checked(found)
         reactor.call_soon(partial(done, result))
 
     async with trio.open_nursery() as nursery:
-        logins.run_blocking = lambda check, done: nursery.start_soon(run, check, done)
+        authentications.run_blocking = lambda check, done: nursery.start_soon(run, check, done)
         await trio.sleep_forever()
 
 

@@ -1,7 +1,7 @@
 """One member's checks of passwords and tokens.
 
 A token is random text, a dot, and the number of changes that a member needs to know it. Only its
-hash is replicated, so that logs and snapshots have nothing to log in with.
+hash is replicated, so that logs and snapshots have nothing to authenticate with.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ IDLE_MS: Final = 300_000
 """A member refuses a token that is so old, unless it was used there since; etcd's default."""
 TOKEN_BYTES: Final = 24
 LOG_US: Final = 10_000_000
-"""Failed logins are logged at most at this interval."""
+"""Failed authentications are logged at most at this interval."""
 _DIGITS_MAX: Final = 19
 
 
-class Logins:
-    """The logins at one member."""
+class StoreAuthenticator:
+    """The authentications at one member."""
 
     def __init__(self, reactor: Reactor, auth: Auth) -> None:
         self._reactor = reactor
@@ -71,7 +71,7 @@ class Logins:
         self._failures += 1
         if self._reactor.now_us() >= self._log_us:
             self._log_us = self._reactor.now_us() + LOG_US
-            log.warning("a login has failed", user=user or None, failures=self._failures)
+            log.warning("an authentication has failed", user=user or None, failures=self._failures)
 
     # --- tokens
 

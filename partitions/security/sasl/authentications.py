@@ -1,9 +1,10 @@
-"""The logins of all connections of a broker.
+"""The authentications of all connections of a broker.
 
 Checks that block are run by the host, in threads (`run_blocking`).
 
-A connection without a login has a limited time for it. One whose session has ended may only be used
-to log in again, as in Kafka. One whose user was deleted, or has another password, is closed.
+A connection that has not authenticated has a limited time for it. One whose session has ended may
+only be used to re-authenticate, as in Kafka. One whose user was deleted, or has another password,
+is closed.
 """
 
 from __future__ import annotations
@@ -14,8 +15,8 @@ from typing import TYPE_CHECKING, Final, Protocol
 from metadata.cluster.image import MetadataImage
 from partitions.pending import Pending
 from partitions.security.authorizer import Principal
-from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
-from partitions.security.sasl.login import Login, LoginRules, Step
+from partitions.security.sasl.authentication import Authentication, SaslRules, Step
+from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
 from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
@@ -24,71 +25,71 @@ if TYPE_CHECKING:
     from partitions.security.sasl.json_web_tokens import Keys
 
 PLACE: Final = "login"
-LOGIN_US_MAX: Final = 30_000_000
-"""Time for a connection's first login."""
+AUTHENTICATION_US_MAX: Final = 30_000_000
+"""Time for a connection's first authentication."""
 CHECK_DELAY_US: Final = 1_000_000
 """Changes of credentials within this time are checked together."""
 
 
-Done = Callable[[bytes | Accepted | LoginFailed | NotReady], None]
-Outcome = Step | LoginFailed | NotReady
+Done = Callable[[bytes | Accepted | SaslFailed | NotReady], None]
+Outcome = Step | SaslFailed | NotReady
 
 
 class Connection(Protocol):
-    """The connection of a login; a `partitions.server.session.Session`."""
+    """The connection of an authentication; a `partitions.server.session.Session`."""
 
     connection_id: int
     listener: str
 
-    def require_login(self) -> None:
-        """Accept nothing but the requests of a login, until `logged_in`."""
+    def require_authentication(self) -> None:
+        """Accept nothing but the requests of an authentication, until `authenticated`."""
 
     def expect_bare_tokens(self) -> None:
-        """Frames are messages of the mechanism, without a request header, until `logged_in`."""
+        """Frames are messages of the mechanism, without a request header, until `authenticated`."""
 
-    def logged_in(self, principal: Principal) -> None:
+    def authenticated(self, principal: Principal) -> None:
         """The client is `principal`, and may use all requests."""
 
     def end(self, reason: str, *, quietly: bool = False) -> None:
         """Close the connection after its responses. `quietly`: the reason is in the log already."""
 
 
-class OpenLogin:
-    """A connection with its login."""
+class OpenAuthentication:
+    """A connection with its authentication."""
 
-    __slots__ = ("connection", "login", "timeout")
+    __slots__ = ("authentication", "connection", "timeout")
 
-    def __init__(self, connection: Connection, login: Login) -> None:
+    def __init__(self, connection: Connection, authentication: Authentication) -> None:
         self.connection = connection
-        self.login = login
+        self.authentication = authentication
         self.timeout: Timeout | None = None
-        """The end of the time for the login, or of the session."""
+        """The end of the time for authentication, or of the session."""
 
 
 def _not_started(check: Blocking, done: Done) -> None:
     done(NotReady("the broker is starting"))
 
 
-class Logins:
+class Authentications:
     """One per broker."""
 
     def __init__(
-        self, reactor: Reactor, timeouts: Timeouts, listeners: Mapping[str, LoginRules]
+        self, reactor: Reactor, timeouts: Timeouts, listeners: Mapping[str, SaslRules]
     ) -> None:
-        """`listeners`: those whose clients have to log in."""
+        """`listeners`: those whose clients have to authenticate."""
         self._reactor = reactor
         self._timeouts = timeouts
         self._listeners = listeners
-        self._open: dict[int, OpenLogin] = {}
+        self._open: dict[int, OpenAuthentication] = {}
         self._credentials: object = None
-        """Those that all logins were last checked with."""
+        """Those that all authentications were last checked with."""
         self._checks = False
         self.run_blocking: Callable[[Blocking, Done], None] = _not_started
         """Runs a check in a thread, and calls back with its result; set by the host."""
 
     @property
     def listeners(self) -> list[str]:
-        """The names of those whose clients have to log in."""
+        """The names of those whose clients have to authenticate."""
         return list(self._listeners)
 
     def key_sets(self) -> list[Keys]:
@@ -96,28 +97,30 @@ class Logins:
         mechanisms = [m for rules in self._listeners.values() for m in rules.mechanisms.values()]
         return [mechanism.keys for mechanism in mechanisms if mechanism.keys is not None]
 
-    def begin(self, connection: Connection) -> LoginRules | None:
-        """The rules for a new connection; None if its listener has no logins."""
+    def begin(self, connection: Connection) -> SaslRules | None:
+        """The rules for a new connection; None if its listener has no authentication."""
         rules = self._listeners.get(connection.listener)
         if rules is not None:
-            opened = self._open[connection.connection_id] = OpenLogin(connection, Login(rules))
-            reason = f"no login within {LOGIN_US_MAX // 1_000_000} s"
-            self._set_timeout(opened, LOGIN_US_MAX, lambda: connection.end(reason))
+            opened = self._open[connection.connection_id] = OpenAuthentication(
+                connection, Authentication(rules)
+            )
+            reason = f"no authentication within {AUTHENTICATION_US_MAX // 1_000_000} s"
+            self._set_timeout(opened, AUTHENTICATION_US_MAX, lambda: connection.end(reason))
         return rules
 
-    def of(self, connection_id: int) -> Login | None:
-        """The login of a connection; None if its listener has no logins."""
+    def of(self, connection_id: int) -> Authentication | None:
+        """The authentication of a connection; None if its listener has no authentication."""
         opened = self._open.get(connection_id)
-        return None if opened is None else opened.login
+        return None if opened is None else opened.authentication
 
     def expect_bare_tokens(self, connection_id: int) -> None:
-        """The messages of the login that has just begun have no request header."""
+        """The messages of the authentication that has just begun have no request header."""
         self._open[connection_id].connection.expect_bare_tokens()
 
     def respond(self, connection_id: int, message: bytes) -> Step | Pending[Outcome]:
-        """The answer to the next message of a login; raises LoginFailed, NotReady."""
+        """The answer to the next message of an authentication; raises SaslFailed, NotReady."""
         opened = self._open[connection_id]
-        step = opened.login.respond(message, self._reactor.wall_ms())
+        step = opened.authentication.respond(message, self._reactor.wall_ms())
         if isinstance(step, Step):
             return self._advance(opened, step)
         pending: Pending[Outcome] = Pending()
@@ -126,18 +129,20 @@ class Logins:
 
     def _proceed(
         self,
-        opened: OpenLogin,
-        result: bytes | Accepted | LoginFailed | NotReady,
+        opened: OpenAuthentication,
+        result: bytes | Accepted | SaslFailed | NotReady,
         pending: Pending[Outcome],
     ) -> None:
         if self._open.get(opened.connection.connection_id) is not opened:
             return  # the client has left
-        if isinstance(result, LoginFailed | NotReady):
+        if isinstance(result, SaslFailed | NotReady):
             pending.resolve(result)
             return
         try:
-            step = self._advance(opened, opened.login.proceed(result, self._reactor.wall_ms()))
-        except LoginFailed as error:
+            step = self._advance(
+                opened, opened.authentication.proceed(result, self._reactor.wall_ms())
+            )
+        except SaslFailed as error:
             pending.resolve(error)
         except Exception as bug:
             pending.resolve(self.not_checked(bug))
@@ -145,22 +150,24 @@ class Logins:
             pending.resolve(step)
 
     def not_checked(self, error: Exception) -> NotReady:
-        """The outcome of a login whose check has raised an unexpected exception."""
+        """The outcome of an authentication whose check has raised an unexpected exception."""
         boundary_of(self._reactor).contain(PLACE, error)
-        return NotReady(f"the login could not be checked: {type(error).__name__}")
+        return NotReady(f"the authentication could not be checked: {type(error).__name__}")
 
-    def _advance(self, opened: OpenLogin, step: Step) -> Step:
+    def _advance(self, opened: OpenAuthentication, step: Step) -> Step:
         if step.done:
-            assert opened.login.user is not None
-            opened.connection.logged_in(Principal("User", opened.login.user))
+            assert opened.authentication.user is not None
+            opened.connection.authenticated(Principal("User", opened.authentication.user))
             if step.lifetime_ms is None:
                 self._clear_timeout(opened)
             else:
-                self._set_timeout(opened, step.lifetime_ms * 1000, opened.connection.require_login)
+                self._set_timeout(
+                    opened, step.lifetime_ms * 1000, opened.connection.require_authentication
+                )
         return step
 
     def refuse(self, connection_id: int, reason: str, *, quietly: bool = True) -> None:
-        """Close a connection whose login has failed. `quietly`: the log has the reason."""
+        """Close a connection whose authentication has failed. `quietly`: the log has the reason."""
         opened = self._open.get(connection_id)
         if opened is not None:
             opened.connection.end(reason, quietly=quietly)
@@ -184,16 +191,18 @@ class Logins:
         self._checks = False
         for opened in list(self._open.values()):
             try:
-                if not opened.login.is_valid():
+                if not opened.authentication.is_valid():
                     opened.connection.end("the password or key of its user has changed")
             except Exception as error:
                 opened.connection.end(str(self.not_checked(error)))
 
-    def _set_timeout(self, opened: OpenLogin, after_us: int, act: Callable[[], None]) -> None:
+    def _set_timeout(
+        self, opened: OpenAuthentication, after_us: int, act: Callable[[], None]
+    ) -> None:
         self._clear_timeout(opened)
         opened.timeout = self._timeouts.add(self._reactor.now_us() + after_us, act)
 
-    def _clear_timeout(self, opened: OpenLogin) -> None:
+    def _clear_timeout(self, opened: OpenAuthentication) -> None:
         if opened.timeout is not None:
             opened.timeout.cancel()
             opened.timeout = None

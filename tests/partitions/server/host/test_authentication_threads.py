@@ -1,4 +1,4 @@
-"""Checks of logins in threads: their number and time are limited."""
+"""Checks of authentication in threads: their number and time are limited."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ import threading
 import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
-from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
-from partitions.security.sasl.logins import Logins
-from partitions.server.host.login_threads import THREADS_MAX, run_checks
+from partitions.security.sasl.authentications import Authentications
+from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
+from partitions.server.host.authentication_threads import THREADS_MAX, run_checks
 from raftlog.boundary import watching
 from raftlog.host import TrioReactor
 from raftlog.timeouts import Timeouts
@@ -22,16 +22,16 @@ class Checks:
 
     def __init__(self) -> None:
         self._reactor = TrioReactor()
-        self._logins = Logins(self._reactor, Timeouts(self._reactor), {})
+        self._authentications = Authentications(self._reactor, Timeouts(self._reactor), {})
         self._send, self._receive = trio.open_memory_channel[object](100)
 
     async def start(self, nursery: trio.Nursery) -> None:
         await nursery.start(self._reactor.run)
-        nursery.start_soon(run_checks, self._logins, self._reactor)
+        nursery.start_soon(run_checks, self._authentications, self._reactor)
         await wait_all_tasks_blocked()
 
     def add(self, check: Blocking) -> None:
-        self._logins.run_blocking(check, self._send.send_nowait)
+        self._authentications.run_blocking(check, self._send.send_nowait)
 
     async def next(self) -> object:
         return await self._receive.receive()
@@ -43,7 +43,7 @@ def _raise(error: Exception) -> Accepted:
 
 async def test_results() -> None:
     checks = Checks()
-    refusal = LoginFailed("wrong")
+    refusal = SaslFailed("wrong")
     async with trio.open_nursery() as nursery:
         await checks.start(nursery)
         checks.add(Blocking(lambda: Accepted("alice")))

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from metadata.settings.logins.jaas import kerberos_login, plain_passwords
-from metadata.settings.logins.kerberos_names import NameRules
+from metadata.settings.authentication.jaas import kerberos_login, plain_passwords
+from metadata.settings.authentication.kerberos_names import NameRules
 from metadata.settings.security import listener_name, listener_value
 
 SASL_PROTOCOLS: Final = ("SASL_PLAINTEXT", "SASL_SSL")
 
 
-def login_problems(values: Mapping[str, Any], listener: str) -> Iterator[str]:
+def authentication_problems(values: Mapping[str, Any], listener: str) -> Iterator[str]:
     """One sentence for each mechanism of `listener` that cannot work."""
     mechanisms = listener_value(values, listener, "sasl.enabled.mechanisms")
     if not mechanisms:
-        yield f"sasl.enabled.mechanisms: clients of {listener} would have no way to log in"
+        yield f"sasl.enabled.mechanisms: clients of {listener} would have no way to authenticate"
     if "GSSAPI" in mechanisms:
         yield from _kerberos(values, listener)
     if "PLAIN" in mechanisms:
@@ -56,12 +56,12 @@ def _kerberos(values: Mapping[str, Any], listener: str) -> Iterator[str]:
         yield f"sasl.kerberos.principal.to.local.rules: {error}"
     name = listener_name(listener, "sasl.jaas.config", "GSSAPI")
     try:
-        login = kerberos_login(value("sasl.jaas.config") or "")
+        jaas = kerberos_login(value("sasl.jaas.config") or "")
     except ValueError as error:
         yield f"{name}: {error}"
         return
     service = value("sasl.kerberos.service.name")
-    if service is not None and service != login.principal.partition("/")[0]:
+    if service is not None and service != jaas.principal.partition("/")[0]:
         yield f"sasl.kerberos.service.name: the principal in {name} has another service"
 
 

@@ -1,4 +1,4 @@
-"""Logs in over a connection, and the mechanisms that take a single message."""
+"""Authenticates over a connection, and the mechanisms that take a single message."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from partitions import wire
 from partitions.client import ClientError, Connection, Failure
-from partitions.client.security.protection import Blocking, Exchange, Login
+from partitions.client.security.protection import Authenticator, Blocking, Exchange
 from partitions.errors import ErrorCode
 
 VERSION: Final = 1
@@ -16,36 +16,42 @@ VERSION: Final = 1
 MESSAGES_MAX: Final = 16
 
 
-async def log_in(
-    connection: Connection, login: Login, host: str, left_s: Callable[[], float], blocking: Blocking
+async def authenticate(
+    connection: Connection,
+    authenticator: Authenticator,
+    host: str,
+    left_s: Callable[[], float],
+    blocking: Blocking,
 ) -> int:
-    """Log in within `left_s()`; returns for how many milliseconds that lasts, or 0 for ever.
+    """Authenticate within `left_s()`; returns for how many milliseconds that lasts, or 0 for ever.
 
     Raises what the connection raises, and ClientError.
     """
-    exchange = login.exchange(host)
+    exchange = authenticator.exchange(host)
     message = await blocking(partial(next, exchange))
-    handshake = wire.sasl_handshake.SaslHandshakeRequest(mechanism=login.mechanism)
+    handshake = wire.sasl_handshake.SaslHandshakeRequest(mechanism=authenticator.mechanism)
     offer = await connection.request(handshake, VERSION, left_s())
     if offer.error_code == ErrorCode.UNSUPPORTED_SASL_MECHANISM:
         accepted = " or ".join(offer.mechanisms) or "another one"
-        raise refused(f"it does not accept {login.mechanism}: set sasl.mechanism to {accepted}")
+        raise refused(
+            f"it does not accept {authenticator.mechanism}: set sasl.mechanism to {accepted}"
+        )
     if offer.error_code:
-        raise refused("this port has no logins: set security.protocol to PLAINTEXT or SSL")
+        raise refused("this port has no authentication: set security.protocol to PLAINTEXT or SSL")
     for _ in range(MESSAGES_MAX):
         request = wire.sasl_authenticate.SaslAuthenticateRequest(auth_bytes=message)
         response = await connection.request(request, VERSION, left_s())
         if response.error_code:
-            raise _rejected(login)
+            raise _rejected(authenticator)
         reply = await blocking(partial(_reply, exchange, bytes(response.auth_bytes)))
         if reply is None:
             return response.session_lifetime
         message = reply
-    raise refused(f"the login does not end after {MESSAGES_MAX} messages")
+    raise refused(f"the authentication does not end after {MESSAGES_MAX} messages")
 
 
 def _reply(exchange: Exchange, message: bytes) -> bytes | None:
-    """None at the end of the login."""
+    """None at the end of the authentication."""
     try:
         return exchange.send(message)
     except StopIteration:
@@ -53,16 +59,16 @@ def _reply(exchange: Exchange, message: bytes) -> bytes | None:
 
 
 def refused(reason: str) -> ClientError:
-    """The error for a login that cannot succeed with these settings."""
+    """The error for an authentication that cannot succeed with these settings."""
     return ClientError(reason, Failure.SETTINGS)
 
 
-def _rejected(login: Login) -> ClientError:
-    return ClientError(login.refusal, Failure.SETTINGS, is_credential_rejected=True)
+def _rejected(authenticator: Authenticator) -> ClientError:
+    return ClientError(authenticator.refusal, Failure.SETTINGS, is_credential_rejected=True)
 
 
 class Password(NamedTuple):
-    """A login with PLAIN or SCRAM."""
+    """Authenticates with PLAIN or SCRAM."""
 
     mechanism: str
     user: str
@@ -70,13 +76,14 @@ class Password(NamedTuple):
 
     @property
     def refusal(self) -> str:
-        """See `Login`."""
+        """See `Authenticator`."""
         return (
-            f"it does not accept the login of {self.user!r}: check sasl.username and sasl.password"
+            f"it does not accept the credentials of {self.user!r}: check sasl.username and "
+            "sasl.password"
         )
 
     def exchange(self, host: str) -> Exchange:
-        """See `Login`."""
+        """See `Authenticator`."""
         if self.mechanism == "PLAIN":
             yield f"\0{self.user}\0{self.password}".encode()
             return
@@ -87,13 +94,13 @@ class Password(NamedTuple):
 
         nonce = secrets.token_urlsafe(24)
         try:
-            yield from scram.log_in(BY_TITLE[self.mechanism], self.user, self.password, nonce)
+            yield from scram.authenticate(BY_TITLE[self.mechanism], self.user, self.password, nonce)
         except scram.FalseServer as error:
             raise refused(f"this may be a false server, because {error}") from error
 
 
 class Bearer:
-    """A login with OAUTHBEARER (RFC 7628)."""
+    """Authenticates with OAUTHBEARER (RFC 7628)."""
 
     mechanism = "OAUTHBEARER"
     refusal = "it does not accept the token: its log says why; check sasl.oauthbearer.*"
@@ -103,7 +110,8 @@ class Bearer:
         self._extensions = extensions
 
     def exchange(self, host: str) -> Exchange:
-        """See `Login`. Apache Kafka refuses a token with a message instead of an error code."""
+        """See `Authenticator`. Apache Kafka refuses a token with a message instead of an error
+        code."""
         pairs = {"auth": f"Bearer {self.token()}", **self._extensions}
         fields = "".join(f"{name}={value}\1" for name, value in pairs.items())
         if (yield f"n,,\1{fields}\1".encode()):

@@ -1,12 +1,12 @@
-"""What the settings of a listener with logins must have."""
+"""What the settings of a listener with authentication must have."""
 
 from __future__ import annotations
 
 import pytest
 
 from metadata.settings import load_settings
+from metadata.settings.authentication import KERBEROS_MODULE, PLAIN_MODULE
 from metadata.settings.loading import InvalidSettings
-from metadata.settings.logins import KERBEROS_MODULE, PLAIN_MODULE
 from metadata.settings.security import CALLBACK_HANDLERS
 
 LISTENER = {
@@ -55,7 +55,7 @@ def test_complete_settings(settings: dict[str, str]) -> None:
 @pytest.mark.parametrize(
     ("settings", "named"),
     [
-        ({"sasl.enabled.mechanisms": ""}, "no way to log in"),
+        ({"sasl.enabled.mechanisms": ""}, "no way to authenticate"),
         ({"sasl.enabled.mechanisms": "GSSAPI"}, "listener.name.in.gssapi.sasl.jaas.config"),
         ({**GSSAPI, "sasl.jaas.config": f"{KERBEROS_MODULE} required keyTab=k;"}, "principal="),
         ({**GSSAPI, "sasl.kerberos.service.name": "other"}, "another service"),

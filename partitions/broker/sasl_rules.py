@@ -1,4 +1,4 @@
-"""Makes the rules for logins from the broker's settings."""
+"""Makes each listener's `SaslRules` from the broker's settings."""
 
 from __future__ import annotations
 
@@ -10,12 +10,17 @@ import structlog
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.scram_credentials import BY_TITLE
 from metadata.settings import BrokerSettings
-from metadata.settings.logins import SASL_PROTOCOLS, NameRules, kerberos_login, plain_passwords
+from metadata.settings.authentication import (
+    SASL_PROTOCOLS,
+    NameRules,
+    kerberos_login,
+    plain_passwords,
+)
+from partitions.security.sasl.authentication import Mechanism, SaslRules
 from partitions.security.sasl.exchange import Accepted
 from partitions.security.sasl.gssapi import GssapiExchange
 from partitions.security.sasl.ldap import LdapExchange, LdapUsers
 from partitions.security.sasl.ldap_entries import Check, Directory, Search, by_dn, by_search
-from partitions.security.sasl.login import LoginRules, Mechanism
 from partitions.security.sasl.oauthbearer import OauthBearerExchange
 from partitions.security.sasl.plain import PlainExchange
 from partitions.security.sasl.scram import ScramExchange
@@ -29,8 +34,8 @@ KEY_BYTES: Final = 32
 Image = Callable[[], MetadataImage]
 
 
-def login_rules(settings: BrokerSettings, reactor: Reactor, image: Image) -> dict[str, LoginRules]:
-    """The rules of each listener whose clients have to log in."""
+def sasl_rules(settings: BrokerSettings, reactor: Reactor, image: Image) -> dict[str, SaslRules]:
+    """The rules of each listener whose clients have to authenticate."""
     protocols = settings.security_protocols
     return {
         endpoint.name: _rules(settings, endpoint.name, reactor, image)
@@ -40,11 +45,11 @@ def login_rules(settings: BrokerSettings, reactor: Reactor, image: Image) -> dic
 
 
 SHORT_BYTES_MAX: Final = 16 * 1024
-"""The largest request before a login, if the mechanisms have no tokens. Unfinished requests of
-clients without a login need memory that others wait for."""
+"""The largest request before authentication, if the mechanisms have no tokens. Unfinished requests
+of clients without authentication need memory that others wait for."""
 
 
-def _rules(settings: BrokerSettings, listener: str, reactor: Reactor, image: Image) -> LoginRules:
+def _rules(settings: BrokerSettings, listener: str, reactor: Reactor, image: Image) -> SaslRules:
     names = settings.of_listener(listener, "sasl.enabled.mechanisms")
     assert isinstance(names, tuple)
     if "PLAIN" in names and settings.security_protocols[listener] == "SASL_PLAINTEXT":
@@ -60,7 +65,7 @@ def _rules(settings: BrokerSettings, listener: str, reactor: Reactor, image: Ima
     if not {"GSSAPI", "OAUTHBEARER"} & mechanisms.keys():
         size = min(size, SHORT_BYTES_MAX)
     delay_us = settings.integer("connection.failed.authentication.delay.ms") * 1000
-    return LoginRules(mechanisms, size, delay_us)
+    return SaslRules(mechanisms, size, delay_us)
 
 
 def _mechanism(
@@ -114,12 +119,12 @@ def _gssapi(settings: BrokerSettings, listener: str) -> Mechanism:
             f"GSSAPI needs Kerberos and the extra `kerberos` ({error}): "
             "pip install gssapi (docs/start/install.md)"
         ) from error
-    login = kerberos_login(str(settings.of_listener(listener, "sasl.jaas.config", "GSSAPI")))
+    jaas = kerberos_login(str(settings.of_listener(listener, "sasl.jaas.config", "GSSAPI")))
     texts = settings.of_listener(listener, "sasl.kerberos.principal.to.local.rules", "GSSAPI")
     assert isinstance(texts, tuple)
     rules = NameRules([str(text) for text in texts])
-    realm = login.principal.rpartition("@")[2]
-    accept = acceptor(login)
+    realm = jaas.principal.rpartition("@")[2]
+    accept = acceptor(jaas)
     return Mechanism(lambda: GssapiExchange(accept(), lambda name: rules.user(name, realm)))
 
 

@@ -1,4 +1,4 @@
-"""A single broker with two listeners: one whose clients log in, and one that is open."""
+"""A single broker with two listeners: one whose clients authenticate, and one that is open."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ DIRECTORY_ID = "1" * 32
 
 
 @dataclass(frozen=True, slots=True)
-class LoginBroker:
+class SaslBroker:
     """The addresses of its listeners, and its log."""
 
     closed: str
-    """Clients log in here."""
+    """Clients authenticate here."""
     open: str
     log: Path
 
 
 @contextmanager
-def login_broker(
+def sasl_broker(
     root: Path, *settings: str, formatting: tuple[str, ...] = ()
-) -> Iterator[LoginBroker]:
+) -> Iterator[SaslBroker]:
     """Run the broker with `settings`; `formatting`: more arguments of `quorate storage format`."""
     closed, plain, peer = free_ports.pick(3)
     command = [sys.executable, "-m", "cli.main"]
@@ -63,7 +63,7 @@ def login_broker(
     ):
         try:
             wait_for(lambda: _serves(process, log), READY_S, "the broker to serve")
-            yield LoginBroker(f"127.0.0.1:{closed}", f"127.0.0.1:{plain}", log)
+            yield SaslBroker(f"127.0.0.1:{closed}", f"127.0.0.1:{plain}", log)
         finally:
             process.terminate()
             process.wait(STOP_S)

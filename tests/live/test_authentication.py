@@ -1,4 +1,4 @@
-"""Logins with each mechanism and each client library, and users who come and go."""
+"""Authentication with each mechanism and each client library, and users who come and go."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ from kafka import KafkaAdminClient
 from kafka.net.sasl.oauth import AbstractTokenProvider as BlockingTokens
 
 from metadata.cluster.scram_credentials import ITERATIONS_USUAL
-from metadata.settings.logins import PLAIN_MODULE
+from metadata.settings.authentication import PLAIN_MODULE
 from partitions import wire
 from tests.cli.input.test_tokens import BEARER, SECRET, provider  # noqa: F401
 from tests.live.conftest import Result, command
-from tests.live.login_broker import LoginBroker, login_broker
+from tests.live.sasl_broker import SaslBroker, sasl_broker
 from tests.live.waiting import wait_for
 
 pytestmark = pytest.mark.live
@@ -42,7 +42,7 @@ END_S: Final = 4_000_000_000
 
 
 @pytest.fixture(scope="module")
-def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LoginBroker]:
+def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SaslBroker]:
     """Its first user is admin, and alice exists for all mechanisms."""
     root = tmp_path_factory.mktemp("logins")
     (root / "keys.json").write_text(json.dumps({"keys": [KEY.as_dict(private=False)]}))
@@ -55,18 +55,18 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LoginBroker]:
         f"{oauth}.expected.audience=kafka",
     )
     first = ("--add-scram", "SCRAM-SHA-256=[name=admin,password=first]")
-    with login_broker(root, *settings, formatting=first) as made:
+    with sasl_broker(root, *settings, formatting=first) as made:
         create = quorate(made, "user", "create", "alice", stdin="right\n")
         assert create.code == 0, create
         wait_for(lambda: "keys of OAUTHBEARER fetched" in made.log.read_text(), PATIENCE_S, "keys")
         yield made
 
 
-def quorate(broker: LoginBroker, *arguments: str, stdin: str = "") -> Result:
-    """A command of the administrator, who logs in like everybody."""
+def quorate(broker: SaslBroker, *arguments: str, stdin: str = "") -> Result:
+    """A command of the administrator, who authenticates like everybody."""
     config = broker.log.with_name("admin.properties")
     config.write_text(
-        "# how administrators log in\nsecurity.protocol=SASL_PLAINTEXT\n"
+        "# how administrators authenticate\nsecurity.protocol=SASL_PLAINTEXT\n"
         "sasl.mechanism = SCRAM-SHA-256\nsasl.username=admin\nsasl.password=first\n"
     )
     more = {"QUORATE_CLIENT_CONFIG": str(config)}
@@ -176,8 +176,8 @@ LIBRARIES: Final[Mapping[str, Callable[[str, str, str], None]]] = {
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
 @pytest.mark.parametrize("library", LIBRARIES)
-def test_a_login_with_the_right_password_only(
-    broker: LoginBroker, library: str, mechanism: str, caplog: pytest.LogCaptureFixture
+def test_an_authentication_with_the_right_password_only(
+    broker: SaslBroker, library: str, mechanism: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     connect = partial(LIBRARIES[library], broker.closed, mechanism)
     connect("right")
@@ -193,8 +193,8 @@ def only_first_handshake(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_a_login_with_bare_tokens(
-    broker: LoginBroker, mechanism: str, monkeypatch: pytest.MonkeyPatch
+def test_an_authentication_with_bare_tokens(
+    broker: SaslBroker, mechanism: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     only_first_handshake(monkeypatch)
     with_aiokafka(broker.closed, mechanism, "right")
@@ -203,7 +203,7 @@ def test_a_login_with_bare_tokens(
     assert "credentials are not accepted" not in str(refused.value), "there is no field for it"
 
 
-def test_the_commands_for_users(broker: LoginBroker) -> None:
+def test_the_commands_for_users(broker: SaslBroker) -> None:
     listed = json.loads(quorate(broker, "user", "list", "-o", "json").out)
     both = ["SCRAM-SHA-256", "SCRAM-SHA-512"]
     assert {"user": "alice", "mechanisms": both, "iterations": ITERATIONS_USUAL} in listed
@@ -219,7 +219,7 @@ def test_the_commands_for_users(broker: LoginBroker) -> None:
 
 
 @pytest.mark.parametrize("change", ["passwd", "delete"])
-def test_a_client_whose_user_changes_is_disconnected(broker: LoginBroker, change: str) -> None:
+def test_a_client_whose_user_changes_is_disconnected(broker: SaslBroker, change: str) -> None:
     """It gets the reason when it connects again."""
     assert quorate(broker, "user", "create", f"carol-{change}", stdin="right\n").code == 0
     errors: list[str] = []
@@ -235,16 +235,16 @@ def test_a_client_whose_user_changes_is_disconnected(broker: LoginBroker, change
 
 
 @pytest.mark.soak
-def test_a_client_logs_in_again_before_its_session_ends(tmp_path: Path) -> None:
+def test_a_client_re_authenticates_before_its_session_ends(tmp_path: Path) -> None:
     settings = ("connections.max.reauth.ms=1000", "sasl.enabled.mechanisms=SCRAM-SHA-256")
     first = ("--add-scram", "SCRAM-SHA-256=[name=alice,password=right]")
-    with login_broker(tmp_path, *settings, formatting=first) as made:
+    with sasl_broker(tmp_path, *settings, formatting=first) as made:
         errors: list[str] = []
         statistics: list[str] = []
         more: dict[str, Any] = {"statistics.interval.ms": 100, "stats_cb": statistics.append}
         client = confluent(made.closed, "SCRAM-SHA-256", "right", errors, **more)
 
-        def logged_in_three_times() -> bool:
+        def authenticated_three_times() -> bool:
             client.list_topics(timeout=PATIENCE_S)
             client.poll(0.1)
             brokers = json.loads(statistics[-1])["brokers"].values() if statistics else ()
@@ -253,11 +253,11 @@ def test_a_client_logs_in_again_before_its_session_ends(tmp_path: Path) -> None:
                 for each in brokers
             )
 
-        wait_for(logged_in_three_times, PATIENCE_S, "three logins on one connection")
+        wait_for(authenticated_three_times, PATIENCE_S, "three authentications on one connection")
         assert errors == []
 
 
-def test_logins_over_tls(tmp_path: Path) -> None:
+def test_authentication_over_tls(tmp_path: Path) -> None:
     authority, own = trustme.CA(), tmp_path / "broker.pem"
     authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(own)
     authority.cert_pem.write_to_path(tmp_path / "ca.pem")
@@ -267,7 +267,7 @@ def test_logins_over_tls(tmp_path: Path) -> None:
         "sasl.enabled.mechanisms=PLAIN",
         f'sasl.jaas.config={PLAIN_MODULE} required user_alice="right";',
     )
-    with login_broker(tmp_path, *settings) as made:
+    with sasl_broker(tmp_path, *settings) as made:
         tls: dict[str, Any] = {
             "security.protocol": "SASL_SSL",
             "ssl.ca.location": str(tmp_path / "ca.pem"),
@@ -280,7 +280,7 @@ def test_logins_over_tls(tmp_path: Path) -> None:
         assert "not accepted" in errors[0]
 
 
-def test_many_failed_logins_leave_others_alone(broker: LoginBroker) -> None:
+def test_many_failed_authentications_leave_others_alone(broker: SaslBroker) -> None:
     async def fail(number: int) -> None:
         reader, writer = await asyncio.open_connection(*broker.closed.split(":"))
         side = wire.Client(f"client-{number}")
@@ -306,7 +306,7 @@ def test_many_failed_logins_leave_others_alone(broker: LoginBroker) -> None:
 
 
 @pytest.mark.parametrize("password", ["right", "wrong"])
-def test_a_command_with_a_token(broker: LoginBroker, provider: Any, password: str) -> None:  # noqa: F811
+def test_a_command_with_a_token(broker: SaslBroker, provider: Any, password: str) -> None:  # noqa: F811
     provider.body = json.dumps({"access_token": token(password)}).encode()
     settings = [f"sasl.oauthbearer.{name}={x}" for name, x in (provider.setting | SECRET).items()]
     options = [f"-X{each}" for each in (*BEARER.split(), *settings)]

@@ -1,4 +1,4 @@
-"""What a connection may do before, during and after its login."""
+"""What a connection may do before, during and after its authentication."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ import pytest
 
 from metadata.cluster.image import MetadataImage
 from partitions import wire
-from partitions.api.security.logins import LINGER_US
+from partitions.api.security.authentication import LINGER_US
 from partitions.errors import ErrorCode
 from partitions.security import ANONYMOUS
-from partitions.security.sasl.exchange import Accepted, Blocking, LoginFailed, NotReady
-from partitions.security.sasl.login import LoginRules, Mechanism
-from partitions.security.sasl.logins import CHECK_DELAY_US, LOGIN_US_MAX, Done
+from partitions.security.sasl.authentication import Mechanism, SaslRules
+from partitions.security.sasl.authentications import AUTHENTICATION_US_MAX, CHECK_DELAY_US, Done
+from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
 from partitions.security.sasl.plain import PlainExchange
 from partitions.wire import ApiKey
 from raftlog.timeouts import SLICE_US
@@ -32,7 +32,7 @@ class Broker(FakeServices):
     def __init__(self, lifetime_ms: int = 0) -> None:
         self.deleted = False
         plain = Mechanism(self._exchange, lifetime_ms)
-        rules = LoginRules({"PLAIN": plain}, request_bytes_max=1_000, failure_delay_us=DELAY_US)
+        rules = SaslRules({"PLAIN": plain}, request_bytes_max=1_000, failure_delay_us=DELAY_US)
         super().__init__({"CLOSED": rules})
 
     def _exchange(self) -> Any:
@@ -51,7 +51,7 @@ def services() -> Broker:
     return Broker()
 
 
-def log_in(client: Client, password: str = "secret") -> Any:
+def authenticate(client: Client, password: str = "secret") -> Any:
     """The answer to the password, None if there is none yet."""
     chosen = client.ask(ApiKey.SASL_HANDSHAKE, 1, HANDSHAKE(mechanism="PLAIN"))
     assert (chosen.error_code, list(chosen.mechanisms)) == (0, ["PLAIN"])
@@ -61,37 +61,37 @@ def log_in(client: Client, password: str = "secret") -> Any:
     return answers[0][1] if answers else None
 
 
-def test_a_login(services: Broker) -> None:
+def test_an_authentication(services: Broker) -> None:
     client = services.client()
     client.ask(ApiKey.API_VERSIONS, 0, wire.api_versions.ApiVersionsRequest())
     assert client.session.principal == ANONYMOUS
-    answer = log_in(client)
+    answer = authenticate(client)
     assert (answer.error_code, answer.session_lifetime) == (0, 0)
     assert str(client.session.principal) == "User:alice"
     assert client.ask(ApiKey.DESCRIBE_CLUSTER, 0, DESCRIBE).error_code == 0
-    services.reactor.advance(LOGIN_US_MAX * 2)
+    services.reactor.advance(AUTHENTICATION_US_MAX * 2)
     assert client.session.close_reason is None
 
 
-def test_other_requests_before_the_login_close_the_connection(services: Broker) -> None:
+def test_other_requests_before_authentication_close_the_connection(services: Broker) -> None:
     client = services.client()
     client.send(ApiKey.DESCRIBE_CLUSTER, 0, DESCRIBE)
     assert client.receive() == []
-    assert "DESCRIBE_CLUSTER before a login" in str(client.session.close_reason)
+    assert "DESCRIBE_CLUSTER before authentication" in str(client.session.close_reason)
 
 
-def test_large_requests_before_the_login_close_the_connection(services: Broker) -> None:
+def test_large_requests_before_authentication_close_the_connection(services: Broker) -> None:
     client = services.client()
     client.feed((1_001).to_bytes(4, "big"))
     assert "sasl.server.max.receive.size" in str(client.session.close_reason)
     client = services.client(2)
-    log_in(client)
+    authenticate(client)
     assert client.feed((1_001).to_bytes(4, "big")) == (0, 1_005)
 
 
 def test_a_wrong_password_is_answered_late_and_ends_the_connection(services: Broker) -> None:
     client = services.client()
-    assert log_in(client, "guess") is None
+    assert authenticate(client, "guess") is None
     client.send(ApiKey.SASL_HANDSHAKE, 1, HANDSHAKE(mechanism="PLAIN"))
     assert client.receive() == []
     services.reactor.advance(DELAY_US + SLICE_US)
@@ -109,7 +109,7 @@ class SlowBroker(Broker):
     def __init__(self) -> None:
         super().__init__()
         self.checks: list[tuple[Blocking, Done]] = []
-        self.logins.run_blocking = lambda check, done: self.checks.append((check, done))
+        self.authentications.run_blocking = lambda check, done: self.checks.append((check, done))
 
     def respond(self, message: bytes) -> Any:
         check = super().respond
@@ -120,28 +120,28 @@ class SlowBroker(Broker):
         ((check, done),) = self.checks
         try:
             result = error or check.run()
-        except LoginFailed as failed:
+        except SaslFailed as failed:
             done(failed)
         else:
             done(result)
 
 
-def test_a_login_that_is_checked_in_a_thread() -> None:
+def test_an_authentication_that_is_checked_in_a_thread() -> None:
     services = SlowBroker()
     client = services.client()
-    assert log_in(client) is None
+    assert authenticate(client) is None
     client.send(ApiKey.DESCRIBE_CLUSTER, 0, DESCRIBE)
     assert client.receive() == []
     services.finish()
-    (_, login), (_, cluster) = client.receive()
-    assert (login.error_code, cluster.error_code) == (0, 0)
+    (_, authentication), (_, cluster) = client.receive()
+    assert (authentication.error_code, cluster.error_code) == (0, 0)
     assert str(client.session.principal) == "User:alice"
 
 
 def test_a_failure_in_a_thread() -> None:
     services = SlowBroker()
     client = services.client()
-    assert log_in(client, "guess") is None
+    assert authenticate(client, "guess") is None
     services.reactor.advance(2 * DELAY_US)
     services.finish()
     services.reactor.advance(SLICE_US)
@@ -154,7 +154,7 @@ def test_a_failure_in_a_thread() -> None:
 def test_a_check_that_is_not_possible_ends_the_connection_without_a_refusal() -> None:
     services = SlowBroker()
     client = services.client()
-    log_in(client)
+    authenticate(client)
     services.finish(NotReady("the LDAP server does not answer"))
     assert client.receive() == []
     assert client.session.close_reason == "the LDAP server does not answer"
@@ -165,7 +165,7 @@ def test_a_check_that_is_not_possible_ends_the_connection_without_a_refusal() ->
 def test_clients_that_leave_during_a_check(password: str) -> None:
     services = SlowBroker()
     client = services.client()
-    log_in(client, password)
+    authenticate(client, password)
     client.session.close()
     services.finish()
     assert client.session.principal == ANONYMOUS
@@ -175,10 +175,10 @@ def test_clients_that_leave_during_a_check(password: str) -> None:
 def test_clients_that_leave_after_a_failure_leave_nothing_behind(services: Broker) -> None:
     for number in range(100):
         client = services.client(number)
-        log_in(client, "guess")
+        authenticate(client, "guess")
         client.session.close()
     assert len(services.timeouts) == 0
-    assert services.logins.of(0) is None
+    assert services.authentications.of(0) is None
 
 
 def test_a_mechanism_that_is_not_enabled(services: Broker) -> None:
@@ -192,20 +192,20 @@ def test_a_mechanism_that_is_not_enabled(services: Broker) -> None:
     assert client.session.close_reason is not None
 
 
-def test_a_client_that_does_not_log_in(services: Broker) -> None:
+def test_a_client_that_does_not_authenticate(services: Broker) -> None:
     client = services.client()
-    services.reactor.advance(LOGIN_US_MAX + SLICE_US)
-    assert client.session.close_reason == "no login within 30 s"
+    services.reactor.advance(AUTHENTICATION_US_MAX + SLICE_US)
+    assert client.session.close_reason == "no authentication within 30 s"
 
 
 def test_a_session_that_ends_can_be_renewed_and_nothing_else() -> None:
     services = Broker(lifetime_ms=60_000)
     clients = [services.client(number) for number in range(2)]
     for client in clients:
-        assert log_in(client).session_lifetime == 60_000
+        assert authenticate(client).session_lifetime == 60_000
     services.reactor.advance(60_000_000 + SLICE_US)
     renewing, late = clients
-    log_in(renewing)
+    authenticate(renewing)
     assert renewing.ask(ApiKey.DESCRIBE_CLUSTER, 0, DESCRIBE).error_code == 0
     late.send(ApiKey.DESCRIBE_CLUSTER, 0, DESCRIBE)
     assert late.receive() == []
@@ -214,14 +214,14 @@ def test_a_session_that_ends_can_be_renewed_and_nothing_else() -> None:
 
 def test_a_user_who_is_deleted_is_disconnected(services: Broker) -> None:
     client = services.client()
-    log_in(client)
+    authenticate(client)
     services.deleted = True
-    services.logins.image_changed(MetadataImage())
+    services.authentications.image_changed(MetadataImage())
     services.reactor.advance(CHECK_DELAY_US + SLICE_US)
     assert "has changed" in str(client.session.close_reason)
 
 
-def test_listeners_without_logins_refuse_them(services: Broker) -> None:
+def test_listeners_without_authentication_refuse_it(services: Broker) -> None:
     client = Client(services, listener="OPEN")
     answer = client.ask(ApiKey.SASL_HANDSHAKE, 1, HANDSHAKE(mechanism="PLAIN"))
     assert answer.error_code == ErrorCode.ILLEGAL_SASL_STATE
@@ -246,7 +246,7 @@ def output(client: Client) -> bytes:
     return b"".join(client.session.take_output())
 
 
-def test_a_login_with_a_bare_token(services: Broker) -> None:
+def test_an_authentication_with_a_bare_token(services: Broker) -> None:
     client = bare_client(services)
     client.feed(framed(b"\0alice\0secret"))
     assert output(client) == framed(b"")
@@ -275,7 +275,7 @@ def test_a_wrong_bare_token_ends_the_connection_late_and_silently(
 def test_the_size_of_bare_tokens_is_limited(services: Broker, size: int, again: bool) -> None:
     client = services.client()
     if again:
-        log_in(client)
+        authenticate(client)
     client.ask(ApiKey.SASL_HANDSHAKE, 0, HANDSHAKE(mechanism="PLAIN"))
     client.feed(size.to_bytes(4, "big", signed=True))
     assert f"a frame of {size} bytes" in str(client.session.close_reason)

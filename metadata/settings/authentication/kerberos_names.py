@@ -1,7 +1,8 @@
 """Turns Kerberos principals into user names: `sasl.kerberos.principal.to.local.rules`.
 
-The first rule that fits a principal decides; one that fits none cannot log in. A rule is DEFAULT,
-the first part of principals of the broker's own realm, or has the form of MIT's `auth_to_local`:
+The first rule that fits a principal decides; one that fits none cannot authenticate. A rule is
+DEFAULT, the first part of principals of the broker's own realm, or has the form of MIT's
+`auth_to_local`:
 
     RULE:[2:$1.$2@$0](.*@EXAMPLE\\.ORG)s/@.*//L
 
@@ -14,7 +15,7 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from metadata.settings.logins.java_regex import JavaPattern, Replacement
+from metadata.settings.authentication.java_regex import JavaPattern, Replacement
 
 _PRINCIPAL: Final = re.compile(r"([^/@]+)(?:/([^/@]+))?@([^/@]+)")
 _RULE: Final = re.compile(

@@ -1,8 +1,8 @@
-"""SaslHandshake (17) and SaslAuthenticate (36): the messages of a login.
+"""SaslHandshake (17) and SaslAuthenticate (36): the messages of an authentication.
 
 After version 0 of SaslHandshake, both sides send bare tokens: frames with a message of the
 mechanism, and no header. They are handled as SaslAuthenticate of the version `BARE`. A bare token
-cannot carry an error, so the client of a failed login only sees its connection closed.
+cannot carry an error, so the client of a failed authentication only sees its connection closed.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from partitions.api.framework.context import (
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.pending import Pending
-from partitions.security.sasl.exchange import LoginFailed, NotReady
-from partitions.security.sasl.login import Login, Step
-from partitions.security.sasl.logins import Outcome
+from partitions.security.sasl.authentication import Authentication, Step
+from partitions.security.sasl.authentications import Outcome
+from partitions.security.sasl.exchange import NotReady, SaslFailed
 from partitions.wire import sasl_authenticate, sasl_handshake
 
 REFUSED: Final = "authentication failed: the credentials are not accepted"
@@ -34,7 +34,7 @@ BARE: Final = -1
 
 
 class BareToken(NamedTuple):
-    """A message of a login, in either direction."""
+    """A message of an authentication, in either direction."""
 
     auth_bytes: bytes | None
     """None: no frame is sent."""
@@ -54,7 +54,7 @@ class _Refusal(CancellablePending[R]):
         self,
         services: SecurityServices,
         context: RequestContext,
-        login: Login,
+        authentication: Authentication,
         body: R,
         reason: str,
     ) -> None:
@@ -63,7 +63,7 @@ class _Refusal(CancellablePending[R]):
         self._connection_id = context.connection_id
         self._body = body
         self._reason = reason
-        due_us = context.received_us + login.rules.failure_delay_us
+        due_us = context.received_us + authentication.rules.failure_delay_us
         self._timeout = services.timeouts.add(due_us, self._send)
 
     def _send(self) -> None:
@@ -72,7 +72,7 @@ class _Refusal(CancellablePending[R]):
         self._services.timeouts.add(due_us, self._close)
 
     def _close(self) -> None:
-        self._services.logins.refuse(self._connection_id, self._reason)
+        self._services.authentications.refuse(self._connection_id, self._reason)
 
     def cancel(self) -> None:
         """The client has left."""
@@ -101,7 +101,7 @@ class _Check(CancellablePending[_Reply]):
             self.resolve(_success(self._context, outcome))
         elif isinstance(outcome, NotReady):
             number = self._context.connection_id
-            self._services.logins.refuse(number, str(outcome), quietly=False)
+            self._services.authentications.refuse(number, str(outcome), quietly=False)
         else:
             self._refusal = _refuse(self._services, self._context, outcome)
             self._refusal.then(self.resolve)
@@ -119,20 +119,20 @@ def handshake(
     request: sasl_handshake.SaslHandshakeRequest,
 ) -> Answer[sasl_handshake.SaslHandshakeResponse]:
     """The client chooses a mechanism."""
-    login = _login(services, context)
-    mechanisms = list(login.rules.mechanisms)
+    authentication = _authentication(services, context)
+    mechanisms = list(authentication.rules.mechanisms)
     try:
-        if login.choose(request.mechanism):
+        if authentication.choose(request.mechanism):
             if context.api_version == 0:
-                services.logins.expect_bare_tokens(context.connection_id)
+                services.authentications.expect_bare_tokens(context.connection_id)
             return sasl_handshake.SaslHandshakeResponse(mechanisms=mechanisms)
-    except LoginFailed as error:
+    except SaslFailed as error:
         code, reason = ErrorCode.ILLEGAL_SASL_STATE, str(error)
     else:
         code, reason = ErrorCode.UNSUPPORTED_SASL_MECHANISM, "the mechanism is not enabled"
-    _record(services, context, request.mechanism, login.user or "", reason)
+    _record(services, context, request.mechanism, authentication.user or "", reason)
     body = sasl_handshake.SaslHandshakeResponse(error_code=code.value, mechanisms=mechanisms)
-    return _Refusal(services, context, login, body, reason)
+    return _Refusal(services, context, authentication, body, reason)
 
 
 def authenticate(
@@ -141,24 +141,24 @@ def authenticate(
     request: sasl_authenticate.SaslAuthenticateRequest,
 ) -> Answer[_Reply]:
     """The next message of the mechanism."""
-    _login(services, context)
+    _authentication(services, context)
     try:
-        step = services.logins.respond(context.connection_id, request.auth_bytes)
+        step = services.authentications.respond(context.connection_id, request.auth_bytes)
     except NotReady as error:
         raise CloseConnection(str(error)) from error
-    except LoginFailed as error:
+    except SaslFailed as error:
         return _refuse(services, context, error)
     return _success(context, step) if isinstance(step, Step) else _Check(services, context, step)
 
 
 def _refuse(
-    services: SecurityServices, context: RequestContext, error: LoginFailed
+    services: SecurityServices, context: RequestContext, error: SaslFailed
 ) -> _Refusal[_Reply]:
-    login = _login(services, context)
-    _record(services, context, login.mechanism, error.user, str(error))
+    authentication = _authentication(services, context)
+    _record(services, context, authentication.mechanism, error.user, str(error))
     code = ErrorCode.SASL_AUTHENTICATION_FAILED
     body = BareToken(None, code.value) if context.api_version == BARE else _failure(code, REFUSED)
-    return _Refusal(services, context, login, body, str(error))
+    return _Refusal(services, context, authentication, body, str(error))
 
 
 def _success(context: RequestContext, step: Step) -> _Reply:
@@ -169,21 +169,23 @@ def _success(context: RequestContext, step: Step) -> _Reply:
     )
 
 
-def _login(services: SecurityServices, context: RequestContext) -> Login:
-    login = services.logins.of(context.connection_id)
-    if login is None:
+def _authentication(services: SecurityServices, context: RequestContext) -> Authentication:
+    authentication = services.authentications.of(context.connection_id)
+    if authentication is None:
         raise KafkaError(
             ErrorCode.ILLEGAL_SASL_STATE,
-            f"listener {context.listener} has no logins: its clients need another "
+            f"listener {context.listener} has no authentication: its clients need another "
             "security.protocol",
         )
-    return login
+    return authentication
 
 
 def _record(
     services: SecurityServices, context: RequestContext, mechanism: str, user: str, reason: str
 ) -> None:
-    services.access.audit.login_failed(context.peer, context.listener, mechanism, user, reason)
+    services.access.audit.authentication_failed(
+        context.peer, context.listener, mechanism, user, reason
+    )
 
 
 def _failure(code: ErrorCode, message: str) -> sasl_authenticate.SaslAuthenticateResponse:

@@ -1,4 +1,5 @@
-"""The login of one connection: it chooses a mechanism, exchanges messages, and may log in again.
+"""The authentication of one connection: it chooses a mechanism, exchanges messages, and may
+re-authenticate.
 
 A connection keeps its user and mechanism (KIP-368): whoever wants others has to connect again.
 """
@@ -9,7 +10,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from partitions.security.sasl.exchange import Accepted, Blocking, Exchange, LoginFailed, always
+from partitions.security.sasl.exchange import Accepted, Blocking, Exchange, SaslFailed, always
 
 if TYPE_CHECKING:
     from partitions.security.sasl.json_web_tokens import Keys
@@ -23,14 +24,14 @@ class Mechanism(NamedTuple):
 
     start: Callable[[], Exchange]
     lifetime_ms_max: int = 0
-    """connections.max.reauth.ms; 0: clients need not log in again."""
+    """connections.max.reauth.ms; 0: clients need not re-authenticate."""
     keys: Keys | None = None
     """Those of OAUTHBEARER, to be fetched by the host."""
 
 
 @dataclass(frozen=True, slots=True)
-class LoginRules:
-    """How the clients of a listener log in."""
+class SaslRules:
+    """How the clients of a listener authenticate."""
 
     mechanisms: Mapping[str, Mechanism] = field(default_factory=dict)
     request_bytes_max: int = 524_288
@@ -44,31 +45,31 @@ class Step(NamedTuple):
 
     answer: bytes | None
     done: bool = False
-    """The client is logged in."""
+    """The client is authenticated."""
     lifetime_ms: int | None = None
-    """When `done`: the client must log in again within this time; None: never."""
+    """When `done`: the client must re-authenticate within this time; None: never."""
 
 
 class _Failed:
     """After a failure there is no second attempt on the same connection."""
 
     def respond(self, message: bytes) -> Accepted:
-        raise LoginFailed("the login has failed before")
+        raise SaslFailed("the authentication has failed before")
 
 
 _FAILED = _Failed()
 
 
-class Login:
-    """A state machine without a clock. After LoginFailed the connection has to be closed."""
+class Authentication:
+    """A state machine without a clock. After SaslFailed the connection has to be closed."""
 
     __slots__ = ("_current", "_exchange", "is_valid", "mechanism", "rules", "user")
 
-    def __init__(self, rules: LoginRules) -> None:
+    def __init__(self, rules: SaslRules) -> None:
         self.rules = rules
         self.mechanism = ""
         self.user: str | None = None
-        """None until the first login."""
+        """None until the first authentication."""
         self.is_valid: Callable[[], bool] = always
         """Are the client's credentials still valid?"""
         self._exchange: Exchange | None = None
@@ -77,14 +78,14 @@ class Login:
         """What the last message was for."""
 
     def choose(self, mechanism: str) -> bool:
-        """Start a login. False: the listener does not have this mechanism."""
+        """Start an authentication. False: the listener does not have this mechanism."""
         found = self.rules.mechanisms.get(mechanism)
         if found is None:
             return False
         if self._exchange is not None:
-            raise LoginFailed("a login was started within another one, or after a failure")
+            raise SaslFailed("an authentication was started within another one, or after a failure")
         if self.user is not None and mechanism != self.mechanism:
-            raise LoginFailed(f"the mechanism was {self.mechanism} before", self.user)
+            raise SaslFailed(f"the mechanism was {self.mechanism} before", self.user)
         self.mechanism = mechanism
         self._exchange = found.start()
         return True
@@ -92,7 +93,7 @@ class Login:
     def respond(self, message: bytes, wall_ms: int) -> Step | Blocking:
         """The answer to the client's next message. Blocking: pass its result to `proceed`."""
         if self._exchange is None:
-            raise LoginFailed("the client has not chosen a mechanism")
+            raise SaslFailed("the client has not chosen a mechanism")
         self._current, self._exchange = self._exchange, _FAILED  # until it has not
         result = self._current.respond(message)
         return result if isinstance(result, Blocking) else self.proceed(result, wall_ms)
@@ -103,9 +104,9 @@ class Login:
             self._exchange = self._current
             return Step(result)
         if self.user not in (None, result.user):
-            raise LoginFailed(f"the user was {self.user} before", result.user)
+            raise SaslFailed(f"the user was {self.user} before", result.user)
         if not result.is_valid():
-            raise LoginFailed("the user's credentials have just changed", result.user)
+            raise SaslFailed("the user's credentials have just changed", result.user)
         self._exchange = None
         self.user, self.is_valid = result.user, result.is_valid
         return Step(result.answer, done=True, lifetime_ms=self._lifetime_ms(result, wall_ms))
