@@ -68,9 +68,11 @@ def _below(group: click.Group, words: tuple[str, ...]) -> Iterator[Command]:
     context = click.Context(group)
     for name in group.list_commands(context):
         command = group.get_command(context, name)
+        if name in FORMER_NAMES.get(" ".join(words), ()):
+            continue
         if isinstance(command, click.Group):
             yield from _below(command, (*words, name))
-        elif name not in FORMER_NAMES.get(" ".join(words), ()):
+        else:
             yield Command(" ".join((*words, name)), command)
 
 

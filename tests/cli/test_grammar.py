@@ -123,3 +123,10 @@ def test_former_spellings_do_the_same(quorate, tmp_path):
     assert "Missing option '--data-dir'" in quorate("meta", "snapshot", "restore", __file__).err
     missing = str(tmp_path / "missing")
     assert "does not exist" in quorate("meta", "recover", "--directory", missing).err
+
+
+@pytest.mark.parametrize("flag", ["--unsafe-no-authentication", "--unsafe-no-login", "--read-only"])
+def test_both_spellings_allow_serving_without_authentication(flag):
+    console = LISTED["console"].definition
+    with console.make_context("console", [flag]) as context:
+        assert context.params["unsafe_no_authentication"] == ("unsafe" in flag)

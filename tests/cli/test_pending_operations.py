@@ -323,3 +323,12 @@ def test_pending_operations_reach_the_controller_past_brokers_that_cannot_forwar
     client = Client(scene.cluster.network(), [addresses[5]])
     scene.cluster.run(pending_operations.request(client, "decommission", 4))
     assert [each.broker_id for each in scene.cluster.run(pending_operations.listed(client))] == [4]
+
+
+def test_the_commands_keep_their_names_of_0_4_0(scene):
+    scene.damage(3)
+    scene.ask("broker refill 3")
+    scene.ask("broker decommission 4")
+    assert json.loads(scene.ask("cluster wishes list -o json").out) == scene.listed() != []
+    scene.ask("cluster wishes cancel 4")
+    assert scene.listed() == []
