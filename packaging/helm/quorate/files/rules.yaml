@@ -177,8 +177,8 @@ groups:
         labels:
           severity: "warning"
         annotations:
-          summary: "Logins keep failing on {{ $labels.listener }} of {{ $labels.job }}."
-          runbook_url: "@RUNBOOK@#logins-fail-or-connections-are-refused"
+          summary: "Authentications keep failing on {{ $labels.listener }} of {{ $labels.job }}."
+          runbook_url: "@RUNBOOK@#authentication-fails-or-connections-are-refused"
       - alert: "QuorateConnectionsRefused"
         expr: "sum by (job, instance, broker, reason) (rate(quorate_connections_refused_total{job=\"@JOB@\"}[5m])) > 0.1"
         for: "10m"
@@ -186,7 +186,7 @@ groups:
           severity: "warning"
         annotations:
           summary: "{{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} keeps refusing connections: {{ $labels.reason }}."
-          runbook_url: "@RUNBOOK@#logins-fail-or-connections-are-refused"
+          runbook_url: "@RUNBOOK@#authentication-fails-or-connections-are-refused"
       - alert: "QuorateGroupLagging"
         expr: "max by (job, group) (quorate_group_lag_records{job=\"@JOB@\", group!=\"\"}) > 1000 unless max by (job, group) (quorate_group_lag_records{job=\"@JOB@\", group!=\"\"}) < sum by (job, group) (delta(quorate_group_committed_offset{job=\"@JOB@\"}[5m]))"
         for: "10m"
@@ -267,7 +267,7 @@ groups:
         labels:
           severity: "warning"
         annotations:
-          summary: "The target of the mirror {{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} refuses offsets, settings, rules, quotas or users."
+          summary: "The target of the mirror {{ $labels.instance }}{{ with $labels.broker }} (broker {{ . }}){{ end }} refuses offsets, settings, ACLs, quotas or users."
           runbook_url: "@RUNBOOK@#a-backup-or-a-mirror-fails"
       - alert: "QuorateCopyIncomplete"
         expr: "quorate_copy_stopped_topics{job=\"@JOB@\"} > 0 or increase(quorate_copy_faults_total{job=\"@JOB@\"}[15m]) > 0 or (quorate_copy_faults_total{job=\"@JOB@\"} > 0 unless quorate_copy_faults_total{job=\"@JOB@\"} offset 15m)"
