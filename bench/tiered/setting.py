@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from confluent_kafka import Producer
 
@@ -16,6 +16,7 @@ from cli.bench.producing import Deliveries
 from partitions.client import Client
 from partitions.client.sockets import Sockets, run
 from partitions.tools.admin.tiering.states import rows_with_tiers
+from partitions.tools.admin.topics import TierState
 from tests import s3_server
 from tests.s3_server import S3Server
 
@@ -57,15 +58,15 @@ def connected(cluster: Brokers) -> Iterator[Client]:
         client.close()
 
 
-def tiers(cluster: Brokers, topic: str) -> list[dict[str, Any]]:
+def tiers(cluster: Brokers, topic: str) -> list[TierState]:
     """What `topic describe` says of each partition's tiers, once all leaders tell it."""
-    found: list[dict[str, Any]] = []
+    found: list[TierState] = []
 
     def ask() -> bool:
         with connected(cluster) as client:
             rows = run(rows_with_tiers(client, [topic]))
-        found[:] = [row.get("tiers") or {} for row in rows]
-        return all(found)
+        found[:] = [state for row in rows if (state := row.get("tiers"))]
+        return len(found) == len(rows)
 
     cluster.wait_for(f"the tiers of {topic}", ask, 0.1)
     return found

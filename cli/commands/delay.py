@@ -132,7 +132,11 @@ def describe(name: str, output: str, target: Target) -> None:
     Overdue records wait although their time has passed. Records that the target has refused are
     kept, and the last 100 are named with the reasons.
     """
-    rows = [row for _, own in run(target, _states, name) for row in own]
+    rows: list[dict[str, Any]] = [
+        {**row, "target": delay_topic.target}
+        for delay_topic, own in run(target, _states, name)
+        for row in own
+    ]
     if output == "json":
         emit_json(rows)
         return
@@ -147,7 +151,7 @@ def describe(name: str, output: str, target: Target) -> None:
 
 async def _states(
     client: Client, name: str | None
-) -> list[tuple[DelayTopic, list[dict[str, Any]]]]:
+) -> list[tuple[DelayTopic, list[delays.DelayStateRow]]]:
     """Of the delay topics of `name`, or of all."""
     delay_topics = await (
         delays.all_delay_topics(client)
@@ -158,7 +162,7 @@ async def _states(
     for delay_topic in delay_topics:
         with doing(f"asking what waits in {delay_topic.name!r}", LEADERS):
             rows = await delays.states(client, delay_topic)
-        found.append((delay_topic, [row | {"target": delay_topic.target} for row in rows]))
+        found.append((delay_topic, rows))
     return found
 
 
@@ -234,8 +238,8 @@ def _list_delay_topics(output: str, target: Target) -> None:
             "room": delay_topic.name,
             "target": delay_topic.target,
             "partitions": delay_topic.partitions,
+            **delays.totals(own),
         }
-        | delays.totals(own)
         for delay_topic, own in run(target, _states, None)
     ]
     columns = {"room": "DELAY TOPIC", "target": "TARGET"} | _COUNTS
@@ -455,7 +459,7 @@ def _chosen(offsets: tuple[int, ...], takes_all: bool) -> list[int]:
 
 async def _would_drop(
     client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
-) -> list[dict[str, Any]]:
+) -> list[refused_records.RefusedOutcome]:
     kept = await refused_records.offsets_in(client, delay_topic, partition)
     return refused_records.rows_of(
         delay_topic, partition, offsets, dict.fromkeys(kept, "would be dropped")
@@ -463,7 +467,9 @@ async def _would_drop(
 
 
 def _decide(
-    action: Callable[[Client, str, int, Sequence[int]], Awaitable[list[dict[str, Any]]]],
+    action: Callable[
+        [Client, str, int, Sequence[int]], Awaitable[list[refused_records.RefusedOutcome]]
+    ],
     name: str,
     partition: int | None,
     offsets: list[int],
@@ -471,7 +477,7 @@ def _decide(
     target: Target,
 ) -> None:
     """Apply an action to the refused records at these offsets, or to all if there are none."""
-    rows: list[dict[str, Any]] = []
+    rows: list[refused_records.RefusedOutcome] = []
 
     async def work(client: Client) -> None:
         for delay_topic, number in await _topic_partitions(

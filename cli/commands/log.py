@@ -6,7 +6,7 @@ import sys
 import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -21,6 +21,7 @@ from partitions.tools.errors import PreconditionFailed
 
 if TYPE_CHECKING:
     from cli.offline.dump.lines import Line
+    from partitions.tools.admin.log_dirs import LogDirRow
 
 _BROKERS = {
     "id": "BROKER",
@@ -83,7 +84,7 @@ def dirs(
         ctx.exit(ExitCode.FAILED)
 
 
-def _emit_tables(rows: list[dict[str, Any]], partitions: bool) -> None:
+def _emit_tables(rows: list[LogDirRow], partitions: bool) -> None:
     emit_rows("table", rows, _BROKERS)
     if partitions:
         echo()

@@ -78,7 +78,7 @@ def list_quotas(entity: Entity, output: str, target: Target) -> None:
     """Show quotas. Without options: all of them."""
     from partitions.tools.admin.connecting import run
 
-    rows = run(target, describe, entity)
+    rows: list[dict[str, Any]] = [{**row} for row in run(target, describe, entity)]
     if output == "table":
         rows = [{**row, **{kind: _shown(row[kind]) for kind in KINDS}} for row in rows]
     emit_rows(output, rows, {**COLUMNS, "text": "LIMIT"})

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -25,7 +25,7 @@ from partitions.tools.errors import Failed, Invalid, NotFound, TimedOut, Unavail
 
 if TYPE_CHECKING:
     from metadata.cluster.decisions.balance import TopicAndPartition
-    from partitions.tools.admin.reassignments.moving import Layout
+    from partitions.tools.admin.reassignments.moving import Layout, MovingRow
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -332,7 +332,7 @@ def _finish(
         )
 
 
-def _show_left(left: set[TopicAndPartition], target: Target, output: str) -> list[dict[str, Any]]:
+def _show_left(left: set[TopicAndPartition], target: Target, output: str) -> list[MovingRow]:
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import moving
 

@@ -12,7 +12,7 @@ from partitions.client import Client, ClientError, Failure
 from partitions.tools.admin import connecting, log_dirs, quorum
 from partitions.tools.admin.broker_views import Found, View
 from partitions.tools.admin.cluster_description import describe
-from partitions.tools.admin.configs import BROKER, TOPIC, given
+from partitions.tools.admin.configs import BROKER, TOPIC, SettingValue, given
 from partitions.tools.admin.error_codes import code_name
 from raftlog.addresses import Address, join
 
@@ -119,7 +119,7 @@ async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> di
     }
 
 
-async def _settings(asked: QueriedBroker, client: Client, address: Address) -> list[dict[str, Any]]:
+async def _settings(asked: QueriedBroker, client: Client, address: Address) -> list[SettingValue]:
     """The broker's settings that are not defaults."""
     if asked.node is None:
         raise ClientError("it does not say which broker it is", Failure.NO_RESPONSE)
@@ -129,10 +129,10 @@ async def _settings(asked: QueriedBroker, client: Client, address: Address) -> l
 
 async def _topic_settings(
     asked: QueriedBroker, client: Client, address: Address
-) -> dict[str, list[dict[str, Any]]]:
+) -> dict[str, list[SettingValue]]:
     """Settings that are not defaults, by topic; topics without any are left out."""
     names = sorted(topic.name or "" for topic in asked.view.topics)[:TOPICS_MAX]
-    found: dict[str, list[dict[str, Any]]] = {}
+    found: dict[str, list[SettingValue]] = {}
     deadline_s = client.network.now_s() + client.timeout_s
     for first in range(0, len(names), TOPICS_PER_REQUEST):
         if client.network.now_s() > deadline_s:
@@ -142,11 +142,11 @@ async def _topic_settings(
     return found
 
 
-def _hidden(row: dict[str, Any]) -> dict[str, Any]:
+def _hidden(row: SettingValue) -> SettingValue:
     return {**row, "value": redaction.value_of(row["name"], row["value"])}
 
 
-async def _log_dirs(asked: QueriedBroker, client: Client, address: Address) -> dict[str, Any]:
+async def _log_dirs(asked: QueriedBroker, client: Client, address: Address) -> log_dirs.LogDirRow:
     answer = await log_dirs.ask(client, address)
     return log_dirs.row(-1 if asked.node is None else asked.node, asked.address, answer, set())
 

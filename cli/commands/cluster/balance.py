@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -11,6 +11,9 @@ from cli.input.values import Seconds
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from partitions.tools.errors import TimedOut
+
+if TYPE_CHECKING:
+    from partitions.tools.admin.reassignments.balance import BalanceSummary, BrokerChange
 
 
 @click.command(epilog="Example: quorate cluster balance --sample 10 --dry-run")
@@ -62,7 +65,7 @@ def balance(
         )
 
 
-def _emit_plan(document: dict[str, Any], *, with_traffic: bool) -> None:
+def _emit_plan(document: BalanceSummary, *, with_traffic: bool) -> None:
     columns = {"replicas": "REPLICAS", "leaders": "LEADERS", "bytes": "BYTES"}
     if with_traffic:
         columns["traffic"] = "BYTES/S"
@@ -72,10 +75,9 @@ def _emit_plan(document: dict[str, Any], *, with_traffic: bool) -> None:
     ]
     emit_rows("table", rows, {"id": "BROKER", **columns})
     echo()
-    totals = ("partitions_to_change", "replicas_to_copy", "bytes_to_copy")
-    emit_record("table", {key: document[key] for key in totals})
+    emit_record("table", {key: total for key, total in document.items() if isinstance(total, int)})
 
 
-def _change(broker: dict[str, Any], key: str) -> str:
+def _change(broker: BrokerChange, key: str) -> str:
     before, after = broker["before"][key], broker["after"][key]
     return str(before) if before == after else f"{before} -> {after}"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -16,6 +16,11 @@ from cli.input.former_spellings import former_name
 from cli.shared_options import Target, dry_run_option, output_option, target_options, wait_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from partitions.tools.errors import AuthenticationFailed, Denied, Failed, Invalid, error_fields
+
+if TYPE_CHECKING:
+    from partitions.tools.admin.health import ClusterStatus
+    from partitions.tools.admin.quorum import QuorumStatus
+    from partitions.tools.admin.store import StoreStatus
 
 SOME_PARTITIONS = 20
 SETTLE_S = 2.0
@@ -85,7 +90,7 @@ def health(ctx: click.Context, output: str, target: Target) -> None:
     try:
         summary = _summary(target)
         word, reasons, store = verdict(summary), summary["reasons"], summary["store"]
-        notes = {key: summary[key] for key in notes}
+        notes = {"warnings": summary["warnings"], "unchecked": summary["unchecked"]}
         code = {OK: ExitCode.OK, DEGRADED: ExitCode.FAILED}.get(word, ExitCode.UNAVAILABLE)
     except Invalid:
         raise
@@ -193,7 +198,7 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
         echo(f"the cluster is at feature level {found.highest} now, before {found.present}")
 
 
-def _summary(target: Target) -> dict[str, Any]:
+def _summary(target: Target) -> ClusterStatus:
     """What all brokers say. Fails if none responds."""
     from partitions.tools.admin.broker_views import ask_brokers, require_view
     from partitions.tools.admin.connecting import complete, connected
@@ -220,7 +225,7 @@ def _emit_warnings(warnings: list[str]) -> None:
         note(f"quorate: warning: {warning}")
 
 
-def _emit_quorum(found: dict[str, Any]) -> None:
+def _emit_quorum(found: QuorumStatus) -> None:
     emit_record("table", {key: value for key, value in found.items() if key != "members"})
     echo()
     columns = {
@@ -235,7 +240,7 @@ def _emit_quorum(found: dict[str, Any]) -> None:
     emit_rows("table", found["members"], columns)
 
 
-def _store_text(store: dict[str, Any]) -> str:
+def _store_text(store: StoreStatus) -> str:
     from partitions.tools.admin.store import listed
 
     leader = "no leader" if store["leader"] is None else f"leader {store['leader']}"
@@ -243,13 +248,13 @@ def _store_text(store: dict[str, Any]) -> str:
     return ", ".join([leader, *roles])
 
 
-def _emit_table(summary: dict[str, Any]) -> None:
+def _emit_table(summary: ClusterStatus) -> None:
     from metadata.input.partition_names import not_described, some_of
     from partitions.tools.admin.health import UNSUPPORTED
 
-    apart = ("brokers", "reasons", "warnings", "unchecked", "behind")
+    apart = ("brokers", "reasons", "warnings", "unchecked", "behind", "feature_level", "store")
     record = {key: value for key, value in summary.items() if key not in apart}
-    levels, store = record.pop("feature_level"), record.pop("store")
+    levels, store = summary["feature_level"], summary["store"]
     if store is not None:
         record["store"] = _store_text(store)
     if levels is not None and levels["present"] < levels["highest"]:

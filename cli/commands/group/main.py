@@ -24,6 +24,7 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin import groups
 from partitions.tools.admin.connecting import doing, failed_of, failure, retold, run
 from partitions.tools.admin.error_codes import code_name, type_of
+from partitions.tools.admin.group_rows import GroupDescription, MemberRow, SubtopologyRow
 from partitions.tools.admin.topic_partitions import PartitionSelection, why_unlisted
 from partitions.tools.errors import (
     Denied,
@@ -191,7 +192,7 @@ def describe(
 
 async def _described(
     client: Client, names: tuple[str, ...], all_groups: bool
-) -> tuple[list[dict[str, Any]], list[Failed]]:
+) -> tuple[list[GroupDescription], list[Failed]]:
     found, failures = [], []
     for name in await selected(client, names, all_groups):
         try:
@@ -201,7 +202,7 @@ async def _described(
     return found, failures
 
 
-def _emit(document: dict[str, Any], members: bool) -> None:
+def _emit(document: GroupDescription, members: bool) -> None:
     record = {key: value for key, value in document.items() if not isinstance(value, list)}
     del record["error_kind"], record["hidden_partitions"]
     emit_record("table", {**record, "members": len(document["members"])})
@@ -213,22 +214,22 @@ def _emit(document: dict[str, Any], members: bool) -> None:
         rows = [_assigned(row) for row in document["members"]]
         emit_rows("table", rows, _WORKERS if document["type"] == Kind.STREAMS else _MEMBERS)
     echo()
-    if document["type"] == Kind.STREAMS:
+    if "topology" in document:
         emit_rows("table", [_short(part) for part in document["topology"]], _TOPOLOGY)
         echo()
 
 
-def _assigned(row: dict[str, Any]) -> dict[str, Any]:
+def _assigned(row: MemberRow) -> dict[str, Any]:
     """The member, with texts in place of numbers by topic or subtopology."""
     texts = {
         key: " ".join(f"{name}:{','.join(map(str, n))}" for name, n in value.items()) or None
         for key, value in row.items()
         if isinstance(value, dict)
     }
-    return row | texts
+    return {**row, **texts}
 
 
-def _short(part: dict[str, Any]) -> dict[str, Any]:
+def _short(part: SubtopologyRow) -> dict[str, Any]:
     return {
         "subtopology": part["subtopology"],
         "sources": part["source_topics"] + part["repartition_sources"],

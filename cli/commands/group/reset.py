@@ -5,7 +5,6 @@ from __future__ import annotations
 import time
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
 
 import click
 
@@ -22,6 +21,7 @@ from metadata.input.partition_names import some_of
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups.resets import Goal
 from partitions.tools.admin.connecting import doing, run
+from partitions.tools.admin.group_rows import ResetRow
 from partitions.tools.admin.groups import COORDINATOR, Plan, reset
 from partitions.tools.admin.topic_partitions import PartitionSelection
 from partitions.tools.errors import Denied, Failed, Incomplete, Invalid, TimedOut, common_type
@@ -168,7 +168,7 @@ async def _reset_all(
     output: str,
     several: bool,
 ) -> None:
-    rows: list[dict[str, Any]] = []
+    rows: list[ResetRow] = []
     failures: list[Failed] = []
     for group, goal in plans.items():
         try:
@@ -204,7 +204,7 @@ async def _reset_all(
         raise Incomplete([*failures, kind(f"{count} of {len(plans)} groups failed")])
 
 
-async def _note_uncommitted(client: Client, rows: list[dict[str, Any]]) -> None:
+async def _note_uncommitted(client: Client, rows: list[ResetRow]) -> None:
     """As in Kafka's tool, --all-topics leaves out partitions without a commit. Their lag stays."""
     moved: dict[str, set[tuple[str, int]]] = {}
     for row in rows:
@@ -224,9 +224,9 @@ async def _note_uncommitted(client: Client, rows: list[dict[str, Any]]) -> None:
             )
 
 
-def _emit(rows: list[dict[str, Any]], output: str, several: bool) -> None:
+def _emit(rows: list[ResetRow], output: str, several: bool) -> None:
     if output != "csv":
-        more = {key: key.upper() for key in ("remark", "error") if any(row[key] for row in rows)}
+        more = {key: key.upper() for key in ("remark", "error") if any(x.get(key) for x in rows)}
         emit_rows(output, rows, ({"group": "GROUP"} if several else {}) | _COLUMNS | more)
         return
     for row in rows:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Any
 
 import click
 
@@ -34,7 +33,7 @@ from partitions.tools.admin.queues.settings import (
     all_pauses_ms,
     of_workers,
 )
-from partitions.tools.admin.queues.stats import settings_of
+from partitions.tools.admin.queues.stats import QueueStats, settings_of
 from partitions.tools.admin.queues.stats import stats as stats_of
 from partitions.tools.errors import AlreadyExists, Failed, Invalid
 from partitions.tools.words import duration
@@ -154,7 +153,7 @@ async def _warn_of_retention(client: Client, topic: str, group: str) -> None:
     except Failed:
         # The settings are changed already, and the user may lack the permission to read them.
         return
-    values = {row["name"]: row["value"] for row in rows}
+    values = {row["name"]: row["value"] for row in rows if row["value"] is not None}
     kept_ms, paused_ms = int(values["retention.ms"]), all_pauses_ms(values)
     if "delete" in values["cleanup.policy"] and 0 <= kept_ms < paused_ms:
         note(
@@ -271,7 +270,7 @@ def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
             note(f"quorate: partition {each['partition']} of {row['queue']}: {each['reason']}")
 
 
-async def _rows(client: Client, names: tuple[str, ...]) -> list[dict[str, Any]]:
+async def _rows(client: Client, names: tuple[str, ...]) -> list[QueueStats]:
     queues, rows = [await find_queue(client, name) for name in names], []
     queues = queues or await all_queues(client, await require_queue(client))
     delay_topics = await delays.all_delay_topics(client, [each.topic for each in queues])

@@ -186,7 +186,9 @@ class DeliveriesMax:
 
     def _read(self) -> int:
         settings = run(self._target, settings_of, self._group)
-        return int(settings["share.delivery.count.limit"]["value"])
+        limit = settings["share.delivery.count.limit"]["value"]
+        assert limit is not None  # Only a secret has no value.
+        return int(limit)
 
     def ask(self) -> int:
         """The last known number if no broker answers."""

@@ -31,6 +31,7 @@ from partitions.tools.words import size
 if TYPE_CHECKING:
     from partitions.client import Client, ClientError
     from partitions.errors import ErrorCode
+    from partitions.tools.admin.topics import PartitionRow
 
 TIER_COLUMNS = {
     "local_start": "LOCAL FROM",
@@ -176,7 +177,7 @@ def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target)
     from partitions.tools.admin.tiering.states import rows_with_tiers
     from partitions.tools.admin.topics import add_offsets, add_settings, add_sizes
 
-    async def described(client: Client) -> list[dict[str, Any]]:
+    async def described(client: Client) -> list[PartitionRow]:
         rows = await rows_with_tiers(client, names)
         await add_sizes(client, rows)
         await add_settings(client, rows)
@@ -204,8 +205,8 @@ def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target)
         raise Incomplete(failures)
 
 
-def _emit_tables(rows: list[dict[str, Any]], columns: dict[str, str]) -> None:
-    shown = [row | {"size": None if row["bytes"] is None else size(row["bytes"])} for row in rows]
+def _emit_tables(rows: list[PartitionRow], columns: dict[str, str]) -> None:
+    shown = [{**row, "size": None if row["bytes"] is None else size(row["bytes"])} for row in rows]
     if not all("tiers" in row for row in rows):  # LOCAL is the size of the others
         columns = columns | {"size": "SIZE"}
     if any("tiers" in row for row in rows):
@@ -231,14 +232,16 @@ def _emit_tables(rows: list[dict[str, Any]], columns: dict[str, str]) -> None:
         note(f"quorate: settings are not shown: {why}")
 
 
-def _delays_of_uploads(rows: list[dict[str, Any]]) -> list[str]:
+def _delays_of_uploads(rows: list[PartitionRow]) -> list[str]:
     """A sentence for each cause, about its first partition."""
     found: dict[str, str] = {}
     for row in rows:
-        tiers, name = row.get("tiers") or {}, f"{row['topic']} {row['partition']}"
-        if problem := tiers.get("problem"):
+        if not (tiers := row.get("tiers")):
+            continue
+        name = f"{row['topic']} {row['partition']}"
+        if problem := tiers["problem"]:
             found.setdefault(problem, f"tiered storage fails for {name}: {problem}")
-        if (offset := tiers.get("open_transaction")) is not None:
+        if (offset := tiers["open_transaction"]) is not None:
             text = f"uploads of {name} wait for the transaction that is open since offset {offset}"
             found.setdefault("", f"{text}; see `quorate txn list`")
     return [*found.values()]

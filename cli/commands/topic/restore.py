@@ -15,7 +15,7 @@ from partitions.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:
     from partitions.client import Client
-    from partitions.tools.admin.tiering.states import State
+    from partitions.tools.admin.topics import TierState
 
 LIST_COLUMNS = {
     "topic": "TOPIC",
@@ -150,7 +150,7 @@ async def bring_back(
         offsets = restoring.offsets_of(topic)
         new = name, replication_factor, given
         await restoring.create(client, topic, *new, validate_only=wait_s is None)
-    known: dict[int, State] = {}
+    known: dict[int, TierState] = {}
     failure = None
     if wait_s is not None:
         known, failure = await restoring.wait(client, name, offsets, wait_s)

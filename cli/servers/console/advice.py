@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from cli.servers.console.health import DOWN, Health
 from metadata.input.text import shell_word
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.health import DEGRADED, OK, UNAVAILABLE
+from partitions.tools.admin.health import DEGRADED, OK, UNAVAILABLE, ClusterStatus
 from partitions.tools.words import counted, sentence
 
 TITLES = {OK: "Healthy", DEGRADED: "Degraded", UNAVAILABLE: "Partly unavailable", DOWN: "Down"}
@@ -29,13 +29,15 @@ class Status:
 def status(health: Health, servers: str) -> Status:
     """`servers` is the value of `--bootstrap`."""
     text, advice, command = _worst(health)
-    reasons = health.summary.get("reasons") or [f"{a}: {told(e)}" for a, e in health.errors.items()]
+    summary = health.summary
+    reasons = summary["reasons"] if summary else []
+    reasons = reasons or [f"{a}: {told(e)}" for a, e in health.errors.items()]
     verdict = health.verdict
     if health.slow and verdict == OK:
         verdict, text = DEGRADED, f"Waiting for a response from {', '.join(map(str, health.slow))}."
     if command.startswith("quorate cluster"):
         command += f" -b {shell_word(servers)}"
-    warnings = [f"warning: {each}" for each in health.summary.get("warnings", ())]
+    warnings = [f"warning: {each}" for each in summary["warnings"]] if summary else []
     listed = tuple(map(sentence, [*([] if health.verdict == OK else reasons), *warnings]))
     return Status(verdict, TITLES[verdict], text, advice, command, listed)
 
@@ -51,7 +53,7 @@ def _worst(health: Health) -> tuple[str, str, str]:
         serve = "The broker serves" if up == 1 else f"All {up} brokers serve"
         return f"{serve}, and every partition has a leader and all its replicas.", "", ""
     down = [row["id"] for row in summary["brokers"] if row["reason"] and row["id"] is not None]
-    effect = _effect(health)
+    effect = _effect(health.verdict, summary)
     if not down:
         text = sentence(f"{summary['reasons'][0]}; {effect}")
         return text, "If this does not pass, look at the details:", "quorate cluster status"
@@ -63,15 +65,14 @@ def _worst(health: Health) -> tuple[str, str, str]:
     return f"{who} down; {effect}.", advice, "quorate broker start --config broker.toml"
 
 
-def _effect(health: Health) -> str:
-    summary = health.summary
-    if health.verdict == DEGRADED:
+def _effect(verdict: str, summary: ClusterStatus) -> str:
+    if verdict == DEGRADED:
         return "everything can still be read and written"
     if summary["leaderless"]:
         return f"{counted(len(summary['leaderless']), 'partition')} cannot be read or written"
     if summary["controller"] is None:
         return "without a controller, nothing can be created or changed"
-    if summary.get("outages"):
+    if summary["outages"]:
         return "some requests of clients fail"
     return "the store has no leader"
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from copy import copy
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any, Final
+from typing import Final
 
 import trio
 
@@ -22,6 +22,7 @@ from partitions.client import Address, Client, ClientError, Failure
 from partitions.errors import ErrorCode
 from partitions.tools.admin import broker_views, cluster_description, health
 from partitions.tools.admin.broker_views import View
+from partitions.tools.admin.health import BrokerStatus, ClusterStatus
 
 Partition = wire.metadata.MetadataResponsePartition
 
@@ -38,8 +39,8 @@ class Health:
     """What the brokers have last said."""
 
     verdict: str
-    summary: dict[str, Any]
-    """As `quorate cluster status` has it; empty while no broker responds."""
+    summary: ClusterStatus | None
+    """As `quorate cluster status` has it; None while no broker responds."""
     views: tuple[View, ...]
     errors: dict[Address, ClientError]
     addresses: dict[int, Address]
@@ -53,10 +54,15 @@ class Health:
         """False for Apache Kafka."""
         return any(map(health.is_quorate, self.views))
 
+    @property
+    def brokers(self) -> list[BrokerStatus]:
+        """The rows of the summary; there are none while no broker responds."""
+        return self.summary["brokers"] if self.summary else []
+
     def corrected(self, topic: str, parts: Iterable[Partition]) -> list[Partition]:
         """A broker's word about partitions, with what it cannot know: without a controller it names
         leaders that have lost their majority, and only leaders know who is behind."""
-        if not self.summary.get("leaderless") and not self.summary.get("behind"):
+        if not self.summary or not (self.summary["leaderless"] or self.summary["behind"]):
             return list(parts)
         down, leaderless, behind = self._troubles
         found = []
@@ -71,7 +77,8 @@ class Health:
         return found
 
     @cached_property
-    def _troubles(self) -> tuple[set[int], set[str], dict[tuple[str, int], set[int]]]:
+    def _troubles(self) -> tuple[set[int | None], set[str], dict[tuple[str, int], set[int]]]:
+        assert self.summary is not None
         running = set(self.summary["behind"])
         lags = [lag for view in self.views for lag in view.lagging or ()]
         return (
@@ -180,7 +187,7 @@ class Watch:
     def _judge(self) -> Health:
         views, probes = self._views(), self._probes.items()
         errors = {at: p.answer for at, p in probes if isinstance(p.answer, ClientError)}
-        verdict, summary = DOWN, {}
+        verdict, summary = DOWN, None
         if views:
             listed = {address for view in views.values() for address in view.brokers.values()}
             # A broker that is not listed any more is missed by its id, or has been removed.

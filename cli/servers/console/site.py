@@ -70,6 +70,7 @@ class Site:
         async def find() -> None:
             listed = {n: at for view in health.views for n, at in view.brokers.items()}
             brokers = health.addresses | listed
+            assert health.summary is not None  # A broker has responded.
             await self.metrics.find_ports(account.reader, health.summary["cluster_id"], brokers)
 
         async def both() -> None:

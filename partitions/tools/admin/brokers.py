@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from partitions.client import ANY, Address, Client, ClientError, Failure
 from partitions.errors import ErrorCode
@@ -13,8 +13,20 @@ from partitions.tools.admin.connecting import ask, ask_each, failure
 from partitions.tools.target import step_s
 
 
-async def listed(client: Client) -> list[dict[str, Any]]:
-    """A row for each broker, by id. Where `role` is None, `unknown` has the kind of the failure."""
+class BrokerRow(TypedDict):
+    """A broker in `broker list`."""
+
+    id: int
+    address: str
+    rack: str | None
+    state: str
+    role: str | None
+    unknown: NotRequired[dict[str, str]]
+    """If `role` is None, this has the kind of the failure under that name."""
+
+
+async def listed(client: Client) -> list[BrokerRow]:
+    """A row for each broker, by id."""
     brokers = sorted((await describe(client)).brokers, key=lambda each: each.broker_id)
     limit_s = step_s(ASK_S, client.timeout_s)
     said = await ask(client, await client.locate(ANY), limit_s, quorum.describe)
@@ -25,16 +37,20 @@ async def listed(client: Client) -> list[dict[str, Any]]:
         unfenced = {node: at for node, at in addresses.items() if node not in down}
         answers = await ask_each(client, unfenced, limit_s, levels)
         down |= {node for node, answer in answers.items() if _is_silence(answer)}
-    return [
+    rows: list[BrokerRow] = [
         {
             "id": each.broker_id,
             "address": str(addresses[each.broker_id]),
             "rack": each.rack,
             "state": "down" if each.broker_id in down else "up",
-            **_role(each.broker_id, said),
+            "role": None if isinstance(said, ClientError) else _role(each.broker_id, said),
         }
         for each in brokers
     ]
+    if isinstance(said, ClientError):
+        for row in rows:
+            row["unknown"] = {"role": failure(said).kind}
+    return rows
 
 
 def _is_silence(answer: object) -> bool:
@@ -42,9 +58,7 @@ def _is_silence(answer: object) -> bool:
     return isinstance(answer, ClientError) and answer.failure in silent
 
 
-def _role(node: int, said: dict[str, Any] | ClientError) -> dict[str, Any]:
-    if isinstance(said, ClientError):
-        return {"role": None, "unknown": {"role": failure(said).kind}}
+def _role(node: int, said: quorum.QuorumStatus) -> str:
     if node == said["leader"]:
-        return {"role": "controller"}
-    return {"role": "voter" if node in quorum.voters(said) else "broker"}
+        return "controller"
+    return "voter" if node in quorum.voters(said) else "broker"

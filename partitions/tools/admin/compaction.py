@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Any
+from typing import TypedDict
 
 from metadata.input.text import hint
 from partitions import wire
@@ -33,6 +33,17 @@ _Told = Sequence[wire.describe_compaction.CompactedReplica] | str
 """A broker's replicas, or why it tells nothing."""
 
 
+class CompactionRow(TypedDict):
+    """What `quorate topic compact` prints of a `ReplicaState`."""
+
+    topic: str
+    partition: int
+    broker: int
+    dirty_ratio: float | None
+    compacted: str | None
+    error: str | None
+
+
 @dataclass
 class ReplicaState:
     """The compaction of one replica."""
@@ -57,9 +68,16 @@ class ReplicaState:
             ended = datetime.fromtimestamp(told.ended_time / 1000, UTC)
             self.compacted = ended.isoformat(timespec="seconds")
 
-    def row(self) -> dict[str, Any]:
+    def row(self) -> CompactionRow:
         """The columns of `quorate topic compact`."""
-        return {name: value for name, value in asdict(self).items() if name != "requested_ms"}
+        return {
+            "topic": self.topic,
+            "partition": self.partition,
+            "broker": self.broker,
+            "dirty_ratio": self.dirty_ratio,
+            "compacted": self.compacted,
+            "error": self.error,
+        }
 
 
 class Watch:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypedDict
 
 from partitions import wire
 from partitions.client import ANY, Address, Client, ClientError, Destination, configs
@@ -60,6 +60,24 @@ class Change(NamedTuple):
     value: str | None = None
 
 
+class SettingValue(TypedDict):
+    """A value of a setting, and where it was set. That of a secret is None."""
+
+    name: str
+    value: str | None
+    source: str
+
+
+class SettingRow(SettingValue):
+    """A setting with the value that counts, as `config list` prints it."""
+
+    type: str
+    read_only: bool
+    given: list[SettingValue]
+    """Kafka's synonyms: the values of all sources, in the order of their precedence."""
+    documentation: str | None
+
+
 def plain_value(kind: ResourceType, name: str, text: str) -> str:
     """A setting's value without units, as brokers take it. They also judge names and ranges."""
     from metadata.settings import table
@@ -76,7 +94,7 @@ def plain_value(kind: ResourceType, name: str, text: str) -> str:
         raise Failed(error.message) from error
 
 
-async def describe(client: Client, owner: Owner) -> list[dict[str, Any]]:
+async def describe(client: Client, owner: Owner) -> list[SettingRow]:
     """Every setting of `owner` with value, source, type, documentation and synonyms."""
     with doing(f"describing {owner}", takes="a broker that serves clients"):
         to = await _address(client, owner) if owner.is_one_broker else ANY
@@ -86,7 +104,7 @@ async def describe(client: Client, owner: Owner) -> list[dict[str, Any]]:
 
 async def given(
     client: Client, kind: ResourceType, names: Iterable[str], to: Destination
-) -> dict[str, list[dict[str, Any]]]:
+) -> dict[str, list[SettingValue]]:
     """Settings that are not defaults, of several owners at once: rows of name, value and source.
 
     Secret values are None. A topic that was deleted in the meantime has none.
@@ -94,7 +112,7 @@ async def given(
     gone = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     return {
         name: [
-            {key: row[key] for key in ("name", "value", "source")}
+            {"name": row["name"], "value": row["value"], "source": row["source"]}
             for row in map(_row, entries.values())
             if row["source"] != "default"
         ]
@@ -118,7 +136,7 @@ async def alter(
             await configs.edit(client, owner.kind, edits, to, validate_only=validate_only)
 
 
-def _row(entry: wire.describe_configs.DescribeConfigsResourceResult) -> dict[str, Any]:
+def _row(entry: wire.describe_configs.DescribeConfigsResourceResult) -> SettingRow:
     return {
         "name": entry.name,
         "value": entry.value,

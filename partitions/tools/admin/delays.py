@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple, TypedDict
 
 from metadata.input.text import hint
 from metadata.settings.delays import DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
@@ -48,6 +48,32 @@ class Waiting(NamedTuple):
     key: bytes | None
     value: bytes | None
     headers: list[tuple[bytes, bytes | None]]
+
+
+class RefusalRow(TypedDict):
+    """A record that the target has refused."""
+
+    offset: int
+    due_ms: int
+    reason: str
+
+
+class DelayTotals(TypedDict):
+    """What waits in some partitions of delay topics."""
+
+    waiting: int
+    overdue: int
+    refused: int
+    next_due_ms: int | None
+    problem: str | None
+
+
+class DelayStateRow(DelayTotals):
+    """What waits in one partition."""
+
+    room: str
+    partition: int
+    latest_refused: list[RefusalRow]
 
 
 async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[DelayTopic]:
@@ -175,7 +201,7 @@ def require_bound(delay_topic: DelayTopic) -> None:
         )
 
 
-async def states(client: Client, delay_topic: DelayTopic) -> list[dict[str, Any]]:
+async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]:
     """A row for each partition."""
     asked = {n: delays.describe(client, delay_topic.name, n) for n in range(delay_topic.partitions)}
     return [
@@ -196,11 +222,13 @@ async def states(client: Client, delay_topic: DelayTopic) -> list[dict[str, Any]
     ]
 
 
-def totals(rows: Sequence[dict[str, Any]]) -> dict[str, Any]:
+def totals(rows: Sequence[DelayTotals]) -> DelayTotals:
     """The sum of some rows of `states`."""
     times = [row["next_due_ms"] for row in rows if row["next_due_ms"] is not None]
     return {
-        **{name: sum(row[name] for row in rows) for name in ("waiting", "overdue", "refused")},
+        "waiting": sum(row["waiting"] for row in rows),
+        "overdue": sum(row["overdue"] for row in rows),
+        "refused": sum(row["refused"] for row in rows),
         "next_due_ms": min(times, default=None),
         "problem": next((row["problem"] for row in rows if row["problem"]), None),
     }

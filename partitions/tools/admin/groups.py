@@ -3,25 +3,38 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from typing import Any
 
 from metadata.input.text import hint
 from partitions import wire
 from partitions.client import NO_RETRY, Client, ClientError, Leader, TopicPartition, by_topic
 from partitions.client.groups import descriptions, resets
 from partitions.client.groups.descriptions import Group, Kind, Listed, Member, sources_of
-from partitions.client.groups.progress import Progress, positions, progress, progress_of_all
+from partitions.client.groups.progress import (
+    PartitionProgress,
+    Progress,
+    positions,
+    progress,
+    progress_of_all,
+)
 from partitions.client.groups.resets import Goal, Move
 from partitions.client.sockets import Sockets
 from partitions.errors import ErrorCode
 from partitions.tools.admin.broker_metrics import admin_ports, samples
 from partitions.tools.admin.connecting import doing, failure, silent, told
 from partitions.tools.admin.error_codes import code_name, type_of
+from partitions.tools.admin.group_rows import (
+    GroupDescription,
+    GroupProgress,
+    MemberRow,
+    OffsetRow,
+    ResetRow,
+    StreamsGroupDescription,
+    SubtopologyRow,
+)
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, offsets_failure
 from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
 from partitions.tools.target import step_s
 
-Document = dict[str, Any]
 Plan = Goal | Mapping[TopicPartition, Goal]
 """For all partitions of a group, or for each."""
 
@@ -60,25 +73,25 @@ async def lags(client: Client, listed: Sequence[Listed]) -> dict[str, int | Fail
     return found
 
 
-async def describe(client: Client, name: str, *, with_locks: bool = True) -> Document:
+async def describe(client: Client, name: str, *, with_locks: bool = True) -> GroupDescription:
     """The whole of one group of any kind; fails when it does not exist.
 
-    `failures` has the partitions whose end offset is unknown, with the reasons, and `error_kind` is
-    their kind. `with_locks`: ask the admin ports for a share group's locked records, which blocks.
+    `with_locks`: ask the admin ports for a share group's locked records, which blocks.
     """
     with doing(f"describing group {name!r}", COORDINATOR, down=TimedOut):
         group = await descriptions.describe(client, name)
         if group is None:
             raise NoSuchGroup(f"no such group: {name}", "`quorate group list` lists the groups")
-        head = {"group": name, "type": group.kind.value, "state": group.state}
         if group.streams is not None:
-            return head | await _of_streams(client, group, group.streams)
+            return await _of_streams(client, name, group, group.streams)
         found = await progress(client, group)
         offsets = _offset_rows(group, found)
         if group.kind is Kind.SHARE:
             offsets = await _share_rows(client, group, found, with_locks)
         return {
-            **head,
+            "group": name,
+            "type": group.kind.value,
+            "state": group.state,
             "assignor": group.assignor or None,
             "coordinator": group.coordinator,
             **_progress(found, offsets),
@@ -86,7 +99,7 @@ async def describe(client: Client, name: str, *, with_locks: bool = True) -> Doc
         }
 
 
-def _progress(found: Progress, offsets: list[Document]) -> Document:
+def _progress(found: Progress, offsets: list[OffsetRow]) -> GroupProgress:
     failures = [offsets_failure(*each) for each in found.failures.items()]
     return {
         "lag": found.lag,
@@ -97,22 +110,32 @@ def _progress(found: Progress, offsets: list[Document]) -> Document:
     }
 
 
-def _offset_rows(group: Group, found: Progress) -> list[Document]:
-    owners = {
-        partition: {"member": member.id, "client_id": member.client_id, "host": member.host}
-        for member in group.members
-        for partition in member.assignment
-    }
-    nobody = dict.fromkeys(("member", "client_id", "host"))
+def _offset_rows(group: Group, found: Progress) -> list[OffsetRow]:
+    owners = {partition: member for member in group.members for partition in member.assignment}
     return [
-        partition._asdict()
-        | {"offset": each.offset, "end": each.end, "lag": each.lag}
-        | {**owners.get(partition, nobody), "metadata": each.metadata}
+        {
+            **_offset_row(partition, each),
+            "member": owner.id if owner else None,
+            "client_id": owner.client_id if owner else None,
+            "host": owner.host if owner else None,
+            "metadata": each.metadata,
+        }
         for partition, each in found.partitions.items()
+        for owner in [owners.get(partition)]
     ]
 
 
-def _identity(member: Member) -> Document:
+def _offset_row(partition: TopicPartition, found: PartitionProgress) -> OffsetRow:
+    return {
+        "topic": partition.topic,
+        "partition": partition.partition,
+        "offset": found.offset,
+        "end": found.end,
+        "lag": found.lag,
+    }
+
+
+def _identity(member: Member) -> MemberRow:
     return {
         "member": member.id,
         "instance_id": member.instance_id or None,
@@ -121,7 +144,7 @@ def _identity(member: Member) -> Document:
     }
 
 
-def _member_row(member: Member) -> Document:
+def _member_row(member: Member) -> MemberRow:
     assignment = by_topic(sorted(member.assignment))
     return _identity(member) | {"partitions": len(member.assignment), "assignment": assignment}
 
@@ -131,15 +154,15 @@ def _member_row(member: Member) -> Document:
 
 async def _share_rows(
     client: Client, group: Group, found: Progress, with_locks: bool
-) -> list[Document]:
-    """`locked` and `redelivered` are None if the leader's admin port does not tell them."""
+) -> list[OffsetRow]:
     asks = with_locks and group.members
     counts = await record_counts(client, group.name, found.partitions) if asks else {}
     return [
-        partition._asdict()
-        | {"offset": each.offset, "end": each.end, "lag": each.lag}
-        | {LOCKED: None if group.members else 0, REDELIVERED: None}
-        | counts.get(partition, {})
+        {
+            **_offset_row(partition, each),
+            "locked": counts.get(partition, {}).get(LOCKED, None if group.members else 0),
+            "redelivered": counts.get(partition, {}).get(REDELIVERED),
+        }
         for partition, each in found.partitions.items()
     ]
 
@@ -176,8 +199,8 @@ async def record_counts(
 
 
 async def _of_streams(
-    client: Client, group: Group, about: wire.streams_group_describe.DescribedGroup
-) -> Document:
+    client: Client, name: str, group: Group, about: wire.streams_group_describe.DescribedGroup
+) -> StreamsGroupDescription:
     """Members have tasks in place of partitions."""
     sources = {topic for part in group.subtopologies for topic in sources_of(part)}
     changelogs = {t.name for part in group.subtopologies for t in part.state_changelog_topics}
@@ -188,6 +211,9 @@ async def _of_streams(
     read = [TopicPartition(topic, n) for topic in sources for n in range(sizes.get(topic, 0))]
     found = await progress(client, group, read)
     return {
+        "group": name,
+        "type": group.kind.value,
+        "state": group.state,
         "problem": "; ".join(_problems(group, about, missing)) or None,
         "epoch": about.group_epoch,
         "assignment_epoch": about.assignment_epoch,
@@ -215,7 +241,7 @@ def _problems(
         yield f"{len(old)} of {len(about.members)} members have an old topology: restart them"
 
 
-def _subtopology_row(part: wire.streams_group_describe.Subtopology) -> Document:
+def _subtopology_row(part: wire.streams_group_describe.Subtopology) -> SubtopologyRow:
     return {
         "subtopology": part.subtopology_id,
         "source_topics": list(part.source_topics),
@@ -225,7 +251,7 @@ def _subtopology_row(part: wire.streams_group_describe.Subtopology) -> Document:
     }
 
 
-def _worker_row(member: Member, about: wire.streams_group_describe.Member) -> Document:
+def _worker_row(member: Member, about: wire.streams_group_describe.Member) -> MemberRow:
     return _identity(member) | {
         "process": about.process_id,
         "epoch": about.member_epoch,
@@ -252,7 +278,7 @@ async def reset(
     execute: bool,
     *,
     whole_topics: bool = False,
-) -> list[dict[str, Any]]:
+) -> list[ResetRow]:
     """Move the offsets of one group, or only plan it; a row for each partition.
 
     Without `wanted`, the partitions with committed offsets move, as in Kafka's tool. With
@@ -281,12 +307,18 @@ async def reset(
         if code
     }
     kinds = {at: type_of(code).kind for at, code in codes.items() if code}
-    about = {"new_group": group is None and not current, "group": name}
     return [
-        at._asdict()
-        | move._asdict()
-        | {"error": errors.get(at), "error_kind": kinds.get(at)}
-        | about
+        {
+            "topic": at.topic,
+            "partition": at.partition,
+            "old": move.old,
+            "new": move.new,
+            "remark": move.remark,
+            "error": errors.get(at),
+            "error_kind": kinds.get(at),
+            "new_group": group is None and not current,
+            "group": name,
+        }
         for at, move in moves.items()
     ]
 

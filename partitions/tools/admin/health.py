@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import TypedDict
 
 from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.cluster.racks import has_majority_in_one_rack
@@ -14,6 +14,7 @@ from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
 from partitions.tools.admin import store
 from partitions.tools.admin.broker_views import TELLS_LAG, TELLS_OUTAGES, Found, View
 from partitions.tools.admin.connecting import told
+from partitions.tools.admin.store import StoreStatus
 from raftlog.addresses import Address
 
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
@@ -29,22 +30,68 @@ OUT_OF_SERVICE = (
 )
 
 
-def verdict(summary: Mapping[str, Any]) -> str:
+class BrokerStatus(TypedDict):
+    """A broker in `cluster status`. A silent address that no broker has gets a row without id."""
+
+    id: int | None
+    address: str | None
+    reachable: bool
+    reason: str | None
+    """Why clients cannot use it."""
+    controller: bool
+    names_controller: int | None
+    draining: bool | None
+    leads: int | None
+    replicas: int | None
+
+
+class Unchecked(TypedDict):
+    """A check that was not made; `cause` is DENIED or UNSUPPORTED."""
+
+    cause: str
+    text: str
+
+
+class ClusterStatus(TypedDict):
+    """What `cluster status` prints as JSON. Partitions are named `TOPIC-NUMBER`."""
+
+    cluster_id: str | None
+    controller: int | None
+    healthy: bool
+    reasons: list[str]
+    outages: list[str]
+    """The reasons for which clients fail although their partitions have leaders."""
+    warnings: list[str]
+    unchecked: list[Unchecked]
+    voters: list[int] | None
+    feature_level: dict[str, int] | None
+    topics: int
+    hidden_topics: int
+    partitions: int
+    leaderless: list[str]
+    under_replicated: list[str]
+    behind: list[int]
+    """The running brokers that have not caught up."""
+    brokers: list[BrokerStatus]
+    store: StoreStatus | None
+
+
+def verdict(summary: ClusterStatus) -> str:
     """One word for a summary.
 
     unavailable: something does not work, for example writes to one partition, groups, or new
     topics. degraded: everything works, but a broker, a disk or a replica is missing or behind, the
     object store fails, or a broker has lately contained an exception.
     """
-    store_is_down = summary.get("store") and summary["store"]["leader"] is None
-    is_denied = any(each["cause"] == DENIED for each in summary.get("unchecked", ()))
-    fails_clients = summary["leaderless"] or summary.get("outages")
+    store_is_down = summary["store"] is not None and summary["store"]["leader"] is None
+    is_denied = any(each["cause"] == DENIED for each in summary["unchecked"])
+    fails_clients = summary["leaderless"] or summary["outages"]
     if (summary["controller"] is None and not is_denied) or fails_clients or store_is_down:
         return UNAVAILABLE
     return OK if summary["healthy"] else DEGRADED
 
 
-def summarize(found: Found) -> dict[str, Any]:
+def summarize(found: Found) -> ClusterStatus:
     """The document of `cluster status`, from at least one view. `reasons` is empty when healthy.
 
     Topics and partitions are as the controller sees them, or else the first broker that answered.
@@ -64,8 +111,8 @@ def summarize(found: Found) -> dict[str, Any]:
     rows += [_unknown(address) for address in _nobodys(found, brokers, gone)]
     leaderless = _leaderless(main, rows, partitions)
     for row in rows:
-        if row["id"] in misdirected:
-            row.update(reachable=False, reason=misdirected[row["id"]])
+        if row["id"] is not None and row["id"] in misdirected:
+            row["reachable"], row["reason"] = False, misdirected[row["id"]]
     outages = _outages(views, rows, partitions, set(leaderless))
     missing = _incomplete(views, partitions)
     behind = _behind(views, partitions)
@@ -124,7 +171,7 @@ def is_quorate(view: View) -> bool:
     return bool(view.levels) or view.draining is not None
 
 
-def _leaderless(main: View, rows: list[dict[str, Any]], partitions: Partitions) -> list[str]:
+def _leaderless(main: View, rows: list[BrokerStatus], partitions: Partitions) -> list[str]:
     """Without a controller, brokers go on naming the last leaders of partitions that have lost
     their majority."""
     is_outdated = is_quorate(main) and main.controller not in {row["id"] for row in rows} - {None}
@@ -150,7 +197,7 @@ def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, View]) -> d
 
 def _outages(
     views: Mapping[int, View],
-    rows: list[dict[str, Any]],
+    rows: list[BrokerStatus],
     partitions: Partitions,
     leaderless: set[str],
 ) -> list[str]:
@@ -201,7 +248,7 @@ def _groups(groups: list[tuple[str, int]]) -> str:
     return " and ".join([*partitions, *quorums])
 
 
-def _unchecked(main: View, views: Mapping[int, View]) -> list[dict[str, str]]:
+def _unchecked(main: View, views: Mapping[int, View]) -> list[Unchecked]:
     """What is unknown, which does not count as missing."""
     if main.is_denied:
         text = (
@@ -209,7 +256,7 @@ def _unchecked(main: View, views: Mapping[int, View]) -> list[dict[str, str]]:
             "lacks DESCRIBE on the cluster"
         )
         return [{"cause": DENIED, "text": text}]
-    found = []
+    found: list[Unchecked] = []
     for level, what in (
         (TELLS_LAG, "the lag of replicas"),
         (TELLS_OUTAGES, "the free space for writes"),
@@ -267,7 +314,7 @@ def _most_reliable(views: Mapping[int, View], found: Found) -> View:
 
 def _row(
     node: int, address: Address, found: Found, main: View, partitions: Partitions
-) -> dict[str, Any]:
+) -> BrokerStatus:
     answer = found.get(address)
     view = answer if isinstance(answer, View) else None
     reason = f"down or unreachable, {told(answer)}" if isinstance(answer, ClientError) else None
@@ -294,7 +341,7 @@ def _gone(
     return sorted(holders.union(voters or ()) - set(brokers))
 
 
-def _absent(node: int, partitions: Partitions) -> dict[str, Any]:
+def _absent(node: int, partitions: Partitions) -> BrokerStatus:
     replicas = sum(node in p.replica_nodes for _, p in partitions)
     return {
         **_unknown(None),
@@ -312,7 +359,7 @@ def _nobodys(found: Found, brokers: Mapping[int, Address], gone: list[int]) -> l
     return [each for each in silent if each not in known]
 
 
-def _unknown(address: Address | None) -> dict[str, Any]:
+def _unknown(address: Address | None) -> BrokerStatus:
     return {
         "id": None,
         "address": None if address is None else str(address),
@@ -326,7 +373,7 @@ def _unknown(address: Address | None) -> dict[str, Any]:
     }
 
 
-def _name(row: Mapping[str, Any]) -> str:
+def _name(row: BrokerStatus) -> str:
     parts = [] if row["id"] is None else [f"broker {row['id']}"]
     return " at ".join([*parts, *([row["address"]] if row["address"] else [])])
 
@@ -334,7 +381,7 @@ def _name(row: Mapping[str, Any]) -> str:
 def _quorum_lost(
     main: View,
     views: Mapping[int, View],
-    rows: list[dict[str, Any]],
+    rows: list[BrokerStatus],
     voters: tuple[int, ...] | None,
 ) -> list[str]:
     if main.controller is not None or main.is_denied:
@@ -381,7 +428,7 @@ def _disagreements(views: Mapping[int, View]) -> list[str]:
     return reasons
 
 
-def _out_of_service(rows: list[dict[str, Any]], partitions: Partitions) -> list[str]:
+def _out_of_service(rows: list[BrokerStatus], partitions: Partitions) -> list[str]:
     """Running brokers with replicas that are out of service."""
     reasons = []
     for row in rows:

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable, Mapping
-from typing import Any
+from collections.abc import Container, Iterable
+from typing import TypedDict
 
 from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
@@ -21,7 +21,32 @@ from raftlog.addresses import Address
 _UNKNOWN = -1
 
 
-async def collect(client: Client, topics: Iterable[str]) -> list[dict[str, Any]]:
+class ReplicaSize(TypedDict):
+    """A replica in a broker's data directory."""
+
+    topic: str
+    partition: int
+    bytes: int
+    offline: bool
+
+
+class LogDirRow(TypedDict):
+    """The data directory of one broker. Its figures are None if the broker has not told them."""
+
+    id: int
+    address: str
+    directory: str | None
+    replicas: int | None
+    bytes: int | None
+    total_bytes: int | None
+    free_bytes: int | None
+    offline: int | None
+    partitions: list[ReplicaSize]
+    reason: str | None
+    error_kind: str | None
+
+
+async def collect(client: Client, topics: Iterable[str]) -> list[LogDirRow]:
     """One row per broker, by id; only replicas of `topics`, unless it is empty."""
     wanted, addresses = set(topics), await brokers(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
@@ -43,7 +68,7 @@ async def require_all_topics_visible(client: Client, listed: Container[str]) -> 
             )
 
 
-def without_copies(rows: Iterable[Mapping[str, Any]], topics: Iterable[str]) -> list[str]:
+def without_copies(rows: Iterable[LogDirRow], topics: Iterable[str]) -> list[str]:
     """Those of `topics` without any replica; empty unless every broker has answered."""
     rows = list(rows)
     held = {copy["topic"] for row in rows for copy in row["partitions"]}
@@ -82,24 +107,16 @@ def row(
     address: Address,
     answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError,
     wanted: set[str],
-) -> dict[str, Any]:
+) -> LogDirRow:
     """A broker's row. `reason` is the error if it did not answer, else None."""
-    silent = {"id": node, "address": str(address), "directory": None, "replicas": None}
-    silent |= {"bytes": None, "total_bytes": None, "free_bytes": None, "offline": None}
     if isinstance(answer, ClientError):
-        return {
-            **silent,
-            "partitions": [],
-            "reason": f"unreachable, {told(answer)}",
-            "error_kind": failure(answer).kind,
-        }
+        return _failed_row(node, address, f"unreachable, {told(answer)}", failure(answer).kind)
     if answer.error_code or not answer.results:
         code = answer.error_code or ErrorCode.UNKNOWN_SERVER_ERROR
-        why = {"reason": code_name(code), "error_kind": type_of(code).kind}
-        return {**silent, "partitions": [], **why}
+        return _failed_row(node, address, code_name(code), type_of(code).kind)
     results = answer.results  # a broker of Apache Kafka may have several directories
     code = next((each.error_code for each in results if each.error_code), 0)
-    partitions: list[dict[str, Any]] = [
+    partitions: list[ReplicaSize] = [
         {
             "topic": topic.name,
             "partition": part.partition_index,
@@ -123,6 +140,22 @@ def row(
         "partitions": partitions,
         "reason": code_name(code) if code else None,
         "error_kind": type_of(code).kind if code else None,
+    }
+
+
+def _failed_row(node: int, address: Address, reason: str, error_kind: str) -> LogDirRow:
+    return {
+        "id": node,
+        "address": str(address),
+        "directory": None,
+        "replicas": None,
+        "bytes": None,
+        "total_bytes": None,
+        "free_bytes": None,
+        "offline": None,
+        "partitions": [],
+        "reason": reason,
+        "error_kind": error_kind,
     }
 
 

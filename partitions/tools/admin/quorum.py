@@ -8,7 +8,7 @@ without a leader can be described too.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import TypedDict
 
 from partitions import wire
 from partitions.client import ANY, Client, ClientError, Destination
@@ -19,7 +19,29 @@ from raftlog.addresses import join
 _UNKNOWN = -1
 
 
-async def describe(client: Client, to: Destination = ANY) -> dict[str, Any]:
+class QuorumMember(TypedDict):
+    """A voter or an observer. A number is None if the leader does not know it."""
+
+    id: int
+    role: str
+    log_end: int | None
+    lag: int | None
+    heard_ms_ago: int | None
+    caught_up_ms_ago: int | None
+    address: str | None
+    directory: str
+
+
+class QuorumStatus(TypedDict):
+    """What `cluster quorum` prints as JSON."""
+
+    leader: int
+    epoch: int
+    high_watermark: int
+    members: list[QuorumMember]
+
+
+async def describe(client: Client, to: Destination = ANY) -> QuorumStatus:
     """The quorum, as one broker describes it."""
     answer = await describe_quorum(client, to)
     partitions = [part for topic in answer.topics for part in topic.partitions]
@@ -31,7 +53,7 @@ async def describe(client: Client, to: Destination = ANY) -> dict[str, Any]:
     return summarize(partitions[0], addresses(answer.nodes))
 
 
-def voters(description: Mapping[str, Any]) -> set[int]:
+def voters(description: QuorumStatus) -> set[int]:
     """The node ids of the members with a vote."""
     return {each["id"] for each in description["members"] if each["role"] != "observer"}
 
@@ -47,7 +69,7 @@ def addresses(nodes: Iterable[wire.describe_quorum.Node]) -> dict[int, str]:
 
 def summarize(
     partition: wire.describe_quorum.ResponsePartitionData, places: Mapping[int, str]
-) -> dict[str, Any]:
+) -> QuorumStatus:
     """The quorum as one document. Times and ages are both by the leader's clock."""
     leader = partition.leader_id
     unknown = wire.describe_quorum.ReplicaState(

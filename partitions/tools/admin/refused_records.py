@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple, TypedDict
 
 from partitions import wire
 from partitions.client import Client, ClientError, delays
@@ -22,6 +22,16 @@ class Kept(NamedTuple):
     record: Waiting
     reason: str
     stored_at: int
+
+
+class RefusedOutcome(TypedDict):
+    """What has become of a refused record that was retried or dropped."""
+
+    room: str
+    partition: int
+    reason: str | None
+    offset: int
+    outcome: str
 
 
 async def listed(
@@ -68,7 +78,7 @@ async def offsets_in(client: Client, delay_topic: str, partition: int) -> list[i
 
 async def retry(
     client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
-) -> list[dict[str, Any]]:
+) -> list[RefusedOutcome]:
     """Give records to the target again, and return a row for each."""
     obstacles = await delays.retry(client, delay_topic, partition, offsets)
     outcomes = {offset: STAYS if obstacle else DELIVERED for offset, obstacle in obstacles.items()}
@@ -78,7 +88,7 @@ async def retry(
 
 async def drop(
     client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
-) -> list[dict[str, Any]]:
+) -> list[RefusedOutcome]:
     """Give records up, and return a row for each."""
     dropped = await delays.drop(client, delay_topic, partition, offsets)
     return rows_of(delay_topic, partition, offsets, dict.fromkeys(dropped, DROPPED))
@@ -86,7 +96,15 @@ async def drop(
 
 def rows_of(
     delay_topic: str, partition: int, offsets: Sequence[int], outcomes: dict[int, str]
-) -> list[dict[str, Any]]:
+) -> list[RefusedOutcome]:
     """Return a row for each offset. One without an outcome is not kept."""
-    place = {"room": delay_topic, "partition": partition, "reason": None}
-    return [place | {"offset": at, "outcome": outcomes.get(at, NOT_KEPT)} for at in offsets]
+    return [
+        {
+            "room": delay_topic,
+            "partition": partition,
+            "reason": None,
+            "offset": at,
+            "outcome": outcomes.get(at, NOT_KEPT),
+        }
+        for at in offsets
+    ]

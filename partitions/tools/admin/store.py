@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple, TypedDict
 
 from partitions.client import Address, Client
 from partitions.client.cluster import STORE_TOPIC, describe_quorum
@@ -25,6 +25,14 @@ class StoreView(NamedTuple):
     """Members that this broker reaches, and whose copies are intact."""
     damage: str = ""
     """Why its own copy is out of service."""
+
+
+class StoreStatus(TypedDict):
+    """The store in `cluster status` and `cluster health`."""
+
+    leader: int | None
+    voters: list[int]
+    learners: list[int]
 
 
 async def describe(client: Client, address: Address) -> StoreView | None:
@@ -56,8 +64,8 @@ def best(views: Mapping[int, StoreView]) -> StoreView | None:
     return views[max(views, key=rank)] if views else None
 
 
-def document(view: StoreView | None) -> dict[str, Any] | None:
-    """The store in `cluster status` and `cluster health`."""
+def document(view: StoreView | None) -> StoreStatus | None:
+    """The part of a view that users are shown."""
     if view is None:
         return None
     return {"leader": view.leader, "voters": list(view.voters), "learners": list(view.learners)}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import NotRequired, TypedDict
 
 from metadata.cluster.acls import Operation
 from partitions import wire
@@ -27,12 +27,58 @@ from partitions.tools.errors import Failed, Unavailable
 from partitions.tools.target import step_s
 
 
+class TieringStop(TypedDict):
+    """Why the uploads of a partition have stopped, and which stored offsets are in the way."""
+
+    reason: str
+    start: int
+    end: int
+    id: str
+    folder: str
+
+
+class TierState(TypedDict):
+    """Both tiers of a partition. A field that an earlier release does not tell is None."""
+
+    local_start: int
+    local_bytes: int
+    remote_end: int
+    remote_bytes: int
+    remote_segments: int
+    lag_bytes: int
+    lag_segments: int
+    restoring: bool
+    problem: str | None
+    open_transaction: int | None
+    stop: TieringStop | None
+    pending_bytes: int | None
+    pending_seconds: int | None
+    bad_segments: int | None
+
+
+class PartitionRow(TypedDict):
+    """A partition. The optional fields exist once their operation has run, and are None if it has
+    failed. `unknown` then has the kind of the failure for `bytes` and `settings`."""
+
+    topic: str
+    partition: int
+    leader: int | None
+    replicas: list[int]
+    in_sync: list[int]
+    tiers: NotRequired[TierState | None]
+    bytes: NotRequired[int | None]
+    settings: NotRequired[dict[str, str | None] | None]
+    first_offset: NotRequired[int | None]
+    next_offset: NotRequired[int | None]
+    unknown: NotRequired[dict[str, str]]
+
+
 async def described(client: Client) -> dict[str, Sequence[wire.metadata.MetadataResponsePartition]]:
     """The partitions of all topics."""
     return {each.name or "": each.partitions for each in (await client.metadata()).topics}
 
 
-async def partition_rows(client: Client, names: Sequence[str]) -> list[dict[str, Any]]:
+async def partition_rows(client: Client, names: Sequence[str]) -> list[PartitionRow]:
     """One row per partition of the named topics; fails for those that are not listed."""
     found = await described(client)
     await require_listed(client, names, found)
@@ -49,27 +95,30 @@ async def partition_rows(client: Client, names: Sequence[str]) -> list[dict[str,
     ]
 
 
-async def add_offsets(client: Client, rows: list[dict[str, Any]]) -> list[Failed]:
+async def add_offsets(client: Client, rows: list[PartitionRow]) -> list[Failed]:
     """Add offsets, None where a leader does not respond; returns the reasons. Silent leaders are
     asked only once."""
     failures: dict[TopicPartition, Failed] = {}
     wanted = [TopicPartition(row["topic"], row["partition"]) for row in rows]
-    for key, time in (("first_offset", EARLIEST), ("next_offset", LATEST)):
+    for time in (EARLIEST, LATEST):
         found = await positions(
             client, {partition: time for partition in wanted if partition not in failures}
         )
         for row, partition in zip(rows, wanted, strict=True):
-            row[key] = found.offsets.get(partition)
+            if time == EARLIEST:
+                row["first_offset"] = found.offsets.get(partition)
+            else:
+                row["next_offset"] = found.offsets.get(partition)
         failures |= found.failures
     return [failures[partition] for partition in sorted(failures)]
 
 
-async def add_sizes(client: Client, rows: list[dict[str, Any]]) -> None:
+async def add_sizes(client: Client, rows: list[PartitionRow]) -> None:
     """Add `bytes`, the size on the leader's disk. Where that is None, `unknown` has the kind of
     the failure."""
     led: dict[int, list[TopicPartition]] = {}
     for row in rows:
-        if row["leader"] in client.routes.brokers:
+        if row["leader"] is not None and row["leader"] in client.routes.brokers:
             led.setdefault(row["leader"], []).append(TopicPartition(row["topic"], row["partition"]))
     limit_s = step_s(ASK_S, client.timeout_s)
     answers = await client.gather(
@@ -81,7 +130,7 @@ async def add_sizes(client: Client, rows: list[dict[str, Any]]) -> None:
         }
     )
     for row in rows:
-        said = answers.get(row["leader"], {})
+        said = None if row["leader"] is None else answers.get(row["leader"])
         row["bytes"] = (
             said.get((row["topic"], row["partition"])) if isinstance(said, dict) else None
         )
@@ -99,7 +148,7 @@ async def _sizes(
     return log_dirs.sizes(answer)
 
 
-async def add_settings(client: Client, rows: list[dict[str, Any]]) -> None:
+async def add_settings(client: Client, rows: list[PartitionRow]) -> None:
     """Add `settings`, those that the topic itself sets. Where that is None, `unknown` has the kind
     of the failure."""
     names = dict.fromkeys(row["topic"] for row in rows)

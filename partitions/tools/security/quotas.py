@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from math import inf
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, TypedDict
 
 from metadata.input.units import bytes_per_second, is_bare
 from partitions.tools.errors import Invalid
@@ -44,6 +44,18 @@ class Entity(NamedTuple):
     ip: str | None
 
 
+class QuotaRow(TypedDict):
+    """One quota. The first three fields are those of its `Entity`."""
+
+    user: str | None
+    client_id: str | None
+    ip: str | None
+    quota: str
+    value: float
+    text: str
+    """The value with its unit."""
+
+
 def parse(name: str, text: str) -> float:
     """The number that `text` means: `10MB/s` is 10000000."""
     unit = UNITS.get(name)
@@ -76,7 +88,7 @@ def shown(name: str, value: float) -> str:
     return f"{value:.15g}{prefix}{unit}"
 
 
-async def describe(client: Client, entity: Entity) -> list[dict[str, Any]]:
+async def describe(client: Client, entity: Entity) -> list[QuotaRow]:
     """A row for each quota of the entities that have these names."""
     from partitions import wire
     from partitions.client import ANY
@@ -91,13 +103,22 @@ async def describe(client: Client, entity: Entity) -> list[dict[str, Any]]:
     request = wire.describe_client_quotas.DescribeClientQuotasRequest(
         components=components, strict=False
     )
-    rows = []
+    rows: list[QuotaRow] = []
     for entry in (await client.request(ANY, request)).entries or ():
         names = {part.entity_type: part.entity_name or "" for part in entry.entity}
-        owner = {option: names.get(kind) for option, kind in KINDS.items()}
+        owner = Entity(*map(names.get, KINDS.values()))
         for value in entry.values:
             text = shown(value.key, value.value)
-            rows.append({**owner, "quota": value.key, "value": value.value, "text": text})
+            rows.append(
+                {
+                    "user": owner.user,
+                    "client_id": owner.client_id,
+                    "ip": owner.ip,
+                    "quota": value.key,
+                    "value": value.value,
+                    "text": text,
+                }
+            )
     return rows
 
 

@@ -26,7 +26,7 @@ def _broker(health: Health, broker: str) -> dict[str, Any]:
     for row in brokers(health):
         if str(row["id"]) == broker:
             racks = {node: rack for view in health.views for node, rack in view.racks.items()}
-            own = [each for each in health.summary.get("brokers", ()) if each["id"] == row["id"]]
+            own = [each for each in health.brokers if each["id"] == row["id"]]
             return row | {"rack": racks.get(row["id"]), "reason": own[0]["reason"] if own else None}
     raise Refused(f"There is no broker {broker}.", 404)
 
@@ -37,7 +37,7 @@ async def replicas(visit: Visit, broker: str) -> Data:
     permissions."""
     health = await visit.health()
     about, sees_all = _broker(health, broker), Operation.DESCRIBE in health.permissions
-    node, disk, sizes = about["id"], dict[str, Any](), dict[tuple[str, int], int]()
+    node, disk, sizes = about["id"], None, dict[tuple[str, int], int]()
     if sees_all and about["up"]:
         work = partial(_disk, visit.client, node, health.addresses[node])
         disk, sizes = await visit.shared(("disk", node), work, DISKS_S)
@@ -58,7 +58,7 @@ async def replicas(visit: Visit, broker: str) -> Data:
     rows.sort(key=lambda row: (str(row["topic"]).startswith("__"), row["topic"], row["partition"]))
     found = forms.searched(visit, rows, lambda row: f"{row['topic']} {row['role']}")
     return {
-        "broker": about | {name: disk.get(name) for name in ("bytes", "free_bytes")},
+        "broker": about | {name: disk and disk.get(name) for name in ("bytes", "free_bytes")},
         "replicas": visit.paged(found),
         "plots": await _plots(visit, broker) if sees_all else [],
     }
@@ -76,7 +76,7 @@ def _role(
 
 async def _disk(
     client: Client, node: int, address: Address
-) -> tuple[dict[str, Any], dict[tuple[str, int], int]]:
+) -> tuple[log_dirs.LogDirRow, dict[tuple[str, int], int]]:
     (answer,) = (await client.gather({node: log_dirs.ask(client, address)})).values()
     return log_dirs.row(node, address, answer, set()), log_dirs.sizes(answer)
 

@@ -96,9 +96,9 @@ def _unlisted(node: int) -> dict[str, Any]:
 
 async def _metadata(visit: Visit, health: Health, up: set[int]) -> list[Group]:
     """The quorum, if the user may know it. Only its leader can tell the term."""
-    voters, leader = health.summary.get("voters"), health.summary.get("controller")
-    if not voters:
+    if not health.summary or not (voters := health.summary["voters"]):
         return []
+    leader = health.summary["controller"]
     term, in_sync = None, sorted(up.intersection(voters))
     if leader in up:
         client, address = visit.client, health.addresses[leader]

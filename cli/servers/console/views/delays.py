@@ -39,15 +39,14 @@ async def all_delay_topics(visit: Visit) -> list[delays.DelayTopic]:
 async def delayed(visit: Visit, topic: str) -> Data:
     """The delay topics of a topic, with the records that are due next."""
     parts = await partitions_of(visit, topic)
-    delay_topics, keeping = [], []
+    delay_topics, totals, keeping = [], [], []
     found = delays.belonging_to(await all_delay_topics(visit), topic)
     for delay_topic in found:
         rows = await visit.shared(
             ("delays", delay_topic), partial(delays.states, visit.client, delay_topic)
         )
-        delay_topics.append(
-            {"room": delay_topic.name, "target": delay_topic.target} | delays.totals(rows)
-        )
+        totals.append(delays.totals(rows))
+        delay_topics.append({"room": delay_topic.name, "target": delay_topic.target, **totals[-1]})
         keeping += [(delay_topic.name, row["partition"]) for row in rows if row["refused"]]
     records, may_read = await visit.shared(("waiting", *found), partial(_next, visit, found))
     refused = await visit.shared(("refused", *keeping), partial(_kept, visit, keeping, may_read))
@@ -55,7 +54,7 @@ async def delayed(visit: Visit, topic: str) -> Data:
         "topic": topic,
         "summary": summary(parts),
         "rooms": delay_topics,
-        "totals": delays.totals(delay_topics),
+        "totals": delays.totals(totals),
         "records": visit.paged(records),
         "may_read": may_read,
         "refused": refused,

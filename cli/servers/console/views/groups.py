@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from cli.servers.console.routes import Data, Done, Refused, Routes, url
 from cli.servers.console.views import forms, lags
@@ -15,6 +14,7 @@ from partitions.client.groups.descriptions import Kind
 from partitions.client.groups.resets import Goal
 from partitions.errors import ErrorCode
 from partitions.tools.admin import groups
+from partitions.tools.admin.group_rows import ResetRow
 from partitions.tools.admin.groups import LOCKED, REDELIVERED
 from partitions.tools.admin.topic_partitions import PartitionSelection
 from partitions.tools.errors import Denied, Failed, TimedOut, Unavailable
@@ -45,7 +45,7 @@ async def _described(visit: Visit, group: str) -> Data:
         except groups.NoSuchGroup:
             raise Refused(f"There is no group {group}.", 404) from None
         unread = [row["lag"] or 0 for row in document["offsets"] if row["offset"] is None]
-        return document | {"uncommitted": sum(unread)}
+        return {**document, "uncommitted": sum(unread)}
 
     return await visit.shared(("group", group), describe)
 
@@ -118,8 +118,8 @@ async def preview(visit: Visit, group: str) -> Data:
     }
 
 
-def _change(row: Mapping[str, Any]) -> int | None:
-    return None if row["old"] is None else int(row["new"] - row["old"])
+def _change(row: ResetRow) -> int | None:
+    return None if row["old"] is None else row["new"] - row["old"]
 
 
 @routes.action("/groups/{group}/reset", confirm="group")
@@ -129,7 +129,7 @@ async def reset(visit: Visit, group: str) -> Done:
     chosen, goal = _selection(visit), _goal(visit)
     rows = await groups.reset(visit.client, group, chosen, goal, True, whole_topics=True)
     if failed := [row for row in rows if row["error"]]:
-        first: Mapping[str, object] = failed[0]
+        first = failed[0]
         raise Refused(
             f"{len(failed):,} of {len(rows):,} offsets were not reset, such as that of "
             f"{first['topic']} {first['partition']}: {first['error']}.",

@@ -50,9 +50,13 @@ async def overview(visit: Visit) -> Data:
     return {
         "status": advice.status(health, visit.target.servers),
         "cluster": {
-            **{name: summary.get(name) for name in ("cluster_id", "controller", "voters")},
-            **{name: summary.get(name) for name in ("topics", "partitions")},
-            **{n: len(summary[n]) if summary else None for n in ("leaderless", "under_replicated")},
+            "cluster_id": summary["cluster_id"] if summary else None,
+            "controller": summary["controller"] if summary else None,
+            "voters": summary["voters"] if summary else None,
+            "topics": summary["topics"] if summary else None,
+            "partitions": summary["partitions"] if summary else None,
+            "leaderless": len(summary["leaderless"]) if summary else None,
+            "under_replicated": len(summary["under_replicated"]) if summary else None,
         },
         "brokers": visit.ordered(rows, {"state": _state, "role": _role}),
         "sees_all": sees_all,
@@ -71,19 +75,19 @@ def _role(row: Data) -> int:
 
 def brokers(health: Health) -> list[dict[str, Any]]:
     """A row for each broker. While none responds, for those that were known."""
-    summary = health.summary
-    rows = {row["id"]: row for row in summary.get("brokers", ()) if row["id"] is not None}
+    voters = health.summary["voters"] if health.summary else None
+    rows = {row["id"]: row for row in health.brokers if row["id"] is not None}
     return [
         {
             "id": node,
             "address": str(health.addresses.get(node, "")) or None,
-            "up": bool(row) and not row["reason"] and node in health.addresses,
-            "controller": bool(row.get("controller")),
-            "voter": node in summary["voters"] if summary.get("voters") else None,
-            **{name: row.get(name) for name in ("draining", "leads", "replicas")},
+            "up": row is not None and not row["reason"] and node in health.addresses,
+            "controller": row is not None and row["controller"],
+            "voter": node in voters if voters else None,
+            **{name: row and row.get(name) for name in ("draining", "leads", "replicas")},
         }
         for node in sorted(rows or health.addresses)
-        for row in [rows.get(node, {})]
+        for row in [rows.get(node)]
     ]
 
 
@@ -91,7 +95,7 @@ async def _disks(client: Client, up: dict[int, Address]) -> dict[int, dict[str, 
     answers = await client.gather({node: log_dirs.ask(client, at) for node, at in up.items()})
     rows = {node: log_dirs.row(node, up[node], answer, set()) for node, answer in answers.items()}
     names = ("bytes", "free_bytes", "total_bytes")
-    return {node: {name: row[name] for name in names} for node, row in rows.items()}
+    return {node: {name: row.get(name) for name in names} for node, row in rows.items()}
 
 
 async def _plots(visit: Visit, sees_all: bool) -> list[Plot]:

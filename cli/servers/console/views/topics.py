@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import accumulate
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from cli.servers.console import history, plots
 from cli.servers.console.paging import Paged
@@ -24,7 +24,8 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin import configs, log_dirs, two_replicas
 from partitions.tools.admin.configs import TOPIC, Change, Owner, plain_value
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.tiering.states import State, states, tiered
+from partitions.tools.admin.tiering.states import states, tiered
+from partitions.tools.admin.topics import TierState
 from partitions.tools.words import counted
 
 Partition = wire.metadata.MetadataResponsePartition
@@ -251,7 +252,7 @@ async def readers(visit: Visit, topic: str) -> Data:
 
 async def _tiers(
     client: Client, topic: str, parts: Mapping[TopicPartition, Partition]
-) -> dict[TopicPartition, State]:
+) -> dict[TopicPartition, TierState]:
     if not await tiered(client, [topic]):
         return {}
     return await states(client, {partition: leader_of(part) for partition, part in parts.items()})
@@ -316,12 +317,12 @@ def ordered_settings(visit: Visit, rows: Sequence[Data]) -> list[Data]:
     return visit.ordered(rows, {"value": value})
 
 
-def setting_row(row: Mapping[str, Any]) -> Data:
+def setting_row(row: configs.SettingRow) -> Data:
     """A setting with its default and its unit."""
     others = [each["value"] for each in row["given"] if each["source"] == "default"]
     unit = unit_of(row["name"])
     return {
-        **{key: row[key] for key in ("name", "value", "source", "read_only", "documentation")},
+        **{key: row.get(key) for key in ("name", "value", "source", "read_only", "documentation")},
         "default": others[-1] if others else None,
         "unit": None if unit is None else unit.name,
     }

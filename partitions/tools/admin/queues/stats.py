@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import TypedDict
 
 from partitions.client import Client
 from partitions.client.groups.descriptions import Kind, describe
@@ -14,7 +14,34 @@ from partitions.tools.admin.queues.lookup import Queue
 from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offsets
 
 
-async def settings_of(client: Client, name: str) -> dict[str, dict[str, Any]]:
+class QueueLimit(TypedDict):
+    """Why the workers get no further messages from a partition."""
+
+    partition: int
+    reason: str
+
+
+class QueueStats(TypedDict):
+    """A queue in `queue list`. Numbers count messages, and are None if they are unknown."""
+
+    queue: str
+    open: int
+    locked: int | None
+    done: int
+    expired: int
+    dead: int | None
+    """This is None if the queue has no dead-letter topic."""
+    workers: int
+    backoff: int | None
+    delayed: int
+    overdue: int
+    full: bool
+    limits: list[QueueLimit]
+    topic: str
+    group: str
+
+
+async def settings_of(client: Client, name: str) -> dict[str, configs.SettingRow]:
     """The settings of a queue's workers, by name."""
     rows = await configs.describe(client, configs.Owner(configs.GROUP, name))
     return {row["name"]: row for row in rows}
@@ -27,7 +54,7 @@ async def stats(
     delay_topics: Sequence[delays.DelayTopic] = (),
     with_locks: bool = True,
     counted_bytes: int | None = None,
-) -> dict[str, Any]:
+) -> QueueStats:
     """Done messages were accepted or have a dead letter, and expired ones were deleted before that.
     `delay_topics`: those of the cluster. `with_locks`: ask the admin ports for the messages that
     are locked or in backoff, which blocks. `counted_bytes`: how much is read to count messages, in
@@ -36,8 +63,10 @@ async def stats(
     said = await backlogs(client, queue.group, partitions)
     group = await describe(client, queue.group, [Kind.SHARE])
     workers = 0 if group is None else len(group.members)
-    settings = await settings_of(client, queue.group)
-    isolation = settings.get("share.isolation.level", {}).get("value")
+    settings = {
+        name: row["value"] for name, row in (await settings_of(client, queue.group)).items()
+    }
+    isolation = settings.get("share.isolation.level")
     counter = RecordCounter(
         client, committed=isolation == "read_committed", bytes_max=counted_bytes
     )
@@ -45,7 +74,7 @@ async def stats(
     left = sum(min(ahead[at], each.open) for at, each in said.items())
     expired = sum(min(each.expired, partitions[at].first) for at, each in said.items())
     before = [x.first + await counter.count(at, x.first, x.start) for at, x in partitions.items()]
-    may_pause = left and settings.get("share.redelivery.backoff.ms", {}).get("value", "0") != "0"
+    may_pause = left and settings.get("share.redelivery.backoff.ms", "0") != "0"
     counts = {}
     if with_locks and (workers or may_pause):
         counts = await record_counts(client, queue.group, partitions, (LOCKED, BACKOFF))

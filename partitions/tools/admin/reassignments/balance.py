@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypedDict
 
 from metadata.cluster.decisions.balance import (
     Load,
@@ -158,13 +158,40 @@ def _sizes(seen: Mapping[int, Seen]) -> dict[TopicAndPartition, int]:
     return found
 
 
+class BrokerChange(TypedDict):
+    """A broker's replicas, bytes, leaders and traffic, before and after a plan is carried out."""
+
+    id: int
+    before: dict[str, int]
+    after: dict[str, int]
+
+
+class PartitionChange(TypedDict):
+    """A partition's replicas, before and after a plan is carried out."""
+
+    topic: str
+    partition: int
+    before: tuple[int, ...]
+    after: tuple[int, ...]
+
+
+class BalanceSummary(TypedDict):
+    """What `cluster balance` prints as JSON."""
+
+    partitions_to_change: int
+    replicas_to_copy: int
+    bytes_to_copy: int
+    brokers: list[BrokerChange]
+    partitions: list[PartitionChange]
+
+
 class Plan(NamedTuple):
     """New replicas of some partitions."""
 
     situation: Situation
     changes: Mapping[TopicAndPartition, tuple[int, ...]]
 
-    def document(self) -> dict[str, Any]:
+    def document(self) -> BalanceSummary:
         """What changes, in total, by broker, and by partition."""
         present = {
             partition: load.replicas for partition, load in self.situation.partitions.items()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, TypedDict
 
 from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.input.files import PLAN, InvalidFile, Source, read_json
@@ -11,9 +11,25 @@ from metadata.input.files import PLAN, InvalidFile, Source, read_json
 _EXAMPLE = '{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3]}]}'
 
 
-def to_document(plan: Mapping[TopicAndPartition, Sequence[int]]) -> dict[str, Any]:
+class ReassignmentEntry(TypedDict):
+    """The replicas of one partition."""
+
+    topic: str
+    partition: int
+    replicas: list[int]
+    log_dirs: list[str]
+
+
+class ReassignmentFile(TypedDict):
+    """The content of a file."""
+
+    version: int
+    partitions: list[ReassignmentEntry]
+
+
+def to_document(plan: Mapping[TopicAndPartition, Sequence[int]]) -> ReassignmentFile:
     """What `read_plan` and Kafka's tool read."""
-    partitions = [
+    partitions: list[ReassignmentEntry] = [
         {"topic": topic, "partition": number, "replicas": [*ids], "log_dirs": ["any"] * len(ids)}
         for (topic, number), ids in sorted(plan.items())
     ]

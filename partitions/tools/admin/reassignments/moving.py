@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypedDict
 
 from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
@@ -57,6 +57,19 @@ class Layout(NamedTuple):
         return assigned | {
             partition for partition, nodes in self.leaving.items() if broker in nodes
         }
+
+
+class MovingRow(TypedDict):
+    """A partition that moves, with the fields of its `Pace`."""
+
+    topic: str
+    partition: int
+    adding: list[int]
+    removing: list[int]
+    bytes_left: int
+    bytes_per_s: int | None
+    seconds_left: int | None
+    problem: str | None
 
 
 async def pending_operations(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
@@ -191,10 +204,12 @@ async def adding(
 
 async def list_moving(
     client: Client, partitions: set[TopicAndPartition], *, with_waiting: bool = False
-) -> list[dict[str, Any]]:
+) -> list[MovingRow]:
     """Those of these partitions that move now, and how far they are. Takes a second.
     `with_waiting`: the others have a row too."""
-    moving: dict[TopicAndPartition, Any] = {
+    moving: dict[
+        TopicAndPartition, wire.list_partition_reassignments.OngoingPartitionReassignment
+    ] = {
         partition: part
         for partition, part in (await topics.reassignments(client)).items()
         if partition in partitions
@@ -209,13 +224,19 @@ async def list_moving(
     problems = {
         (each.topic, each.partition): each.problem for each in await pending_operations(client)
     }
+    paces = {
+        partition: pace(before if partition in now.left else None, now, [partition])
+        for partition in shown
+    }
     return [
         {
             "topic": partition[0],
             "partition": partition[1],
             "adding": list(added.get(partition, ())),
             "removing": list(moving[partition].removing_replicas) if partition in moving else [],
-            **pace(before if partition in now.left else None, now, [partition])._asdict(),
+            "bytes_left": paces[partition].bytes_left,
+            "bytes_per_s": paces[partition].bytes_per_s,
+            "seconds_left": paces[partition].seconds_left,
             "problem": problems.get(partition) or None,
         }
         for partition in shown

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, NamedTuple
+from typing import NamedTuple, TypedDict
 
 from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.cluster.reconciling.listing import MOVE, SPACE, STOP, command_of
@@ -44,7 +44,20 @@ class Outcome(NamedTuple):
     failure: Failed | None = None
 
 
-async def rows(client: Client) -> list[dict[str, Any]]:
+class PendingOperationRow(TypedDict):
+    """What the controller works towards, for one broker or for one partition."""
+
+    kind: str
+    broker: int | None
+    topic: str | None
+    partition: int | None
+    brokers: list[int]
+    state: str
+    partitions_left: int | None
+    problem: str | None
+
+
+async def rows(client: Client) -> list[PendingOperationRow]:
     """The operations that matter to an operator. A replaced broker is gone, so it has no row."""
     return [
         {
@@ -64,7 +77,7 @@ async def rows(client: Client) -> list[dict[str, Any]]:
 
 async def cancel(
     client: Client, subject: int | TopicAndPartition, *, dry_run: bool
-) -> list[dict[str, Any]]:
+) -> list[PendingOperationRow]:
     """Cancel the pending operations for a broker or a partition, and return their rows."""
     own = [x for x in await rows(client) if subject in (x["broker"], (x["topic"], x["partition"]))]
     found = [

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
 from metadata.cluster.feature_levels import LEVEL_FEATURE, TIERING_UPKEEP
 from metadata.settings.definition import STORED_BYTES_MAX
@@ -24,9 +24,9 @@ from partitions.client.configs import ResourceType
 from partitions.copy.cluster.settings import follows_source
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
-from partitions.tools.admin.tiering.states import State, states
+from partitions.tools.admin.tiering.states import states
 from partitions.tools.admin.tiering.stored import StoredTopic
-from partitions.tools.admin.topics import partition_rows
+from partitions.tools.admin.topics import TierState, partition_rows
 from partitions.tools.errors import Failed, TimedOut
 from partitions.tools.notices import note
 
@@ -128,13 +128,13 @@ def _warn_of_retention(source: StoredTopic, retention_ms: int) -> None:
 
 async def wait(
     client: Client, name: str, offsets: Offsets, wait_s: float
-) -> tuple[dict[int, State], Failed | None]:
+) -> tuple[dict[int, TierState], Failed | None]:
     """The last known state of each partition, and why not all of them are restored."""
-    known: dict[int, State] = {}
+    known: dict[int, TierState] = {}
     begin_s = told_s = moved_s = client.network.now_s()
     copied = 0
     while True:
-        rows: list[dict[str, Any]] = (await partition_rows(client, [name]))[: len(offsets)]
+        rows = (await partition_rows(client, [name]))[: len(offsets)]
         leaders = {TopicPartition(name, row["partition"]): row["leader"] for row in rows}
         known |= {
             topic_partition.partition: s

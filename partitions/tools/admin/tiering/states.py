@@ -3,20 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from typing import cast
 
 from metadata.settings.tiering import ENABLE
 from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, tiering
 from partitions.client.configs import ResourceType
 from partitions.errors import ErrorCode
-from partitions.tools.admin.topics import partition_rows
-
-FIELDS: Final = (
-    *("local_start", "local_bytes", "remote_end", "remote_bytes", "remote_segments"),
-    *("lag_bytes", "lag_segments", "restoring", "problem", "open_transaction", "stop"),
-    *("pending_bytes", "pending_seconds", "bad_segments"),
-)
-State = dict[str, Any]
+from partitions.tools.admin.topics import PartitionRow, TierState, partition_rows
 
 
 async def tiered(client: Client, names: Sequence[str]) -> set[str]:
@@ -33,8 +26,8 @@ async def tiered(client: Client, names: Sequence[str]) -> set[str]:
 
 async def states(
     client: Client, leaders: Mapping[TopicPartition, int | None]
-) -> dict[TopicPartition, State]:
-    """The FIELDS of each partition whose leader tells them. Apache Kafka's do not."""
+) -> dict[TopicPartition, TierState]:
+    """The state of each partition whose leader tells them. Apache Kafka's do not."""
     led: dict[int, set[str]] = {}
     for partition, node in leaders.items():
         if node is not None and node in client.routes.brokers:
@@ -47,11 +40,12 @@ async def states(
     for partition, node in leaders.items():
         said = None if node is None else answers.get(node)
         if said is not None and not isinstance(said, ClientError) and partition in said:
-            found[partition] = {name: said[partition].get(name) for name in FIELDS}
+            fields = {name: said[partition].get(name) for name in TierState.__annotations__}
+            found[partition] = cast(TierState, fields)
     return found
 
 
-async def rows_with_tiers(client: Client, names: Sequence[str]) -> list[dict[str, Any]]:
+async def rows_with_tiers(client: Client, names: Sequence[str]) -> list[PartitionRow]:
     """`partition_rows`. Those of tiered topics have a field `tiers`: None if no leader tells."""
     rows = await partition_rows(client, names)
     wanted = await tiered(client, sorted(set(names)))

@@ -39,16 +39,18 @@ async def stopped(
     told = await states(client, topic_partitions)
     found = {}
     for topic_partition, state in told.items():
-        if stop := state["stop"]:
-            values = [stop[field] for field in Stopped._fields[2:]]
+        leader, stop = topic_partitions[topic_partition], state["stop"]
+        if stop and leader is not None:
             found[topic_partition.partition] = Stopped(
-                leaders[topic_partition.partition], state["remote_end"], *values
+                leader,
+                state["remote_end"],
+                stop["reason"],
+                stop["start"],
+                stop["end"],
+                stop["id"],
+                stop["folder"],
             )
-    unknown = [
-        topic_partition.partition
-        for topic_partition in topic_partitions
-        if topic_partition not in told
-    ]
+    unknown = [each.partition for each in topic_partitions if each not in told]
     return found, unknown if told or await tiered(client, [name]) else []
 
 

@@ -1,0 +1,111 @@
+"""What `groups` returns, with the fields that the commands print as JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NotRequired, TypedDict, final
+
+
+class OffsetRow(TypedDict):
+    """A group's progress in one partition."""
+
+    topic: str
+    partition: int
+    offset: int | None
+    end: int | None
+    lag: int | None
+
+    # Only consumer groups and streams groups have these.
+    member: NotRequired[str | None]
+    client_id: NotRequired[str | None]
+    host: NotRequired[str | None]
+    metadata: NotRequired[str | None]
+
+    # Only share groups have these. They are None if the leader's admin port does not tell them.
+    locked: NotRequired[int | None]
+    redelivered: NotRequired[int | None]
+
+
+class MemberRow(TypedDict):
+    """A member of a group."""
+
+    member: str
+    instance_id: str | None
+    client_id: str
+    host: str
+
+    # Members of consumer groups and share groups have partitions, by topic.
+    partitions: NotRequired[int]
+    assignment: NotRequired[Mapping[str, list[int]]]
+
+    # Members of streams groups have tasks, by subtopology.
+    process: NotRequired[str]
+    epoch: NotRequired[int]
+    active: NotRequired[Mapping[str, list[int]]]
+    standby: NotRequired[Mapping[str, list[int]]]
+    warmup: NotRequired[Mapping[str, list[int]]]
+
+
+class SubtopologyRow(TypedDict):
+    """The topics of one subtopology of a streams group."""
+
+    subtopology: str
+    source_topics: list[str]
+    repartition_sources: list[str]
+    repartition_sinks: list[str]
+    changelogs: list[str]
+
+
+class GroupProgress(TypedDict):
+    """A group's progress in all its partitions."""
+
+    lag: int | None
+    offsets: list[OffsetRow]
+    hidden_partitions: int
+    failures: list[str]
+    """Why the end offsets of some partitions are unknown; `error_kind` is their kind."""
+    error_kind: str | None
+
+
+class _Described(GroupProgress):
+    group: str
+    type: str
+    state: str
+    coordinator: int | None
+    members: list[MemberRow]
+
+
+@final
+class ConsumerGroupDescription(_Described):
+    """A consumer group or a share group."""
+
+    assignor: str | None
+
+
+@final
+class StreamsGroupDescription(_Described):
+    """A streams group. `problem` is what keeps it from running."""
+
+    problem: str | None
+    epoch: int
+    assignment_epoch: int
+    topology_epoch: int | None
+    topology: list[SubtopologyRow]
+
+
+GroupDescription = ConsumerGroupDescription | StreamsGroupDescription
+"""What `group describe` prints."""
+
+
+class ResetRow(TypedDict):
+    """The reset of a group's offset in one partition."""
+
+    topic: str
+    partition: int
+    old: int | None
+    new: int
+    remark: str | None
+    error: str | None
+    error_kind: str | None
+    new_group: bool
+    group: str
