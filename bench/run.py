@@ -12,7 +12,7 @@ goals; queues: share groups beside those of Apache Kafka and RabbitMQ's queues; 
 the embeddable store and of etcd (needs Go); store-memory: members of a full store (QUOTA_MIB,
 VALUE_BYTES); syncobj: programs for PySyncObj on both engines; histories and cycles: how fast runs
 are judged; workers: one machine with several brokers; scale: thousands of partitions; tls and
-rights: what they cost; commands: `quorate produce` and `consume` with 1 GB and 10 GB; large:
+acls: what they cost; commands: `quorate produce` and `consume` with 1 GB and 10 GB; large:
 terabytes and slow disks (`python -m bench.large --help`); tiered: object storage (`python -m
 bench.tiered --help`); console: its pages and a search; copy: backup, restore and mirror with 1 GB
 and 10 GB (`python -m bench.copying --help`); delays: a delay topic with ten million records
@@ -203,7 +203,7 @@ WITHOUT_CLUSTER: dict[str, Callable[[], None]] = {
     "large": bench_large,
     "tiered": bench_tiered,
     "tls": bench_tls,
-    "rights": bench_permissions,
+    "acls": bench_permissions,
 }
 
 

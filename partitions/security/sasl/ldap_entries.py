@@ -1,4 +1,4 @@
-"""Finds the entry of a user on an LDAP server, and logs in as this entry."""
+"""Finds the entry of a user on an LDAP server, and binds as this entry."""
 
 from __future__ import annotations
 

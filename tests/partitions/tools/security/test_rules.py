@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from metadata.settings import BrokerSettings, load_settings
-from partitions.tools.security.acls import findings
 from partitions.tools.security.facts import AllowingAcl, Broker, Facts
+from partitions.tools.security.rules import findings
 from raftlog.engine.network.certificates import Certificate
 
 NOW = datetime(2026, 12, 24, tzinfo=UTC)
