@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from bench.counts.tally import EVENTS
 from cli.main import COMMANDS
 from jepsen.mutants import MUTANTS
 from tests.raftlog.sim.mutants import MUTANTS as RAFT_MUTANTS
@@ -107,6 +108,15 @@ def test_mutants_replace_only_what_exists() -> None:
             except AttributeError as error:
                 failures.append(f"{name}: {error}")
     assert failures == []
+
+
+def test_the_functions_whose_calls_are_counted_exist() -> None:
+    """A renamed one would count as never called."""
+    files = [text for _, text in sources()]
+    for name in EVENTS:
+        owner, _, function = name.rpartition(".")
+        homes = [text for text in files if not owner or re.search(rf"class {owner}\b", text)]
+        assert any(f"def {function}(" in text for text in homes), name
 
 
 def test_what_tests_replace_by_name_is_named_somewhere_else() -> None:

@@ -229,7 +229,7 @@ def lost(record: Spellings, now: Spellings) -> list[str]:
     """A sentence for each pinned spelling that is gone.
 
     A spelling may leave its owner for a string that is new, as when a constant is moved, or when a
-    renamed field is printed under its former name. A key may become a field in its module.
+    renamed field is printed under its former name. A key may become a pinned field in its module.
     """
     homes = successors(record, now)
     known: Spellings = {}
@@ -239,7 +239,7 @@ def lost(record: Spellings, now: Spellings) -> list[str]:
     fields: dict[str, set[str]] = {}
     for (kind, owner), spellings in now.items():
         new[kind] |= spellings - known.get((kind, owner), set())
-        if kind in ("fields", "struct"):
+        if kind in ("fields", "struct") and (kind, owner) in known:
             fields.setdefault(owner.rpartition(".")[0], set()).update(spellings)
     elsewhere: Mapping[str, set[str]] = {
         **dict.fromkeys(("strings", "fields", "members"), new["strings"]),

@@ -13,6 +13,7 @@ from tests.releases.spellings import lost, of_source, of_structs
 ADVICE = """
 Earlier releases, stored data or users' programs rely on these spellings. Rename the identifier, and
 keep the spelling: with `msgspec.field(name="former")`, or as a string where it is written or read.
+If a key has become the field of a class that is printed, add a line `fields CLASS: FIELD, ...`.
 If one was never stored, sent or printed, put a `?` before it in tests/releases/spellings.txt."""
 
 SENTENCES = ("it has no majority of its replicas", "before they were copied")
@@ -81,6 +82,13 @@ def test_a_spelling_is_followed_to_another_module_and_missed(module, old, new, g
     now = of_source(module, JOURNAL.replace(old, new)) | others
     said = lost(of_source("a.journal", JOURNAL) | others, now)
     assert [each.split("'")[1] for each in said] == gone
+
+
+def test_a_key_may_become_a_field_only_if_that_is_pinned() -> None:
+    record = of_source("a", 'KEYS = {"node": 1, "lane": 2}')
+    now = of_source("a", 'KEYS = {"node": 1}\nclass Hello(NamedTuple):\n    lane: int')
+    assert len(lost(record, now)) == 1
+    assert lost(record | {("fields", "a.Hello"): {"lane"}}, now) == []
 
 
 def test_a_field_of_a_struct_may_be_renamed_if_it_keeps_its_encoded_name() -> None:
