@@ -24,8 +24,8 @@ from msgspec.structs import replace
 
 from bench.table import say
 from partitions.copy.backup import layout
-from partitions.copy.backup.layout import Point
-from partitions.copy.model import Chunk, Span
+from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.model import CopyChunk, OffsetSpan
 from partitions.object_stores.folder import Folder
 from partitions.records import Record, build_batch
 from raftlog import launcher
@@ -35,7 +35,7 @@ TOPIC = "followed"
 _MEASURE = "from bench.backup_history import measure; measure()"
 
 
-def generate(root: Path, last: Point) -> None:
+def generate(root: Path, last: RecoveryPoint) -> None:
     """Write a cycle for each record of a point's only partition, up to the point's time."""
     ((topic, place, copy, span),) = last.partitions()
     folder = layout.folder_of(place, copy.generation)
@@ -43,9 +43,9 @@ def generate(root: Path, last: Point) -> None:
     for offset in range(span.end):
         time_ms = last.description.taken_ms - (span.end - offset) * CYCLE_MS
         batch = build_batch([Record(value=bytes(100))], base_timestamp=time_ms, base_offset=offset)
-        chunk = Chunk(offset, offset + 1, bytes(batch), times=(time_ms, time_ms))
+        chunk = CopyChunk(offset, offset + 1, bytes(batch), times=(time_ms, time_ms))
         _write(root / layout.segment_key(folder, chunk), chunk.batches)
-        topics = [replace(topic, partitions=[Span(0, offset + 1)])]
+        topics = [replace(topic, partitions=[OffsetSpan(0, offset + 1)])]
         point = replace(
             last, description=replace(last.description, taken_ms=time_ms, topics=topics)
         )

@@ -18,7 +18,7 @@ from typing import Any
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 
-from cli.bench.plan import Span
+from cli.bench.plan import MeasurementLength
 from cli.bench.producing import PATIENCE_S, SETTINGS, Deliveries, greet, saturate
 
 TUNABLE = {
@@ -56,7 +56,7 @@ def produce(options: dict[str, Any]) -> dict[str, Any]:
     payload = start + os.urandom(options["size"] - len(start))
     problem = greet(producer, topic, partitions, payload)
     assert not problem, f"warm-up failed: {problem}"
-    made = saturate(producer, topic, partitions, [payload], Span(options["seconds"]))
+    made = saturate(producer, topic, partitions, [payload], MeasurementLength(options["seconds"]))
     done = made.deliveries
     return {
         "per_second": done.good / made.seconds,

@@ -16,7 +16,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from bench.cluster import BenchCluster, client, cpu_of
 from bench.table import say
 from partitions.records import Record, build_batch
-from partitions.storage.compaction.job import Compacted, CompactionJob, Source
+from partitions.storage.compaction.job import CompactionJob, CompactionResult, CompactionSource
 from partitions.storage.compaction.messages import decode_result, encode_job
 from raftlog.framing import PREFIX, PREFIX_BYTES
 
@@ -37,7 +37,7 @@ def bench_compaction() -> None:
             _compact(root, size, _write(Path(root), size))
 
 
-def _write(root: Path, size: int) -> tuple[Source, ...]:
+def _write(root: Path, size: int) -> tuple[CompactionSource, ...]:
     """The files of a log whose records have `size` bytes."""
     (root / DIRECTORY).mkdir()
     count, offset, found = BATCH_BYTES // size, 0, []
@@ -52,11 +52,11 @@ def _write(root: Path, size: int) -> tuple[Source, ...]:
                     build_batch(records, base_timestamp=timestamp, base_offset=offset)
                 )
                 offset += count
-        found.append(Source(path, base, offset, written))
+        found.append(CompactionSource(path, base, offset, written))
     return tuple(found)
 
 
-def _compact(root: str, size: int, sources: tuple[Source, ...]) -> None:
+def _compact(root: str, size: int, sources: tuple[CompactionSource, ...]) -> None:
     now_ms = time.time_ns() // 1_000_000
     job = CompactionJob(
         DIRECTORY, sources, 0, (), 1, now_ms, 0, SEGMENT_BYTES, 128 << 20, float("inf")
@@ -75,7 +75,7 @@ def _compact(root: str, size: int, sources: tuple[Source, ...]) -> None:
     status = Path(f"/proc/{process.pid}/status").read_text()
     process.stdin.close()
     process.wait()
-    assert isinstance(result, Compacted), result
+    assert isinstance(result, CompactionResult), result
     say(
         f"compact 1 GB of {size} B records",
         mb_per_second=sum([source.size for source in sources]) / took / 1e6,

@@ -27,7 +27,7 @@ from bench.frames import (
 from bench.table import say
 from partitions import wire
 from partitions.client import Address
-from partitions.client.routing import Broker
+from partitions.client.routing import RoutedBroker
 from partitions.client.sockets import run
 from partitions.coordinators.runtime.coordinators import partition_for
 from partitions.errors import ErrorCode
@@ -215,7 +215,7 @@ def bench_load(cluster: BenchCluster) -> None:
     say("coordinator killed", until_another_leads_s=led - killed, load_s=answered - led)
 
 
-def _fill(cluster: BenchCluster, groups: list[str]) -> Broker:
+def _fill(cluster: BenchCluster, groups: list[str]) -> RoutedBroker:
     """Every group commits all partitions, LOAD_ROUNDS times; again where the coordinator moves."""
     begin, moves = time.monotonic(), 0
     for offset in range(1, LOAD_ROUNDS + 1):

@@ -88,7 +88,7 @@ def _bench_size(size: int, folder: Path, programs: Mapping[str, _Command]) -> No
                 with _cluster() as target:
                     try:
                         arguments = command(source, target, folder)
-                    except kafka_jars.Missing as error:
+                    except kafka_jars.MissingTool as error:
                         say(f"{program}, {name}", not_run=str(error))
                         continue
                     figures = _timed(arguments, _share_of(target, count))

@@ -28,7 +28,7 @@ from bench.goals import builds
 from bench.table import say
 from jepsen.clients.client import Unsuitable
 from metadata.settings.delays import DELAY_TARGET
-from partitions.client import Client, Retry, TopicPartition, delays, records
+from partitions.client import Client, RetryPolicy, TopicPartition, delays, records
 from partitions.client.sockets import Sockets, run
 from partitions.delays.times import DELIVER_AFTER, DELIVER_AT
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
@@ -200,7 +200,7 @@ class Scene:
 
 
 def _client(cluster: BenchCluster) -> Client:
-    retry = Retry(PATIENCE_S, backoff_s=0.02, wait_for_cluster=True)
+    retry = RetryPolicy(PATIENCE_S, backoff_s=0.02, wait_for_cluster=True)
     return Client(Sockets("bench"), list(cluster.addresses.values()), retry=retry)
 
 

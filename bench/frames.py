@@ -9,8 +9,16 @@ from contextlib import closing
 from typing import TypeVar
 
 from partitions import wire
-from partitions.client import NO_RETRY, Address, Client, Coordinator, Retry, TopicPartition, offsets
-from partitions.client.routing import Broker
+from partitions.client import (
+    NO_RETRY,
+    Address,
+    Client,
+    CoordinatorDestination,
+    RetryPolicy,
+    TopicPartition,
+    offsets,
+)
+from partitions.client.routing import RoutedBroker
 from partitions.client.sockets import Sockets, run
 from raftlog.addresses import split
 
@@ -25,7 +33,7 @@ def address(text: str) -> Address:
     return Address(*split(text.partition(",")[0]))
 
 
-def client_of(to: Address, timeout_s: float = TIMEOUT_S, retry: Retry = NO_RETRY) -> Client:
+def client_of(to: Address, timeout_s: float = TIMEOUT_S, retry: RetryPolicy = NO_RETRY) -> Client:
     """A new client that starts at one broker."""
     versions = {wire.ApiKey.METADATA: METADATA_VERSION}
     return Client(Sockets("bench"), [to], timeout_s=timeout_s, retry=retry, versions=versions)
@@ -43,10 +51,10 @@ def metadata(to: Address, topics: Sequence[str] | None = None) -> wire.metadata.
         return run(client.metadata(topics, to))
 
 
-def coordinator(to: Address, group: str) -> Broker:
+def coordinator(to: Address, group: str) -> RoutedBroker:
     """As the broker at `to` says, once it knows."""
-    with closing(client_of(to, retry=Retry(TIMEOUT_S, backoff_s=0.05))) as client:
-        return run(client.retrying(lambda: client.look_up(Coordinator(group))))
+    with closing(client_of(to, retry=RetryPolicy(TIMEOUT_S, backoff_s=0.05))) as client:
+        return run(client.retrying(lambda: client.look_up(CoordinatorDestination(group))))
 
 
 class Connection:
@@ -82,7 +90,7 @@ class Connection:
 
 def frame(request: wire.Request[wire.Response], version: int) -> bytes:
     """A request that may be sent again and again."""
-    return wire.Client("bench").ask(request.API_KEY, version, request)
+    return wire.WireClient("bench").ask(request.API_KEY, version, request)
 
 
 def commit(group: str, topic: str, partitions: Iterable[int], offset: int) -> bytes:

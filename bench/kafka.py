@@ -11,7 +11,7 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import NamedTuple
 
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 
 HEAP = "1g"
 
@@ -30,7 +30,7 @@ def running(
     directory: Path, settings: Mapping[str, str] = MappingProxyType({})
 ) -> Iterator[Serving]:
     """Three fresh brokers that serve, with these settings besides the usual ones."""
-    kafka = Kafka(directory, heap=HEAP, settings=settings)
+    kafka = KafkaSystem(directory, heap=HEAP, settings=settings)
     try:
         kafka.start()
         yield Serving(kafka.bootstrap(), kafka.pids, kafka.began)
@@ -41,7 +41,7 @@ def running(
 @contextmanager
 def started(directory: Path) -> Iterator[Serving]:
     """One fresh broker, which may not serve yet."""
-    kafka = Kafka(directory, nodes=(1,), heap=HEAP)
+    kafka = KafkaSystem(directory, nodes=(1,), heap=HEAP)
     try:
         kafka.begin()
         yield Serving(kafka.bootstrap(), kafka.pids, kafka.began)

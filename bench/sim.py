@@ -16,10 +16,10 @@ import time
 from typing import Any
 from unittest import mock
 
-from raftlog.testing.invariants.checker import Checker
+from raftlog.testing.invariants.checker import InvariantChecker
 from raftlog.testing.simulation import group
-from raftlog.testing.simulation.cluster import SimCluster
-from raftlog.testing.simulation.options import SECOND_US, Options
+from raftlog.testing.simulation.cluster import RaftSimulation
+from raftlog.testing.simulation.options import SECOND_US, SimOptions
 
 SECONDS = 30
 RUNS = 5
@@ -28,20 +28,20 @@ SHOWN = 14
 
 def run(seconds: float, *, checked: bool) -> tuple[float, int]:
     """(CPU seconds, entries committed) for so many simulated seconds without faults."""
-    options = Options(
+    options = SimOptions(
         seed=1,
         fault_phase_us=int(seconds * SECOND_US),
         read_share=0.0,
         snapshot_every=300,
     )
-    with mock.patch.object(group, "Checker", Checker if checked else Unchecked):
-        simulated = SimCluster(options)
+    with mock.patch.object(group, "InvariantChecker", InvariantChecker if checked else Unchecked):
+        simulated = RaftSimulation(options)
         started = time.process_time()
         result = simulated.run()
         return time.process_time() - started, result.commit
 
 
-class Unchecked(Checker):
+class Unchecked(InvariantChecker):
     """Keeps what the run itself needs (what is committed) and asserts nothing."""
 
     def observed(self, subject: Any) -> None:

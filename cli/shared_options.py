@@ -184,7 +184,7 @@ def partitions_option(text: str) -> Callable[[Command], Command]:
 
 
 @dataclass(frozen=True, slots=True)
-class Members:
+class StoreTarget:
     """Members of a key-value store, and the time limit of requests."""
 
     addresses: tuple[Address, ...]
@@ -241,16 +241,16 @@ def registry_target_options(command: Command) -> Command:
 
 
 def members_options(command: Command) -> Command:
-    """Add `--address`, `--timeout`, `--profile` and credentials, passed on as one Members."""
+    """Add `--address`, `--timeout`, `--profile` and credentials, passed on as one StoreTarget."""
 
-    def members(given: dict[str, Any]) -> Members:
+    def members(given: dict[str, Any]) -> StoreTarget:
         ctx = click.get_current_context()
         del given["addresses"], given["profile"]
         addresses = on_command_line(ctx, "addresses") or ()
         found = destination.store_of(addresses, on_command_line(ctx, "profile"))
         ctx.with_resource(announced(ctx, found, "store"))
         credentials = Credentials.take(given, found.settings)
-        return Members(found.addresses, given.pop("timeout_s"), credentials)
+        return StoreTarget(found.addresses, given.pop("timeout_s"), credentials)
 
     options = [_address_option(), _timeout_option(), _profile_option(), *credential_options()]
     return passed_as("members", members, options, command)

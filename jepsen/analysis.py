@@ -15,7 +15,7 @@ from jepsen.checkers.transactions.isolation import MODELS, STRICT
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.foreign import Completed
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
-from jepsen.plugins import Registry
+from jepsen.plugins import PluginTable
 from jepsen.reports.report import report
 from jepsen.workloads import WORKLOADS, judging
 
@@ -23,7 +23,7 @@ SYSTEM: Final = "analyzed"
 """Stands for the system in the results of a file."""
 
 
-class Options(NamedTuple):
+class AnalysisOptions(NamedTuple):
     """What a history does not say."""
 
     workload: str
@@ -37,7 +37,7 @@ class Checker(NamedTuple):
     """A workload that only other programs run."""
 
     checks: str
-    judge: Callable[[Iterable[Op], Options], Verdict]
+    judge: Callable[[Iterable[Op], AnalysisOptions], Verdict]
 
 
 def _is_keyed(history: Iterable[Op]) -> bool:
@@ -51,16 +51,16 @@ def _is_keyed(history: Iterable[Op]) -> bool:
     )
 
 
-def _register(history: Iterable[Op], options: Options) -> Verdict:
+def _register(history: Iterable[Op], options: AnalysisOptions) -> Verdict:
     model = replace(models.REGISTER, initial=options.initial)
     return linearizability.judge(history, model, keyed=_is_keyed(history))
 
 
-def _mutex(history: Iterable[Op], options: Options) -> Verdict:
+def _mutex(history: Iterable[Op], options: AnalysisOptions) -> Verdict:
     return linearizability.judge(history, knossos.MUTEX, keyed=_is_keyed(history))
 
 
-def _set(history: Iterable[Op], options: Options) -> Verdict:
+def _set(history: Iterable[Op], options: AnalysisOptions) -> Verdict:
     """Elements may be lists."""
 
     def element(value: Any) -> Any:
@@ -87,7 +87,7 @@ CHECKERS: Final = {
 }
 """By the names that Jepsen, Knossos and elle-cli use."""
 ALIASES: Final = {"list-append": "append"}
-NAMES: Final[dict[str, Any]] = Registry({**WORKLOADS, **ALIASES, **CHECKERS})
+NAMES: Final[dict[str, Any]] = PluginTable({**WORKLOADS, **ALIASES, **CHECKERS})
 WITH_INITIAL: Final = ("register", "cas-register", "multi-register")
 
 
@@ -105,7 +105,7 @@ def check_model(workload: str, model: str | None) -> None:
         )
 
 
-def judge(found: Completed, options: Options) -> Verdict:
+def judge(found: Completed, options: AnalysisOptions) -> Verdict:
     """Check a history. Raises ValueError if it cannot be one of the workload."""
     history, name = found.judged(), ALIASES.get(options.workload, options.workload)
     checker = CHECKERS.get(name)
@@ -121,7 +121,7 @@ def judge(found: Completed, options: Options) -> Verdict:
 class _Judged:
     """A checker with its options, in the place of a workload."""
 
-    def __init__(self, checker: Checker, options: Options) -> None:
+    def __init__(self, checker: Checker, options: AnalysisOptions) -> None:
         self.checks = checker.checks
         self._checker, self._options = checker, options
 
@@ -129,7 +129,9 @@ class _Judged:
         return self._checker.judge(history, self._options)
 
 
-def save(store: Path, path: Path, found: Completed, options: Options, verdict: Verdict) -> Path:
+def save(
+    store: Path, path: Path, found: Completed, options: AnalysisOptions, verdict: Verdict
+) -> Path:
     """Store the results and the report like those of a run, and return the report's path.
 
     The history stays at its `path`, and `latest` remains the latest run.
@@ -154,7 +156,7 @@ def save(store: Path, path: Path, found: Completed, options: Options, verdict: V
     return directory / runs.REPORT
 
 
-def _command(path: Path, options: Options) -> str:
+def _command(path: Path, options: AnalysisOptions) -> str:
     words = ["quorate", "jepsen", "analyze", str(path), "--workload", options.workload]
     if options.model is not None:
         words += "--consistency-model", options.model

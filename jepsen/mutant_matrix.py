@@ -13,7 +13,7 @@ from statistics import median_low
 from typing import Final, NamedTuple
 
 from jepsen import runs
-from jepsen.live.runner import Plan
+from jepsen.live.runner import LivePlan
 from jepsen.mutants.table import MUTANTS
 from jepsen.mutants.trials import Trial
 from jepsen.simulated import run_seed
@@ -40,7 +40,7 @@ class Caught(NamedTuple):
     by: Sequence[str] = ()
 
 
-class Row(NamedTuple):
+class MatrixRow(NamedTuple):
     """A row of the matrix."""
 
     trial: Trial
@@ -49,7 +49,7 @@ class Row(NamedTuple):
     """Anomalies, the most frequent ones first."""
 
 
-def matrix(trials: Sequence[Trial], times: int, store: Path) -> Iterator[Row]:
+def matrix(trials: Sequence[Trial], times: int, store: Path) -> Iterator[MatrixRow]:
     """Run all attempts one by one, because live runs would disturb each other."""
     attempts = [Attempt(each, 1 + n * SEEDS_MAX, store) for each in trials for n in range(times)]
     # a mutant cannot be removed from its process
@@ -59,10 +59,12 @@ def matrix(trials: Sequence[Trial], times: int, store: Path) -> Iterator[Row]:
             yield row(trial, [caught for _, caught in ended])
 
 
-def row(trial: Trial, found: Sequence[Caught]) -> Row:
+def row(trial: Trial, found: Sequence[Caught]) -> MatrixRow:
     """Summarize all attempts at a trial."""
     names = Counter(name for caught in found for name in caught.by)
-    return Row(trial, median_low([c.after for c in found]), [n for n, _ in names.most_common()])
+    return MatrixRow(
+        trial, median_low([c.after for c in found]), [n for n, _ in names.most_common()]
+    )
 
 
 def make(attempt: Attempt) -> Caught:
@@ -82,7 +84,7 @@ def _simulate(attempt: Attempt) -> Caught:
 
 def _run(attempt: Attempt) -> Caught:
     trial = attempt.trial
-    plan = Plan(trial.faults.split(","), TIME_LIMIT_S, attempt.seed, fail_fast=True)
+    plan = LivePlan(trial.faults.split(","), TIME_LIMIT_S, attempt.seed, fail_fast=True)
     options = runs.RunOptions(trial.system, trial.workload, plan, mutants=[trial.mutant])
     began = time.monotonic()
     verdict = runs.make(options, runs.new_directory(attempt.store, options), lambda _: None)

@@ -42,7 +42,7 @@ def _reason(error: BaseException, module: str) -> str:
     return str(error)
 
 
-class Registry(dict[str, T]):
+class PluginTable(dict[str, T]):
     """A table of built-in classes that also imports others, for example from the working directory.
 
     Raises Unsuitable if a class cannot be imported.

@@ -63,7 +63,7 @@ def _links(path: str, *, has_history: bool) -> Iterator[Element | str]:
     yield element("a", "files", href=quote(f"{path}/"))
 
 
-class Server(ThreadingHTTPServer):
+class ReportServer(ThreadingHTTPServer):
     """Serves the files of a store, with a limit on the number of clients and on their time."""
 
     clients_max = 32

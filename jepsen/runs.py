@@ -24,12 +24,12 @@ from jepsen.histories import files
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
 from jepsen.links.kinds import open_links
 from jepsen.links.links import Links
-from jepsen.live.runner import Plan, Run, Watch
+from jepsen.live.runner import LivePlan, LiveRun, Watch
 from jepsen.options import configured, recorded
 from jepsen.remote.logins import Ssh
 from jepsen.reports.report import report
 from jepsen.systems import SYSTEMS
-from jepsen.systems.brokers import Brokers, ClientSecurity
+from jepsen.systems.brokers import BrokerSystem, ClientSecurity
 from jepsen.systems.processes import Processes
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QuorateNodes
@@ -73,7 +73,7 @@ class RunOptions(NamedTuple):
 
     system: str
     workload: str
-    plan: Plan
+    plan: LivePlan
     nodes: int = NODES
     links: str | None = None
     """The kind of links; None selects the best kind on this machine."""
@@ -242,7 +242,9 @@ def draw(directory: Path) -> bytes:
     return report(read_results(directory), files.Recording(history) if history.exists() else ())
 
 
-def injectable(plan: Plan, system: System, workload: Workload) -> tuple[Plan, dict[str, str]]:
+def injectable(
+    plan: LivePlan, system: System, workload: Workload
+) -> tuple[LivePlan, dict[str, str]]:
     """The plan with the faults that the system supports, and the reasons against the others."""
     reasons = {name: _refusal(type(system), name) or prepare(name, system) for name in plan.faults}
     if getattr(workload, "needs_all_nodes", False):
@@ -264,7 +266,7 @@ def _run(
     system = adapter(directory, links, range(1, options.nodes + 1))
     if isinstance(system, QuorateNodes):
         system.mutants = options.mutants
-    if isinstance(system, Brokers) and options.client_security is not None:
+    if isinstance(system, BrokerSystem) and options.client_security is not None:
         system.client_security = options.client_security
     if isinstance(system, Processes) and options.plan.start_timeout_s is not None:
         system.start_timeout_s = options.plan.start_timeout_s
@@ -273,7 +275,7 @@ def _run(
         plan, left_out = injectable(options.plan, system, workload)
         system.start()
         with files.Recorder(directory / HISTORY) as history:
-            run = Run(plan, system, workload, history.append, directory)
+            run = LiveRun(plan, system, workload, history.append, directory)
             history.append(Op(INFO, NEMESIS, RUN))
             run.go(watch)
             run.record(INFO, NEMESIS, (RUN, "done"))

@@ -16,7 +16,7 @@ from jepsen.checkers.answers import shown
 from jepsen.checkers.expectations import Expects
 from jepsen.clients.client import Unsuitable
 from jepsen.systems.system import System
-from jepsen.workloads.results import Result
+from jepsen.workloads.results import ResultShape
 from jepsen.workloads.workload import Workload
 
 TRACEBACK: Final = "error.txt"
@@ -91,7 +91,7 @@ def check_client(client: object) -> None:
             raise Unsuitable(f"the adapter's client() returned {what}, which lacks {method}")
 
 
-def check_result(results: Mapping[str, Result], f: str, value: Any, result: Any) -> None:
+def check_result(results: Mapping[str, ResultShape], f: str, value: Any, result: Any) -> None:
     """Raise Unsuitable unless a history can hold the result, and a checker can read it."""
     expected = results.get(f)
     if expected is not None and not expected.has_shape(result):

@@ -110,7 +110,7 @@ class RunContext(ABC):
             self.workload.ended(op)
 
 
-class Worker:
+class ClientWorker:
     """Runs the operations of one client, and replaces the client when an outcome is unknown."""
 
     def __init__(self, context: RunContext, number: int, random: Random) -> None:

@@ -26,7 +26,7 @@ from metadata.host.blocks import block
 from metadata.host.leases import Lease
 from metadata.host.locks import Leadership
 from metadata.host.options import ConnectOptions, OpenOptions, ViewOptions, WatchOptions
-from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread, Work
+from metadata.host.threads import EventReader, HeldBlock, Opener, StoreThread, ThreadWork
 from metadata.host.views import View
 from metadata.store.arguments import wait_s, wrong_type
 from metadata.store.errors import LeaseLost
@@ -125,7 +125,7 @@ class Held(Generic[T_co]):
         self._lost = True
 
 
-def _result(thread: StoreThread, work: Work[T]) -> T:
+def _result(thread: StoreThread, work: ThreadWork[T]) -> T:
     try:
         return work.result()
     finally:

@@ -26,7 +26,7 @@ class MetadataMachine:
     def __init__(self, image: MetadataImage | None = None) -> None:
         from metadata.cluster.image import EMPTY_IMAGE
 
-        warn("metadata.MetadataMachine", "metadata.cluster.machine.MetadataMachine")
+        warn("metadata.MetadataMachine", "metadata.cluster.machine.MetadataStateMachine")
         self._image = EMPTY_IMAGE if image is None else image
 
     @property

@@ -17,12 +17,12 @@ from typing import Any, NamedTuple
 import cbor2
 
 from raftlog.boundary import boundary_of
-from raftlog.cbor_schema import ANYTHING, Int, Kind, Maybe, SchemaError, Text, tuple_of
+from raftlog.cbor_schema import ANYTHING, CborSchema, Int, Maybe, SchemaError, Text, tuple_of
 from raftlog.errors import PeerFault
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor, Timer
 from raftlog.types import Buffer, ReplicaId
-from raftlog.untrusted_cbor import InvalidCbor, Scan, decode_plain
+from raftlog.untrusted_cbor import CborScan, InvalidCbor, decode_plain
 
 log = get_logger()
 
@@ -48,7 +48,7 @@ _REPLY = tuple_of(number=_NUMBER, value=ANYTHING, error=Maybe(TEXT), message=TEX
 _NOTICE = tuple_of(topic=TEXT, body=ANYTHING)
 
 
-class Answer(NamedTuple):
+class RpcAnswer(NamedTuple):
     """The result of a call: `error` is None or the name of an error code, `message` a sentence."""
 
     value: Any = None
@@ -56,7 +56,7 @@ class Answer(NamedTuple):
     message: str = ""
 
 
-OnAnswer = Callable[[Answer], None]
+OnAnswer = Callable[[RpcAnswer], None]
 Handler = Callable[[ReplicaId, Any, OnAnswer], None]
 """Called with sender, arguments and a callback, which it calls once, immediately or later."""
 Listener = Callable[[ReplicaId, Any], None]
@@ -66,7 +66,7 @@ Send = Callable[[int, list[Buffer]], None]
 class _Call(NamedTuple):
     node: int
     operation: str
-    kind: Kind
+    kind: CborSchema
     on_answer: OnAnswer
     timer: Timer
 
@@ -87,8 +87,8 @@ class Rpc:
         self._next = 1
         self._callers: dict[int, object] = {}
         """By node, a token for the present connection on which it has called."""
-        self._handlers: dict[str, tuple[Kind, Handler]] = {}
-        self._listeners: dict[str, tuple[Kind, Listener]] = {}
+        self._handlers: dict[str, tuple[CborSchema, Handler]] = {}
+        self._listeners: dict[str, tuple[CborSchema, Listener]] = {}
         self._complained: set[str] = set()
         """Operations for which a malformed request or answer was logged."""
 
@@ -97,7 +97,7 @@ class Rpc:
         return len(self._open)
 
     def serve(
-        self, operation: str, arguments: Kind, handler: Handler, *, urgent: bool = True
+        self, operation: str, arguments: CborSchema, handler: Handler, *, urgent: bool = True
     ) -> None:
         """Register the handler of an operation, and the schema of its arguments. Unless it is
         `urgent`, callers only wait for its errors, and other answers are sent later."""
@@ -105,7 +105,7 @@ class Rpc:
             self._unhurried.add(operation)
         self._handlers[operation] = (arguments, handler)
 
-    def listen(self, topic: str, body: Kind, listener: Listener) -> None:
+    def listen(self, topic: str, body: CborSchema, listener: Listener) -> None:
         """Register the listener to a topic's notices (messages without an answer), and their
         schema."""
         self._listeners[topic] = (body, listener)
@@ -117,7 +117,7 @@ class Rpc:
         arguments: Any,
         on_answer: OnAnswer,
         timeout_us: int,
-        answer: Kind = ANYTHING,
+        answer: CborSchema = ANYTHING,
         *,
         expires_here: bool = False,
     ) -> None:
@@ -128,12 +128,14 @@ class Rpc:
             self._call_here(operation, arguments, on_answer, answer, timeout_us * expires_here)
             return
         if len(self._open) >= OPEN_CALLS_MAX:
-            on_answer(Answer(error=UNREACHABLE, message="too many calls between nodes are pending"))
+            on_answer(
+                RpcAnswer(error=UNREACHABLE, message="too many calls between nodes are pending")
+            )
             return
         number = self._next
         body = cbor2.dumps([number, operation, arguments])
         if fault := _too_large(body, counts_values=True):
-            on_answer(Answer(error=INVALID_REQUEST, message=f"{operation}: {fault}"))
+            on_answer(RpcAnswer(error=INVALID_REQUEST, message=f"{operation}: {fault}"))
             return
         self._next += 1
         due = self._reactor.now_us() + timeout_us
@@ -142,13 +144,13 @@ class Rpc:
         self._send(node, [bytes([REQUEST]), body])
 
     def _call_here(
-        self, operation: str, arguments: Any, on_answer: OnAnswer, kind: Kind, timeout_us: int
+        self, operation: str, arguments: Any, on_answer: OnAnswer, kind: CborSchema, timeout_us: int
     ) -> None:
         """After the answer, an exception may be the caller's own, so it is left to the caller."""
         is_answered = False
         timer: Timer | None = None
 
-        def answer(given: Answer) -> None:
+        def answer(given: RpcAnswer) -> None:
             nonlocal is_answered, timer
             if timer is not None:
                 timer.cancel()
@@ -164,7 +166,7 @@ class Rpc:
                 raise
             contain_call(self._reactor, operation, error, answer)
         if timeout_us and not is_answered:
-            late = Answer(
+            late = RpcAnswer(
                 error=UNREACHABLE, message=f"node {self._me.node} did not respond in time"
             )
             timer = self._reactor.call_at(self._reactor.now_us() + timeout_us, lambda: answer(late))
@@ -177,7 +179,7 @@ class Rpc:
         call = self._open.pop(number, None)
         if call is not None:
             message = f"node {call.node} did not respond in time"
-            call.on_answer(Answer(error=UNREACHABLE, message=message))
+            call.on_answer(RpcAnswer(error=UNREACHABLE, message=message))
 
     def disconnected(self, node: int) -> None:
         """Fail the pending calls to a node whose connection was closed, and answer none of its own:
@@ -208,7 +210,7 @@ class Rpc:
     def _request(self, sender: ReplicaId, number: int, operation: str, arguments: Any) -> None:
         connection = self._callers.setdefault(sender.node, object())
 
-        def answer(result: Answer) -> None:
+        def answer(result: RpcAnswer) -> None:
             if self._callers.get(sender.node) is not connection:
                 return
             fields = [number, result.value, result.error, result.message]
@@ -221,7 +223,7 @@ class Rpc:
                 return
             if fault := _too_large(body):
                 text = f"{operation} may have taken effect, but its response is lost: {fault}"
-                answer(Answer(error=UNREADABLE, message=text))
+                answer(RpcAnswer(error=UNREADABLE, message=text))
             else:
                 send(sender.node, [bytes([REPLY]), body])
 
@@ -237,14 +239,14 @@ class Rpc:
     ) -> None:
         if operation not in self._handlers:
             message = f"unknown operation {operation!r}"
-            on_answer(Answer(error=UNSUPPORTED, message=message))
+            on_answer(RpcAnswer(error=UNSUPPORTED, message=message))
             return
         kind, handler = self._handlers[operation]
         try:
             checked = kind.unpack(arguments)
         except SchemaError as error:
             self._complain("unreadable request", sender.node, operation, error)
-            on_answer(Answer(error=INVALID_REQUEST, message=f"{operation}: {error}"))
+            on_answer(RpcAnswer(error=INVALID_REQUEST, message=f"{operation}: {error}"))
             return
         handler(sender, checked, on_answer)
 
@@ -268,19 +270,21 @@ class Rpc:
         if call is not None and call.node == sender.node:
             del self._open[number]
             call.timer.cancel()
-            answer = Answer(value, error, message)
+            answer = RpcAnswer(value, error, message)
             call.on_answer(self._readable(sender.node, call.operation, call.kind, answer))
 
-    def _readable(self, node: int, operation: str, kind: Kind, answer: Answer) -> Answer:
+    def _readable(
+        self, node: int, operation: str, kind: CborSchema, answer: RpcAnswer
+    ) -> RpcAnswer:
         """The answer with its checked value, or UNREADABLE."""
         if answer.error is not None:
             return answer
         try:
-            return Answer(kind.unpack(answer.value))
+            return RpcAnswer(kind.unpack(answer.value))
         except SchemaError as error:
             self._complain("unreadable response", node, operation, error)
             message = f"the response of node {node} is unreadable: does it run another release?"
-            return Answer(error=UNREADABLE, message=message)
+            return RpcAnswer(error=UNREADABLE, message=message)
 
 
 def _too_large(body: bytes, *, counts_values: bool = False) -> str:
@@ -290,7 +294,7 @@ def _too_large(body: bytes, *, counts_values: bool = False) -> str:
         return f"{len(body)} bytes are {advice}"
     if counts_values and len(body) > ITEMS_MAX:
         try:
-            Scan(body, ITEMS_MAX, DEPTH_MAX).run()
+            CborScan(body, ITEMS_MAX, DEPTH_MAX).run()
         except InvalidCbor as error:
             return f"{error}, {advice}"
     return ""
@@ -305,10 +309,10 @@ def contain_call(reactor: Reactor, operation: str, error: Exception, on_answer: 
     """End a call whose handler has raised `error`. It may have proposed something before."""
     if boundary_of(reactor).contain(f"call {operation}", error):
         text = f"{operation}: an unexpected {type(error).__name__}; it may have taken effect"
-        on_answer(Answer(error=UNREACHABLE, message=text))
+        on_answer(RpcAnswer(error=UNREACHABLE, message=text))
 
 
-def _checked(kind: Kind, raw: Any, where: str) -> Any:
+def _checked(kind: CborSchema, raw: Any, where: str) -> Any:
     """The value, or a PeerFault: these frames have no answer that could tell the sender."""
     try:
         return kind.unpack(raw)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from metadata.input.partition_names import HIDDEN, not_described, shortened, some_of
 
 
-class Cause(Enum):
+class HealthCause(Enum):
     """The values are labels of a metric."""
 
     WRITES_REFUSED = "writes_refused"
@@ -35,13 +35,19 @@ class Cause(Enum):
     TWO_REPLICAS = "two_replicas"
 
 
-OUTAGES = frozenset({Cause.WRITES_REFUSED, Cause.NO_GROUPS})
+OUTAGES = frozenset({HealthCause.WRITES_REFUSED, HealthCause.NO_GROUPS})
 """With one of these, the cluster's health is `unavailable`."""
 DEGRADATIONS = frozenset(
-    {Cause.DISK_FULL, Cause.DISK, Cause.SHARED_ADDRESS, Cause.MOVE, Cause.TOO_FEW_REPLICAS}
+    {
+        HealthCause.DISK_FULL,
+        HealthCause.DISK,
+        HealthCause.SHARED_ADDRESS,
+        HealthCause.MOVE,
+        HealthCause.TOO_FEW_REPLICAS,
+    }
 )
 """With one of these it is `degraded`. The other causes do not change it."""
-OF_LAYOUT = frozenset({Cause.DISK_FILLING, Cause.TWO_REPLICAS})
+OF_LAYOUT = frozenset({HealthCause.DISK_FILLING, HealthCause.TWO_REPLICAS})
 """These warnings only say what DESCRIBE on the cluster reveals anyway, so that permission is
 enough."""
 
@@ -49,7 +55,7 @@ enough."""
 class HealthWarning(NamedTuple):
     """Brokers that find the same thing have the same text, so that it is shown once."""
 
-    cause: Cause
+    cause: HealthCause
     text: str
     topics: Sequence[str] = ()
     """All topics that the text names. A user has to be allowed to describe them."""
@@ -59,10 +65,10 @@ class HealthWarning(NamedTuple):
 
 def told(
     node: int, warnings: Iterable[HealthWarning], allows: Callable[[str], bool]
-) -> Iterator[tuple[Cause, str]]:
+) -> Iterator[tuple[HealthCause, str]]:
     """Yield the warnings of a broker as a user may read them. Those about hidden topics become a
     count for each cause, so no cause is lost."""
-    hidden: dict[Cause, set[str]] = {}
+    hidden: dict[HealthCause, set[str]] = {}
     for each in warnings:
         if each.reworded is not None:
             yield each.cause, each.reworded(allows)
@@ -74,7 +80,9 @@ def told(
         yield cause, f"broker {node} finds {cause.value} for {not_described(len(topics), 'topic')}"
 
 
-def of_partitions(cause: Cause, what: str, partitions: Sequence[tuple[str, int]]) -> HealthWarning:
+def of_partitions(
+    cause: HealthCause, what: str, partitions: Sequence[tuple[str, int]]
+) -> HealthWarning:
     """Make a warning that ends with a list of these partitions."""
 
     def text(allows: Callable[[str], bool]) -> str:

@@ -51,7 +51,7 @@ Frame = tuple[str, str, int]
 """The module with a dot at its end, the function, and the line."""
 
 
-class Fault(NamedTuple):
+class ContainedFault(NamedTuple):
     """The exceptions that were contained at one place."""
 
     place: str
@@ -176,11 +176,11 @@ class Boundary:
             return False
         return True
 
-    def faults(self) -> list[Fault]:
+    def faults(self) -> list[ContainedFault]:
         """The places at which exceptions were contained since the start."""
         since_us = self._now_us() - RECENT_US
         return [
-            Fault(place, known.total, known.error, known.last_us > since_us)
+            ContainedFault(place, known.total, known.error, known.last_us > since_us)
             for place, known in sorted(self._places.items())
         ]
 

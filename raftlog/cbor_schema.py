@@ -44,7 +44,7 @@ def shown(value: object) -> str:
     return text if len(text) <= _SHOWN else text[:_SHOWN] + "..."
 
 
-class Kind(Protocol):
+class CborSchema(Protocol):
     """The schema of one value."""
 
     def pack(self, value: Any) -> object:
@@ -169,7 +169,7 @@ class OneOf:
 class Maybe:
     """A value that can be None."""
 
-    kind: Kind
+    kind: CborSchema
 
     def pack(self, value: Any) -> object:
         return None if value is None else self.kind.pack(value)
@@ -183,7 +183,7 @@ class Items:
 
     __slots__ = ("_bounds", "_kind")
 
-    def __init__(self, kind: Kind, high: int, low: int = 0) -> None:
+    def __init__(self, kind: CborSchema, high: int, low: int = 0) -> None:
         self._kind = kind
         self._bounds = (low, high)
 
@@ -212,7 +212,9 @@ class Struct:
 
     __slots__ = ("_same", "_unpack", "fields", "make")
 
-    def __init__(self, make: Callable[..., Any], fields: tuple[tuple[str, Kind], ...]) -> None:
+    def __init__(
+        self, make: Callable[..., Any], fields: tuple[tuple[str, CborSchema], ...]
+    ) -> None:
         self.make = make
         self.fields = fields
         self._unpack = tuple([kind.unpack for _, kind in fields])
@@ -250,7 +252,7 @@ def _located(items: Sequence[Any], locations: list[tuple[str, _Convert]]) -> Sch
     raise AssertionError("the same items had an error before")
 
 
-def tuple_of(**fields: Kind) -> Struct:
+def tuple_of(**fields: CborSchema) -> Struct:
     """A list of these fields, which `unpack` returns as a tuple."""
     return Struct(lambda *values: values, tuple(fields.items()))
 
@@ -277,7 +279,7 @@ class Tagged:
 class Map:
     """A map of any text keys to values of one kind."""
 
-    kind: Kind = ANYTHING
+    kind: CborSchema = ANYTHING
 
     def pack(self, value: Mapping[str, Any]) -> dict[str, object]:
         return {name: self.kind.pack(each) for name, each in value.items()}
@@ -289,10 +291,10 @@ class Map:
 
 
 @dataclass(frozen=True, slots=True)
-class Table:
+class CborTable:
     """A map with text keys. Unknown keys are ignored: later releases may add some."""
 
-    fields: Mapping[str, Kind]
+    fields: Mapping[str, CborSchema]
     defaults: Mapping[str, Any] = field(default_factory=dict)
     """Values of missing keys: earlier releases do not send them."""
 

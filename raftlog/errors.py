@@ -40,7 +40,7 @@ class Compacted(RaftError):
     """The requested entry is covered by the snapshot and no longer in the log."""
 
 
-class Cause(IntEnum):
+class OfflineCause(IntEnum):
     """Why a replica is offline, which decides whether it may return. The numbers are stored."""
 
     DAMAGED = 1
@@ -56,44 +56,47 @@ class Cause(IntEnum):
     broker replaces such a replica by itself."""
 
 
-class Reason(str):
+class OfflineReason(str):
     """A text for the operator that carries its `cause`. Decisions use only the latter."""
 
     __slots__ = ("cause",)
-    cause: Cause
+    cause: OfflineCause
 
-    def __new__(cls, text: str, cause: Cause = Cause.DAMAGED) -> Reason:
+    def __new__(cls, text: str, cause: OfflineCause = OfflineCause.DAMAGED) -> OfflineReason:
         reason = super().__new__(cls, text)
         reason.cause = cause
         return reason
 
 
-def cause_of(reason: object, default: Cause = Cause.DAMAGED) -> Cause:
+def cause_of(reason: object, default: OfflineCause = OfflineCause.DAMAGED) -> OfflineCause:
     """A plain text has the `default`, whatever it says."""
-    return reason.cause if isinstance(reason, Reason) else default
+    return reason.cause if isinstance(reason, OfflineReason) else default
 
 
 class CorruptLog(RaftError):
     """Durable data on this machine's disk was changed or lost: this replica must not vote."""
 
-    _cause = Cause.DAMAGED
+    _cause = OfflineCause.DAMAGED
 
-    def __str__(self) -> Reason:
-        """The text has the cause of the Reason that the error was made with, or of its class."""
-        return Reason(super().__str__(), cause_of(self.args[0] if self.args else "", self._cause))
+    def __str__(self) -> OfflineReason:
+        """The text has the cause of the OfflineReason that the error was made with, or of its
+        class."""
+        return OfflineReason(
+            super().__str__(), cause_of(self.args[0] if self.args else "", self._cause)
+        )
 
 
 class Diverged(CorruptLog):
     """A replica's log differs from its leader's. It never returns, and must be replaced."""
 
-    _cause = Cause.DIVERGED
+    _cause = OfflineCause.DIVERGED
 
 
 class Inaccessible(CorruptLog):
     """A group's files are out of reach, as with a wrong owner or a missing mount. It goes offline
     like a corrupt one, and returns at the first start after the cure."""
 
-    _cause = Cause.OUT_OF_REACH
+    _cause = OfflineCause.OUT_OF_REACH
 
 
 class ReadFailed(Exception):

@@ -34,7 +34,7 @@ class InvalidCbor(ValueError):
 
 def decode_plain(data: bytes, *, items_max: int, depth_max: int) -> Any:
     """Decode the single value in `data`; InvalidCbor for anything else."""
-    Scan(data, items_max, depth_max).run()
+    CborScan(data, items_max, depth_max).run()
     return decode_stored(data, depth_max=depth_max)
 
 
@@ -85,7 +85,7 @@ def decode_stored(data: Buffer, *, depth_max: int, tags: Mapping[int, Any] = _NO
         raise InvalidCbor(f"malformed: {error}") from error
 
 
-class Scan:
+class CborScan:
     """Checks the heads of all values in `data`. Subclasses may allow more types."""
 
     __slots__ = ("_at", "_data", "_depth_left", "_items_left")

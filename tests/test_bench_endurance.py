@@ -17,7 +17,7 @@ from bench.endurance.ledger import Ledger
 from bench.endurance.plan import Plan
 from bench.endurance.samples import descriptors_of, kind_of
 from jepsen.checkers.verdict import Verdict
-from jepsen.reports.fault_windows import Window
+from jepsen.reports.fault_windows import FaultWindow
 from tests.releases import ROOT
 
 PLAN = Plan(900, 1000, 300)
@@ -107,7 +107,7 @@ def test_a_small_disk_leak_does_not_hide_among_segments(folder, segment):
 
 P50, BROKER_TIME = Series(LATENCY, "p50"), Series(CORES, "broker 2")
 RESTARTS = [
-    Window("restart", 2, round(at * 1e9), round((at + 3) * 1e9)) for at in PLAN.restarts_s()
+    FaultWindow("restart", 2, round(at * 1e9), round((at + 3) * 1e9)) for at in PLAN.restarts_s()
 ]
 
 

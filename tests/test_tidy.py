@@ -4,10 +4,15 @@ from __future__ import annotations
 
 import ast
 import re
+from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
+
+import pytest
+
+from tests.releases import interface
 
 ROOT = Path(__file__).resolve().parent.parent
 PACKAGES = ("raftlog", "metadata", "partitions", "cli", "jepsen")
@@ -18,6 +23,19 @@ UNSAFE_MODULES = {"pick" + "le", "cpick" + "le", "mar" + "shal", "shel" + "ve", 
 COPIES_MEMORY = ROOT / "metadata/syncobj/states.py"
 """Reads nothing but what it wrote a moment ago; that is six times as fast as CBOR."""
 LEFTOVER = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X)\b")
+
+KEEP_THEIR_NAMES = {
+    "jepsen.faults.schedule.Fault",
+    "partitions.client.client.Client",
+    "partitions.errors.ErrorCode",
+    "partitions.tools.errors.Failed",
+}
+"""Each shares its name only with a public class, and has the best claim to the field's term."""
+PRINTED_BY_NAME = {
+    "partitions.testing.copies.Violation",
+    "raftlog.testing.invariants.history.Violation",
+}
+"""The suite reports an exception that ends a run as an anomaly of its name."""
 
 
 def python_files(*tops: str) -> list[Path]:
@@ -32,6 +50,10 @@ class Outline(NamedTuple):
     """Top-level names of all modules that are imported, wherever in the file."""
     sleeps: list[int]
     """Lines that name `time.sleep` outside of any loop, or import it by name."""
+    classes: list[str]
+    """Those that it defines, outside of functions and classes."""
+    borrowed: set[str]
+    """Full names of what it imports, and of the classes that it takes from imported modules."""
 
 
 def statements(node: ast.AST) -> Iterator[ast.AST]:
@@ -47,7 +69,9 @@ def outline(path: Path) -> Outline:
     """The file, parsed once for all tests."""
     text = path.read_text(encoding="utf-8")
     tree = ast.parse(text, str(path))
-    found = Outline(set(), [])
+    found = Outline(set(), [], [], set())
+    found.classes.extend(node.name for node in tree.body if isinstance(node, ast.ClassDef))
+    attributes = set(re.findall(r"\b([a-z_]\w*)\.([A-Z][a-z]\w*)", text))
     loops = []
     for node in ast.walk(tree) if "sleep" in text else statements(tree):  # outer ones first
         match node:
@@ -57,6 +81,9 @@ def outline(path: Path) -> Outline:
                 found.imports.update(alias.name.split(".")[0] for alias in node.names)
             case ast.ImportFrom(level=0):
                 found.imports.add((node.module or "").split(".")[0])
+                names = {each.asname or each.name: each.name for each in node.names}
+                inner = [f"{names[base]}.{name}" for base, name in attributes if base in names]
+                found.borrowed.update(f"{node.module}.{each}" for each in (*names.values(), *inner))
                 if node.module == "time" and any(alias.name == "sleep" for alias in node.names):
                     found.sleeps.append(node.lineno)
             case ast.Attribute(value=ast.Name(id="time"), attr="sleep") if not any(
@@ -142,3 +169,18 @@ def test_a_package_defines_nothing_in_its_init() -> None:
         and node.name != "__getattr__"
     ]
     assert not offenders, report(offenders)
+
+
+@pytest.mark.filterwarnings("ignore:(raftlog|metadata).* is deprecated")
+def test_a_class_that_other_modules_use_has_a_name_of_its_own() -> None:
+    """A search for the name then finds this class. Public names stay, and so do Kafka's in the
+    stubs of its protocol, which are no `.py` files."""
+    paths = python_files(*PACKAGES)
+    modules = {path: ".".join(path.relative_to(ROOT).with_suffix("").parts) for path in paths}
+    classes = {f"{modules[path]}.{name}": name for path in paths for name in outline(path).classes}
+    counts = Counter(classes.values())
+    borrowed = {name for path in paths for name in outline(path).borrowed}
+    shared = {full for full, name in classes.items() if counts[name] > 1 and full in borrowed}
+    public = [each for _, each in interface.public_names() if isinstance(each, type)]
+    shared -= {f"{each.__module__}.{each.__name__}" for each in public} | PRINTED_BY_NAME
+    assert sorted(shared) == sorted(KEEP_THEIR_NAMES)

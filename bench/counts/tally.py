@@ -20,7 +20,7 @@ CALL: Final = "call "
 """The counts have a key for each function too, which begins with this."""
 EVENTS: Final = {
     "Engine.flush": "passes",
-    "Links.send_message": "messages",
+    "PeerLinks.send_message": "messages",
     **dict.fromkeys(("Mesh.send", "SimMesh.send"), "sends"),
     **dict.fromkeys(("OsFile.pwrite", "write_direct", "VirtualFile.pwrite"), "writes"),
     **dict.fromkeys(("OsFile.sync", "VirtualFile.sync"), "syncs"),

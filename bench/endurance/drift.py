@@ -15,7 +15,7 @@ from statistics import median
 
 from bench.endurance.growth import CORES, LATENCY, SAMPLES_MIN, Points, Series, Trend
 from bench.endurance.plan import Plan
-from jepsen.reports.fault_windows import Window
+from jepsen.reports.fault_windows import FaultWindow
 
 PERIODS = 6
 MACHINE = "machine (% of all cores)"
@@ -32,7 +32,7 @@ def applies_to(series: Series) -> bool:
     return series.measure == LATENCY or (series.measure == CORES and is_broker)
 
 
-def judge(series: Series, points: Points, plan: Plan, restarts: Sequence[Window]) -> Trend:
+def judge(series: Series, points: Points, plan: Plan, restarts: Sequence[FaultWindow]) -> Trend:
     """Compare the end of the run with the time at which it had just reached its steady state."""
     # A sample covers the time up to its neighbour, and leaders return at the next imbalance check.
     before_s, after_s = plan.sample_s, plan.sample_s + plan.imbalance_check_s

@@ -14,7 +14,7 @@ from bench.endurance.growth import Points, Series, Trend
 from bench.endurance.plan import RECORD_BYTES, Plan
 from jepsen.checkers.verdict import Verdict
 from jepsen.reports.charts import Scale, TimeChart, line, outline, ticks
-from jepsen.reports.fault_windows import Window
+from jepsen.reports.fault_windows import FaultWindow
 from jepsen.reports.markup import brief, element, page, table
 
 COLOURS = ("#0969da", "#1a7f37", "#bc4c00", "#8250df", "#bf3989", "#57606a")
@@ -31,7 +31,7 @@ class Result:
     series: dict[Series, Points] = field(default_factory=dict)
     verdicts: dict[str, Verdict] = field(default_factory=dict)
     periodic_tasks: Counter[str] = field(default_factory=Counter)
-    restarts: list[Window] = field(default_factory=list)
+    restarts: list[FaultWindow] = field(default_factory=list)
     errors: list[str] = field(default_factory=list)
 
     def trends(self) -> dict[Series, Trend]:

@@ -28,9 +28,9 @@ from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.store import StoreKeys
 from jepsen.histories.files import Recorder, Recording
 from jepsen.live import runner
-from jepsen.reports.fault_windows import Window
+from jepsen.reports.fault_windows import FaultWindow
 from jepsen.workloads import WORKLOADS, judging
-from jepsen.workloads.delay import Delay
+from jepsen.workloads.delay import DelayWorkload
 from jepsen.workloads.workload import Invocation
 from raftlog import launcher
 
@@ -59,7 +59,7 @@ class _Broken(Exception):
     """The run cannot go on."""
 
 
-class _DelayWithoutTrims(Delay):
+class _DelayWithoutTrims(DelayWorkload):
     """A trim would delete records of the target before the backup has them."""
 
     def next(self, process: int, random: Random) -> Invocation:
@@ -123,10 +123,10 @@ class _Run:
 
     async def _workload(self, name: str) -> None:
         seed = int.from_bytes(os.urandom(4))
-        plan = runner.Plan((), self._plan.seconds, seed, clients=CLIENTS, rate=RATES[name])
+        plan = runner.LivePlan((), self._plan.seconds, seed, clients=CLIENTS, rate=RATES[name])
         workload = _WORKLOADS[name]()
         with Recorder(self._folder / f"{name}.jsonl") as history:
-            run = runner.Run(plan, self._cluster, workload, history.append)
+            run = runner.LiveRun(plan, self._cluster, workload, history.append)
             await run.run()
         if run.stuck:
             self._result.errors.append(f"workload {name} could not write at the end")
@@ -197,7 +197,7 @@ class _Run:
             await trio.to_thread.run_sync(cluster.start_again, node)
             self._restarting = None
             times = round(began_s * 1e9), round(self._now_s() * 1e9)
-            self._result.restarts.append(Window("restart", f"{node} ({end.__name__})", *times))
+            self._result.restarts.append(FaultWindow("restart", f"{node} ({end.__name__})", *times))
             self._result.periodic_tasks["restarts"] += 1
 
     async def _count(self, node: int) -> None:

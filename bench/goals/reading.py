@@ -18,7 +18,7 @@ from bench.frames import TIMEOUT_S, address
 from bench.goals.brokers import LARGE, PARTITIONS
 from bench.goals.systems import System, Turn
 from bench.rounds import Figures
-from cli.bench.reading import Batches, Reader
+from cli.bench.reading import Batches, BenchReader
 from partitions.client import Client, TopicPartition, records
 from partitions.client.sockets import Sockets, run
 from partitions.records import Record, build_batch
@@ -30,7 +30,7 @@ PARTITION_MIB = 32
 ENDS = dict.fromkeys(range(PARTITIONS), PARTITION_MIB * reference.MIB // LARGE)
 
 
-class _Rereader(Reader):
+class _Rereader(BenchReader):
     def rewind(self) -> None:
         self._offsets = dict.fromkeys(self._offsets, 0)
 

@@ -10,7 +10,7 @@ import json
 import sys
 import time
 
-from jepsen.simulated import Plan, simulate
+from jepsen.simulated import SimulationPlan, simulate
 
 SEED = 5000
 RUNS = (("queue", "leader"), ("subscribe", "groups"), ("txn", "transactions"))
@@ -22,7 +22,7 @@ def measure() -> dict[str, float]:
     gc.collect()
     begin, simulated_us = time.process_time(), 0
     for workload, scenario in RUNS:
-        outcome = simulate(Plan(workload, scenario, SEED))
+        outcome = simulate(SimulationPlan(workload, scenario, SEED))
         if not outcome.verdict.valid:
             raise SystemExit(f"this simulation fails: {outcome.plan.command()}")
         simulated_us += outcome.simulated_us

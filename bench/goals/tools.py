@@ -64,7 +64,7 @@ def java_producer(turn: Turn) -> Figures:
     JVM is new, so it first sends as many records that are not counted."""
     try:
         jars.install()
-    except jars.Missing as error:
+    except jars.MissingTool as error:
         raise Unsuitable(str(error)) from error
     return on_new_topic(turn, PARTITIONS, partial(_java, turn))
 

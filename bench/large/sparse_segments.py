@@ -18,12 +18,12 @@ from partitions.recover.copies import opened
 from partitions.storage import PartitionLog, sidecar
 from partitions.storage.config import segment_name
 from partitions.storage.log.partition_log import POINTS_PER_RECORD
-from partitions.storage.offset_index import POINT_BYTES, START, Point, SparseIndex
+from partitions.storage.offset_index import POINT_BYTES, START, IndexPoint, SparseIndex
 from partitions.storage.segment import Segment
 from partitions.storage.snapshot_manifest import encode_states
 from partitions.storage.states.log_states import StatesSnapshot
 from partitions.storage.syncing import encode_detail
-from partitions.storage.tables.catalog import CATALOG_NAME, Row, encode_row
+from partitions.storage.tables.catalog import CATALOG_NAME, CatalogRow, encode_row
 from partitions.storage.tables.pages import CHECKSUM_MASK, NONE_BELOW, PAGE, checksum_of
 from partitions.storage.tables.segment_tables import PAGE_BYTES
 from raftlog.disk.fs import OsFileSystem
@@ -153,7 +153,7 @@ class _Sparse:
         self._create(".log", _batch(self._start.base, self._start.previous_term), BATCH_BYTES)
         self._write_producers()
 
-    def write(self) -> Row:
+    def write(self) -> CatalogRow:
         """The files of a sealed segment, and its row."""
         start, batches = self._start, self._batches
         end, size = start.base + batches, batches * BATCH_BYTES
@@ -161,7 +161,7 @@ class _Sparse:
         self._create(".raft", b"", self._position(self._records) + len(self._encode(seal)))
         self._create(".log", b"", size)
         self._write_producers()
-        return Row(start, self._pages(seal), [], [], seal, FIRST_MS + start.base, True)
+        return CatalogRow(start, self._pages(seal), [], [], seal, FIRST_MS + start.base, True)
 
     def _pages(self, seal: sidecar.Seal) -> bytes:
         self._tail = self._encode(seal)
@@ -192,8 +192,10 @@ class _Sparse:
         self._write(".log", begin * BATCH_BYTES, data)
         return base + number
 
-    def _point(self, number: int) -> Point:
-        return Point(number, number, number * BATCH_BYTES, FIRST_MS + self._start.base + number - 1)
+    def _point(self, number: int) -> IndexPoint:
+        return IndexPoint(
+            number, number, number * BATCH_BYTES, FIRST_MS + self._start.base + number - 1
+        )
 
     def _points(self, record: int) -> bytes:
         points = SparseIndex()

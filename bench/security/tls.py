@@ -29,7 +29,7 @@ from bench.frames import frame
 from bench.kafka import HEAP
 from bench.rounds import Figures, in_turn
 from bench.table import say
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 from jepsen.systems.quorate import Quorate
 from partitions import wire
 from raftlog import free_ports
@@ -86,7 +86,7 @@ class Secured(Quorate):
         return self.secure.added_to(super().settings(node), node)
 
 
-class SecuredKafka(Kafka):
+class SecuredKafka(KafkaSystem):
     """The same of Kafka."""
 
     def __init__(self, directory: Path) -> None:

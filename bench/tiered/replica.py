@@ -12,7 +12,7 @@ from bench.large.brokers import Brokers
 from bench.large.report import GB, Report, progress
 from bench.tiered.setting import TIERED, Sizes, connected, fill, running, tiers
 from partitions.client import TopicPartition, configs, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.client.sockets import run
 
 TOPIC = "large"
@@ -68,7 +68,7 @@ def _tier(cluster: Brokers, size: float) -> float:
     """Turn tiering on; returns the local bytes when all is uploaded and they have shrunk."""
     local = {"local.retention.bytes": str(round(size * (LOCAL_SHARE - 0.5 / SEGMENTS)))}
     with connected(cluster) as client:
-        run(configs.alter(client, ResourceType.TOPIC, {TOPIC: TIERED | local}))
+        run(configs.alter(client, ConfigOwnerType.TOPIC, {TOPIC: TIERED | local}))
     end = time.monotonic() + PATIENCE_S
     while time.monotonic() < end:
         (state,) = tiers(cluster, TOPIC)

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from math import inf
 from typing import Final, Literal
 
-from cli.bench.statistics import Histogram, Timeline
+from cli.bench.statistics import LatencyHistogram, Timeline
 
 SLEEP_S_MIN: Final = 0.0002
 SLEEP_S_MAX: Final = 0.1
@@ -26,7 +26,7 @@ class Latencies:
     """Their distribution, and their course by the time at which the records were due."""
 
     def __init__(self) -> None:
-        self.histogram = Histogram()
+        self.histogram = LatencyHistogram()
         self.timeline = Timeline()
 
     def add(self, due_s: float, took_s: float, count: int = 1) -> None:
@@ -48,7 +48,7 @@ class Pacer:
         self._next, self._clock = -warmup, clock
         self._zero_s = clock() + warmup / per_second
         self.acknowledgement, self.end_to_end = Latencies(), Latencies()
-        self.send_delay = Histogram()
+        self.send_delay = LatencyHistogram()
         """How late records were handed to the producer."""
         self.good = self.failed = self.unsent = self.reports = self.arrivals = 0
         """`reports` and `arrivals` include the warm-up."""

@@ -9,7 +9,7 @@ from xml.etree.ElementTree import Element
 
 from cli.bench import report
 from cli.bench.report import LATENCIES, Figures, Side
-from cli.bench.statistics import Histogram
+from cli.bench.statistics import LatencyHistogram
 from jepsen.reports.charts import LEFT, RIGHT, WIDTH, Scale, TimeChart, dots, line, outline, ticks
 from jepsen.reports.markup import element, page, table
 
@@ -145,7 +145,7 @@ def _over_time(
     return chart.draw(levels, *marks)
 
 
-def _by_percentile(histograms: Sequence[Histogram], axis: Axis) -> Element:
+def _by_percentile(histograms: Sequence[LatencyHistogram], axis: Axis) -> Element:
     """Each further nine, as in 99% and 99.9%, has the same width."""
     up, levels = axis
     nines = min(max(ceil(log10(max(each.count for each in histograms))), 1), NINES_MAX)

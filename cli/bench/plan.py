@@ -17,7 +17,7 @@ RANDOM_BYTES: Final = 4 * 2**20
 VALUES_MAX: Final = 100_000
 
 
-class Span(NamedTuple):
+class MeasurementLength(NamedTuple):
     """How long a measurement or its warm-up lasts: until either is reached."""
 
     seconds: float = inf
@@ -29,13 +29,13 @@ class Span(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class BenchPlan:
     """The same for each cluster."""
 
     values: Sequence[bytes]
     """Records have these in turn."""
-    counted: Span
-    warmup: Span
+    counted: MeasurementLength
+    warmup: MeasurementLength
     rounds: int
     at_full_speed: bool
     per_second: float | None

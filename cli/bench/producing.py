@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from itertools import cycle
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from cli.bench.plan import Span
+from cli.bench.plan import MeasurementLength
 from cli.bench.statistics import Timeline
 
 if TYPE_CHECKING:
@@ -98,7 +98,7 @@ def saturate(
     topic: str,
     partitions: int,
     values: Sequence[bytes],
-    span: Span,
+    span: MeasurementLength,
     look: Look = unwatched,
     drain_s: float = PATIENCE_S,
 ) -> Produced:

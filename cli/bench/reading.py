@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final
 
 from partitions import wire
-from partitions.client import Address, Client, ClientError, Leader, TopicPartition
+from partitions.client import Address, Client, ClientError, LeaderDestination, TopicPartition
 from partitions.client.sockets import THREADS_MAX
 from partitions.errors import ErrorCode
 from partitions.records import HEADER_BYTES, BatchHeader, parse_header
@@ -35,7 +35,7 @@ def whole_batches(records: memoryview) -> Iterator[tuple[BatchHeader, memoryview
         records = records[header.size :]
 
 
-class Reader:
+class BenchReader:
     """Reads partitions of one topic, from given offsets on."""
 
     def __init__(
@@ -72,11 +72,11 @@ class Reader:
         for client, assigned in zip(self._clients, self._assignments, strict=False):
             client.routes.known = dict(first.routes.known)
             with suppress(ClientError):  # a fetch tries again
-                await client.version(Leader(self._topic, assigned[0]), wire.ApiKey.FETCH)
+                await client.version(LeaderDestination(self._topic, assigned[0]), wire.ApiKey.FETCH)
         self._have_moved = False
 
     def _leader(self, client: Client, number: int) -> Address | None:
-        broker = client.routes.known.get(Leader(self._topic, number))
+        broker = client.routes.known.get(LeaderDestination(self._topic, number))
         return None if broker is None else broker.address
 
     async def read(self, ends: Mapping[int, int], take: Callable[[Batches], object]) -> None:

@@ -13,10 +13,10 @@ from statistics import median
 from typing import Any, Final
 
 from cli.bench.pacing import Pacer
-from cli.bench.plan import Plan
+from cli.bench.plan import BenchPlan
 from cli.bench.producing import Produced
 from cli.bench.rounds import Consumed, Round
-from cli.bench.statistics import Histogram
+from cli.bench.statistics import LatencyHistogram
 
 PERCENTILES: Final = {"p50": 0.5, "p95": 0.95, "p99": 0.99, "p99.9": 0.999, "max": 1.0}
 LATENCIES: Final = {"acknowledgement": "acknowledgement", "end_to_end": "end to end"}
@@ -49,12 +49,12 @@ class Side:
     def paced(self) -> list[Pacer]:
         return [each.paced for each in self.rounds if each.paced is not None]
 
-    def latencies(self, kind: str) -> Histogram:
+    def latencies(self, kind: str) -> LatencyHistogram:
         """One of `LATENCIES`, of all rounds."""
-        return Histogram(getattr(each, kind).histogram for each in self.paced)
+        return LatencyHistogram(getattr(each, kind).histogram for each in self.paced)
 
 
-def document(plan: Plan, settings: dict[str, str], sides: Sequence[Side]) -> Figures:
+def document(plan: BenchPlan, settings: dict[str, str], sides: Sequence[Side]) -> Figures:
     """The result as JSON. `settings` are the producer's, without secrets."""
     return {
         "record_bytes": round(plan.record_bytes) if plan.writes else None,
@@ -63,7 +63,7 @@ def document(plan: Plan, settings: dict[str, str], sides: Sequence[Side]) -> Fig
     }
 
 
-def _cluster(plan: Plan, side: Side) -> Figures:
+def _cluster(plan: BenchPlan, side: Side) -> Figures:
     problems = list(_problems(side))
     return {
         "bootstrap": side.name,
@@ -117,12 +117,12 @@ def _latency(side: Side) -> Figures:
         "unsent": sum(each.unsent for each in paced),
         "unread": sum(each.unread for each in paced),
         **{f"{kind}_ms": _percentiles(side.latencies(kind)) for kind in LATENCIES},
-        "send_delay_ms": _percentiles(Histogram(each.send_delay for each in paced)),
+        "send_delay_ms": _percentiles(LatencyHistogram(each.send_delay for each in paced)),
         "client_cores": round(median(each.paced_cores for each in side.rounds), 2),
     }
 
 
-def _percentiles(histogram: Histogram) -> dict[str, float | None]:
+def _percentiles(histogram: LatencyHistogram) -> dict[str, float | None]:
     return {
         name: round(1000 * histogram.at(share), 3) if histogram.count else None
         for name, share in PERCENTILES.items()
@@ -182,7 +182,7 @@ def _doubts_of_latencies(side: Side) -> Iterator[str]:
     if any(each.queue_was_full for each in side.paced):
         yield "Latency: the producer's queue was full at times. The wait for it is included."
         return
-    late_s = Histogram(each.send_delay for each in side.paced).at(0.99)
+    late_s = LatencyHistogram(each.send_delay for each in side.paced).at(0.99)
     if late_s > max(LATE_S, side.latencies("acknowledgement").at(0.99) / 4):
         yield (
             f"Latency: this client sent 1% of the records {1000 * late_s:.1f} ms late or more, "

@@ -19,10 +19,10 @@ from confluent_kafka import KafkaError, KafkaException, Message, Producer
 
 from cli.bench import producing
 from cli.bench.pacing import Pacer
-from cli.bench.plan import Plan, Span
+from cli.bench.plan import BenchPlan, MeasurementLength
 from cli.bench.producing import LOOK_S, PATIENCE_S, Look, Produced
-from cli.bench.reading import Batches, Reader
-from cli.bench.topics import Topic, offsets, topic_for
+from cli.bench.reading import Batches, BenchReader
+from cli.bench.topics import BenchTopic, offsets, topic_for
 from cli.terminal.output import note
 from partitions import errors
 from partitions.client import Client
@@ -33,7 +33,7 @@ from partitions.tools.admin import connecting
 from partitions.tools.admin.connecting import complete
 from partitions.tools.errors import Failed, TimedOut
 from partitions.tools.librdkafka import clients
-from partitions.tools.notices import SILENT_S, Progress
+from partitions.tools.notices import SILENT_S, ProgressReporter
 from partitions.tools.target import Target
 from partitions.tools.threads import run_in_background, started
 
@@ -61,14 +61,14 @@ class Consumed:
 class Round:
     """The results, as far as the plan asks for them."""
 
-    topic: Topic
+    topic: BenchTopic
     produced: Produced | None = None
     consumed: Consumed | None = None
     paced: Pacer | None = None
     paced_cores: float = 0.0
 
 
-def run_round(target: Target, plan: Plan, title: str, check: Callable[[], object]) -> Round:
+def run_round(target: Target, plan: BenchPlan, title: str, check: Callable[[], object]) -> Round:
     """`check` is called often, and may end the round by raising."""
     with connecting.connected(target) as client, topic_for(client, plan) as topic:
         if isinstance(client.network, Sockets):
@@ -94,9 +94,9 @@ def _refused(error: KafkaError) -> Failed:
 @dataclass(frozen=True, slots=True)
 class _Measuring:
     target: Target
-    plan: Plan
+    plan: BenchPlan
     client: Client
-    topic: Topic
+    topic: BenchTopic
     check: Callable[[], object]
 
     def all(self) -> Round:
@@ -114,8 +114,10 @@ class _Measuring:
                 warm = self._offsets()
                 found.produced = self._produce(producer, plan.counted, "producing")
             with self._reader(first) as reader:
-                self._consume(reader, warm, Span(), "warming up the consumer")
-                found.consumed = self._consume(reader, self._offsets(), Span(), "consuming")
+                self._consume(reader, warm, MeasurementLength(), "warming up the consumer")
+                found.consumed = self._consume(
+                    reader, self._offsets(), MeasurementLength(), "consuming"
+                )
         if plan.per_second is not None:
             with self._producer(PACED_SETTINGS) as producer:
                 begin, cpu_begin = time.perf_counter(), time.process_time()
@@ -128,7 +130,7 @@ class _Measuring:
 
     def _watch(self, doing: str, gap_s: float = 0.0) -> Look:
         """Reports progress, and ends a wait without any. `gap_s` is the time between records."""
-        progress = Progress("records", self.plan.reporting_s)
+        progress = ProgressReporter("records", self.plan.reporting_s)
         last, since_s, is_said = 0, time.monotonic(), False
 
         def look(done: int) -> None:
@@ -162,17 +164,21 @@ class _Measuring:
             producer.flush(1)
 
     @contextmanager
-    def _reader(self, first: dict[int, int]) -> Iterator[Reader]:
-        with closing(Reader(self.client, self.topic.name, first, self.plan.fetch_bytes)) as reader:
+    def _reader(self, first: dict[int, int]) -> Iterator[BenchReader]:
+        with closing(
+            BenchReader(self.client, self.topic.name, first, self.plan.fetch_bytes)
+        ) as reader:
             complete(reader.connect())
             yield reader
 
-    def _produce(self, producer: Producer, span: Span, doing: str) -> Produced:
+    def _produce(self, producer: Producer, span: MeasurementLength, doing: str) -> Produced:
         name, partitions, _ = self.topic
         values, look = self.plan.values, self._watch(doing)  # it bounds the wait
         return producing.saturate(producer, name, partitions, values, span, look, drain_s=inf)
 
-    def _consume(self, reader: Reader, ends: dict[int, int], span: Span, doing: str) -> Consumed:
+    def _consume(
+        self, reader: BenchReader, ends: dict[int, int], span: MeasurementLength, doing: str
+    ) -> Consumed:
         found, look, turn = Consumed(), self._watch(doing), threading.Lock()
         begin, cpu_begin = time.perf_counter(), time.process_time()
 

@@ -14,10 +14,10 @@ _PER_STEP: Final = 1 / log(STEP)
 INTERVALS_MAX: Final = 240
 
 
-class Histogram:
+class LatencyHistogram:
     """Durations. A percentile is never too low, and at most 1% too high."""
 
-    def __init__(self, parts: Iterable[Histogram] = ()) -> None:
+    def __init__(self, parts: Iterable[LatencyHistogram] = ()) -> None:
         """It begins with all that `parts` have."""
         self.count = 0
         self.longest_s = 0.0

@@ -7,10 +7,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final, NamedTuple
 
-from cli.bench.plan import Plan
+from cli.bench.plan import BenchPlan
 from cli.terminal.output import note
 from metadata.input.text import hint
-from partitions.client import Client, ClientError, Leader, TopicPartition, topics
+from partitions.client import Client, ClientError, LeaderDestination, TopicPartition, topics
 from partitions.client.offsets import list_offsets
 from partitions.client.routing import why_no_leader
 from partitions.errors import ErrorCode
@@ -22,7 +22,7 @@ PREFIX: Final = "quorate-bench-"
 REPLICAS: Final = 3
 
 
-class Topic(NamedTuple):
+class BenchTopic(NamedTuple):
     """As the cluster describes it."""
 
     name: str
@@ -31,7 +31,7 @@ class Topic(NamedTuple):
 
 
 @contextmanager
-def topic_for(client: Client, plan: Plan) -> Iterator[Topic]:
+def topic_for(client: Client, plan: BenchPlan) -> Iterator[BenchTopic]:
     """A topic whose leaders are known."""
     if plan.topic is not None:
         yield complete(_described(client, plan.topic, is_new=False))
@@ -65,8 +65,8 @@ def _delete(client: Client, name: str) -> None:
         raise
 
 
-async def _described(client: Client, name: str, *, is_new: bool) -> Topic:
-    async def attempt() -> Topic:
+async def _described(client: Client, name: str, *, is_new: bool) -> BenchTopic:
+    async def attempt() -> BenchTopic:
         metadata = await client.metadata([name])
         for topic in metadata.topics:
             if topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
@@ -74,13 +74,15 @@ async def _described(client: Client, name: str, *, is_new: bool) -> Topic:
                     raise no_topic(name)
                 raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{name} is not known yet")
             if topic.partitions and not topic.error_code:
-                return Topic(name, len(topic.partitions), len(topic.partitions[0].replica_nodes))
-        raise why_no_leader(metadata, Leader(name, 0))
+                return BenchTopic(
+                    name, len(topic.partitions), len(topic.partitions[0].replica_nodes)
+                )
+        raise why_no_leader(metadata, LeaderDestination(name, 0))
 
     return await client.retrying(attempt)
 
 
-async def offsets(client: Client, topic: Topic, time: int) -> dict[int, int]:
+async def offsets(client: Client, topic: BenchTopic, time: int) -> dict[int, int]:
     """The first or the next offset of each partition."""
 
     async def attempt() -> dict[int, int]:

@@ -22,10 +22,10 @@ from cli.terminal.output import emit_rows, note
 from metadata.cluster.acls import (
     MATCH,
     AclFilter,
-    Operation,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
     PatternType,
-    Permission,
-    ResourceType,
 )
 from metadata.cluster.records import Acl
 from partitions.tools.errors import Invalid, NotFound
@@ -56,7 +56,7 @@ COLUMNS: Final = {
 }
 
 
-class Grant(NamedTuple):
+class AclGrant(NamedTuple):
     """An operation on a resource."""
 
     kind: str
@@ -77,7 +77,7 @@ def acl_options(command: Command) -> Command:
     """Add the options that select permissions, passed on as `permissions`, and those of all
     ACLs."""
 
-    def permissions(given: dict[str, Any]) -> list[Grant]:
+    def permissions(given: dict[str, Any]) -> list[AclGrant]:
         produce, consume, operations = map(given.pop, ("produce", "consume", "operations"))
         resources = [
             *[("TOPIC", name) for name in given.pop("topics")],
@@ -87,10 +87,10 @@ def acl_options(command: Command) -> Command:
         ]
         if operations and (produce or consume):
             raise Invalid("give --operation with --topic, or --produce and --consume without it")
-        found = [Grant("TOPIC", name, "write") for name in produce]
-        found += [Grant("TOPIC", name, "read") for name in consume]
+        found = [AclGrant("TOPIC", name, "write") for name in produce]
+        found += [AclGrant("TOPIC", name, "read") for name in consume]
         if operations:
-            found += [Grant(*each, operation) for each in resources for operation in operations]
+            found += [AclGrant(*each, operation) for each in resources for operation in operations]
         else:
             found += _usual(resources)
         return list(dict.fromkeys(found))
@@ -98,14 +98,14 @@ def acl_options(command: Command) -> Command:
     return passed_as("permissions", permissions, _OPTIONS, command)
 
 
-def _usual(resources: Sequence[tuple[str, str]]) -> list[Grant]:
+def _usual(resources: Sequence[tuple[str, str]]) -> list[AclGrant]:
     """What consumers do with groups, and producers with transactional ids."""
     usual = {"GROUP": "read", "TRANSACTIONAL_ID": "write"}
     for kind, name in resources:
         if kind not in usual:
             option = "--cluster" if kind == "CLUSTER" else f"--topic {name}"
             raise Invalid(f"{option} needs --operation")
-    return [Grant(kind, name, usual[kind]) for kind, name in resources]
+    return [AclGrant(kind, name, usual[kind]) for kind, name in resources]
 
 
 _OPTIONS: Final = (
@@ -227,7 +227,7 @@ def list_(
 
     if topic is not None and group is not None:
         raise Invalid("give --topic or --group, not both")
-    kind, name = (ResourceType.GROUP, group) if topic is None else (ResourceType.TOPIC, topic)
+    kind, name = (AclResourceType.GROUP, group) if topic is None else (AclResourceType.TOPIC, topic)
     wanted = AclFilter() if name is None else AclFilter(kind, name, MATCH)
     if principal is not None:
         wanted = wanted._replace(principal=_principal(principal))
@@ -241,20 +241,20 @@ def _principal(text: str) -> str:
 
 
 def _acls(
-    principal: str, permissions: Sequence[Grant], prefix: bool, deny: bool, host: str
+    principal: str, permissions: Sequence[AclGrant], prefix: bool, deny: bool, host: str
 ) -> list[Acl]:
     if not permissions:
         text = "say what: for example --produce TOPIC, or --consume TOPIC --group GROUP"
         raise Invalid(text)
     return [
         Acl(
-            ResourceType[kind],
+            AclResourceType[kind],
             name,
             PatternType.PREFIXED if prefix and kind != "CLUSTER" else PatternType.LITERAL,
             _principal(principal),
             host,
-            Operation[operation.replace("-", "_").upper()],
-            Permission.DENY if deny else Permission.ALLOW,
+            AclOperation[operation.replace("-", "_").upper()],
+            AclPermission.DENY if deny else AclPermission.ALLOW,
         )
         for kind, name, operation in permissions
     ]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from cli.bench.plan import Plan, Span, random_values, values_in
+from cli.bench.plan import BenchPlan, MeasurementLength, random_values, values_in
 from cli.input.completion import complete_topics
 from cli.input.former_spellings import also_spelled
 from cli.input.paths import InputFile, UserPath
@@ -244,14 +244,14 @@ def _check_options(load: dict[str, Any]) -> None:
         refuse("is for writing, but --topic is only read unless you add --write", *writing)
 
 
-def _span(load: dict[str, Any], seconds: str, records: str) -> Span:
+def _span(load: dict[str, Any], seconds: str, records: str) -> MeasurementLength:
     """A number of records replaces the default time."""
     if load[records] is None:
-        return Span(load[seconds])
-    return Span(load[seconds] if is_given(seconds) else inf, load[records])
+        return MeasurementLength(load[seconds])
+    return MeasurementLength(load[seconds] if is_given(seconds) else inf, load[records])
 
 
-def _plan(load: dict[str, Any]) -> Plan:
+def _plan(load: dict[str, Any]) -> BenchPlan:
     if load["payload_file"] is None:
         values = random_values(load["record_size"])
     else:
@@ -261,7 +261,7 @@ def _plan(load: dict[str, Any]) -> Plan:
     warmup, rate = _span(load, "warmup", "warmup_records"), load["throughput"]
     if load["warmup_records"] is None and not is_given("warmup"):
         warmup = warmup._replace(records=load["num_records"] or sys.maxsize)
-    return Plan(
+    return BenchPlan(
         values=values,
         counted=_span(load, "duration", "num_records"),
         warmup=warmup,
@@ -286,7 +286,7 @@ def _connects(name: str) -> bool:
     return name.startswith(_OF_CONNECTIONS)
 
 
-def _like(first: Target, other: destination.Destination) -> Target:
+def _like(first: Target, other: destination.CommandDestination) -> Target:
     """The second cluster, with its own way to connect, and the producer of the first."""
     tuning = _tuning(first)
     own = {name: text for name, text in other.settings.items() if _connects(name)}
@@ -300,7 +300,7 @@ def _like(first: Target, other: destination.Destination) -> Target:
 
 
 def _show(
-    plan: Plan, target: Target, sides: Sequence[Side], output: str, html: Path | None
+    plan: BenchPlan, target: Target, sides: Sequence[Side], output: str, html: Path | None
 ) -> bool:
     """Print the result, and write the page. Returns whether all went as planned."""
     from cli.bench import page, report

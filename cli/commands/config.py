@@ -31,7 +31,7 @@ from metadata.input.text import printable
 from partitions.tools.errors import Failed, Invalid, NotFound
 
 if TYPE_CHECKING:
-    from partitions.tools.admin.configs import Change, Owner
+    from partitions.tools.admin.configs import ConfigOwner, SettingChange
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
@@ -51,7 +51,7 @@ def config() -> None:
 
 def owner_options(command: Command) -> Command:
     """Add `--topic`, `--group`, `--broker` and `--cluster`, of which exactly one must be given,
-    passed on as one Owner."""
+    passed on as one ConfigOwner."""
     options = [
         click.option(
             "--topic", metavar="NAME", shell_complete=complete_topics, help="Settings of one topic."
@@ -71,14 +71,14 @@ def owner_options(command: Command) -> Command:
     return passed_as("owner", owner_of, options, command)
 
 
-def owner_of(given: dict[str, Any]) -> Owner:
+def owner_of(given: dict[str, Any]) -> ConfigOwner:
     """The owner that the options name; Invalid unless exactly one is given."""
-    from partitions.tools.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, Owner
+    from partitions.tools.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, ConfigOwner
 
     topic, group, broker = given.pop("topic"), given.pop("group"), given.pop("broker")
     found = [ALL_BROKERS] if given.pop("cluster") else []
     found += [
-        Owner(kind, str(name))
+        ConfigOwner(kind, str(name))
         for kind, name in ((TOPIC, topic), (GROUP, group), (BROKER, broker))
         if name is not None
     ]
@@ -96,7 +96,7 @@ def owner_of(given: dict[str, Any]) -> Owner:
 @output_option
 @target_options
 def list_configs(
-    owner: Owner,
+    owner: ConfigOwner,
     changed: bool,
     everything: bool,
     output: str,
@@ -130,7 +130,7 @@ def list_configs(
 @output_option
 @target_options
 def describe_settings(
-    owner: Owner,
+    owner: ConfigOwner,
     names: tuple[str, ...],
     output: str,
     target: Target,
@@ -188,7 +188,7 @@ def _hint(name: str, known: dict[str, Any], cluster: bool) -> str:
 @output_option
 @target_options
 def set_configs(
-    owner: Owner,
+    owner: ConfigOwner,
     settings: tuple[tuple[str, str], ...],
     append: tuple[tuple[str, str], ...],
     subtract: tuple[tuple[str, str], ...],
@@ -197,10 +197,10 @@ def set_configs(
     target: Target,
 ) -> None:
     """Change settings, all of them or none. They take effect within moments, without a restart."""
-    from partitions.tools.admin.configs import Change
+    from partitions.tools.admin.configs import SettingChange
 
     changes = [
-        Change(operation, name, value)
+        SettingChange(operation, name, value)
         for operation, given in (("set", settings), ("append", append), ("subtract", subtract))
         for name, value in given
     ]
@@ -216,21 +216,21 @@ def set_configs(
 @output_option
 @target_options
 def unset(
-    owner: Owner,
+    owner: ConfigOwner,
     names: tuple[str, ...],
     dry_run: bool,
     output: str,
     target: Target,
 ) -> None:
     """Remove values, so that the next one in precedence, or the default, applies again."""
-    from partitions.tools.admin.configs import Change
+    from partitions.tools.admin.configs import SettingChange
 
-    changes = [Change("unset", name) for name in names]
+    changes = [SettingChange("unset", name) for name in names]
     alter_and_report(owner, changes, target, output, dry_run)
 
 
 def alter_and_report(
-    owner: Owner, changes: list[Change], target: Target, output: str, dry_run: bool
+    owner: ConfigOwner, changes: list[SettingChange], target: Target, output: str, dry_run: bool
 ) -> None:
     """Change settings and print the outcome of each."""
     from partitions.tools.admin.configs import alter, plain_value

@@ -11,7 +11,7 @@ import click
 
 from cli.commands.listening import listener_options
 from cli.input.addresses import AddressText
-from cli.servers.web.listener import Listener
+from cli.servers.web.listener import WebListener
 from cli.shared_options import Address, Target, output_option, registry_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout, note
 from partitions.tools import extras
@@ -52,7 +52,7 @@ def console(
     admin_ports: tuple[Address, ...],
     base_path: str,
     dev_fd: int | None,
-    listener: Listener,
+    listener: WebListener,
     output: str,
     target: Target,
 ) -> None:

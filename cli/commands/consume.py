@@ -17,9 +17,17 @@ from cli.commands.decoding import decode_option, decoding_if
 from cli.input.completion import complete_groups, complete_topics
 from cli.input.names import name_argument
 from cli.input.param_type import ParamType
-from cli.input.values import Amount, Moment, as_given
+from cli.input.values import Amount, MomentType, as_given
 from cli.records.group_reader import GroupReader, Wants
-from cli.records.ranges import LAST_MAX, Ranges, Selection, by_time, last_records, named, ranges_of
+from cli.records.ranges import (
+    LAST_MAX,
+    Ranges,
+    RecordSelection,
+    by_time,
+    last_records,
+    named,
+    ranges_of,
+)
 from cli.records.rendering import (
     DEFAULT_FORMAT,
     ENCODINGS,
@@ -44,7 +52,7 @@ from cli.shared_options import (
 )
 from cli.terminal.interrupts import Interrupts
 from cli.terminal.output import note
-from cli.terminal.progress import Reachability
+from cli.terminal.progress import ReachabilityReporter
 from metadata.input.text import hint
 from metadata.input.units import MILLISECONDS
 from partitions.tools.admin.topic_partitions import (
@@ -55,7 +63,7 @@ from partitions.tools.admin.topic_partitions import (
 from partitions.tools.errors import Failed, Invalid, TimedOut
 from partitions.tools.librdkafka import clients
 from partitions.tools.librdkafka.messages import arrived
-from partitions.tools.notices import SILENT_S, Progress
+from partitions.tools.notices import SILENT_S, ProgressReporter
 from partitions.tools.words import noun_for
 from raftlog.system import reader_left
 
@@ -92,7 +100,7 @@ class StartOffset(ParamType[str | int]):
 
 
 def selection_options(command: Command) -> Command:
-    """Add the topics and the options that choose records, passed on as one Selection."""
+    """Add the topics and the options that choose records, passed on as one RecordSelection."""
     options = [
         name_argument(
             "topics",
@@ -120,14 +128,14 @@ def selection_options(command: Command) -> Command:
         click.option(
             "--since",
             "since_ms",
-            type=Moment(),
+            type=MomentType(),
             help="Only records from this time on: 1h (ago), 2026-11-28T13:30 (UTC), the same with "
             "+02:00, or milliseconds since 1970.",
         ),
         click.option(
             "--until",
             "until_ms",
-            type=Moment(),
+            type=MomentType(),
             help="Only records before this time. It implies --until-end.",
         ),
         lateness_option,
@@ -141,9 +149,9 @@ def selection_options(command: Command) -> Command:
     return passed_as("wanted", _selection, options, command)
 
 
-def _selection(given: dict[str, Any]) -> Selection:
+def _selection(given: dict[str, Any]) -> RecordSelection:
     """Fails for options that contradict each other."""
-    wanted = Selection(*[given.pop(name) for name in Selection._fields])
+    wanted = RecordSelection(*[given.pop(name) for name in RecordSelection._fields])
     from_beginning = given.pop("from_beginning")
     starts = [from_beginning, wanted.offset != "earliest"]
     starts.append(wanted.since_ms is not None or wanted.last is not None)
@@ -227,7 +235,7 @@ def _selection(given: dict[str, Any]) -> Selection:
 @registry_option
 @target_options
 def consume(
-    wanted: Selection,
+    wanted: RecordSelection,
     group: str | None,
     commit: bool,
     count: int | None,
@@ -288,9 +296,9 @@ def consume(
         decoding.finish()
 
 
-def refuse_partitions(wanted: Selection) -> None:
+def refuse_partitions(wanted: RecordSelection) -> None:
     """With --group, partitions and offsets come from the group."""
-    of_group = Selection(wanted.topics, offset=wanted.offset, until_end=wanted.until_end)
+    of_group = RecordSelection(wanted.topics, offset=wanted.offset, until_end=wanted.until_end)
     if wanted != of_group or isinstance(wanted.offset, int):
         raise Invalid(
             "--group determines partitions and offsets: leave out --partition, --last, --since and "
@@ -303,7 +311,7 @@ def consume_group(
     reader: GroupReader, count: int | None, printer: Printer, target: Target, idle_ms: int | None
 ) -> int:
     """Consume as a member of a group; returns how many records were printed."""
-    there = Reachability(target.bootstrap)
+    there = ReachabilityReporter(target.bootstrap)
     client = clients.consumer(
         target, **FETCHING, **reader.settings(), error_cb=lambda error: on_error(error, there)
     )
@@ -327,7 +335,7 @@ def consume_group(
 
 
 def consume_partitions(
-    wanted: Selection,
+    wanted: RecordSelection,
     count: int | None,
     printer: Printer,
     target: Target,
@@ -335,7 +343,7 @@ def consume_partitions(
     wants: Wants | None = None,
 ) -> int:
     """Consume without a group; returns how many records were printed."""
-    there = Reachability(target.bootstrap)
+    there = ReachabilityReporter(target.bootstrap)
     settings: dict[str, Any] = {
         **FETCHING,
         "enable.partition.eof": True,
@@ -366,7 +374,7 @@ def consume_partitions(
 def selected(
     client: Consumer,
     partitions: list[TopicAndPartition],
-    wanted: Selection,
+    wanted: RecordSelection,
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
     target: Target,
 ) -> Iterator[list[Message]]:
@@ -392,7 +400,7 @@ def selected(
     return checked(read_ranges(client, ranges, target, from_log_start=_from_log_start(wanted)))
 
 
-def _from_log_start(wanted: Selection) -> bool:
+def _from_log_start(wanted: RecordSelection) -> bool:
     return wanted.offset == "earliest" and wanted.since_ms is None and wanted.last is None
 
 
@@ -416,7 +424,9 @@ def read_ranges(
     return batches(client, ends, target)
 
 
-def within_times(source: Iterator[list[Message]], wanted: Selection) -> Iterator[list[Message]]:
+def within_times(
+    source: Iterator[list[Message]], wanted: RecordSelection
+) -> Iterator[list[Message]]:
     """Apply --since and --until to each record, because timestamps need not rise with offsets."""
     if wanted.since_ms is None and wanted.until_ms is None:
         return source
@@ -445,7 +455,7 @@ def until_idle(
             return
 
 
-def on_error(error: KafkaError, there: Reachability) -> None:
+def on_error(error: KafkaError, there: ReachabilityReporter) -> None:
     """Called by librdkafka for errors that belong to no message."""
     from confluent_kafka import KafkaError as Codes
 
@@ -454,7 +464,10 @@ def on_error(error: KafkaError, there: Reachability) -> None:
 
 
 def watched(
-    source: Iterator[list[Message]], interrupts: Interrupts, there: Reachability, sink: IO[bytes]
+    source: Iterator[list[Message]],
+    interrupts: Interrupts,
+    there: ReachabilityReporter,
+    sink: IO[bytes],
 ) -> Iterator[list[Message]]:
     """Yield the batches of `source`, with checks after each one, also after empty ones.
 
@@ -469,7 +482,7 @@ def watched(
 
 
 def partitions_in(
-    cluster: ClusterMetadata, wanted: Selection, target: Target
+    cluster: ClusterMetadata, wanted: RecordSelection, target: Target
 ) -> list[TopicAndPartition]:
     """The partitions to read; fails when a topic or one of them does not exist."""
     clients.require_topics(cluster, wanted.topics, target)
@@ -549,7 +562,7 @@ def copy(
     `told`: report the count from time to time, unless the records go to the terminal.
     """
     shown = 0
-    progress = Progress("records") if told and not sys.stdout.isatty() else None
+    progress = ProgressReporter("records") if told and not sys.stdout.isatty() else None
     for batch in source:
         some = batch if count is None else batch[: count - shown]
         sink.write(b"".join(map(printer, some)))

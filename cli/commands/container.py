@@ -66,9 +66,9 @@ def start(config: Path | None, log_format: str) -> None:
         if properties is None:
             import trio
 
-            from cli.container.waiting import Waiting
+            from cli.container.waiting import WaitingContainer
 
-            properties = trio.run(Waiting(here).run)
+            properties = trio.run(WaitingContainer(here).run)
             if properties is None:
                 return
             role = "initial voter" if properties.replica in properties.founders else "new replica"

@@ -18,7 +18,7 @@ from partitions.tools.errors import Failed, PreconditionFailed
 
 if TYPE_CHECKING:
     from cli.debug_bundle.collector import BundleRequest, Found
-    from cli.debug_bundle.contents import Contents
+    from cli.debug_bundle.contents import BundleContents
 
 DEFAULT_LIMIT_MIB = 64
 MISSING_SHOWN = 20
@@ -121,12 +121,12 @@ def bundle(
     responds at all it is 3 or 4.
     """
     from cli.debug_bundle.collector import BundleRequest, collect
-    from cli.debug_bundle.contents import Contents
+    from cli.debug_bundle.contents import BundleContents
 
     if path is not None:
         _check(path)
     made = datetime.now(UTC)
-    contents = Contents(int(limit_mib * 2**20))
+    contents = BundleContents(int(limit_mib * 2**20))
     request = BundleRequest(target, admin, directories, configs, logs)
     found = collect(contents, request)
     document = _write(path, contents, request, found, made)
@@ -152,7 +152,11 @@ def _there_already(path: Path) -> Failed:
 
 
 def _write(
-    path: Path | None, contents: Contents, request: BundleRequest, found: Found, made: datetime
+    path: Path | None,
+    contents: BundleContents,
+    request: BundleRequest,
+    found: Found,
+    made: datetime,
 ) -> dict[str, Any]:
     """Write the archive; returns the manifest with the archive's path and its length in bytes."""
     from cli.debug_bundle import contents as archive
@@ -175,9 +179,9 @@ def _write(
 
 def cluster_of(found: Found) -> str | None:
     """The cluster id, from the first broker that answered."""
-    from partitions.tools.admin.broker_views import View
+    from partitions.tools.admin.broker_views import BrokerView
 
-    views = (answer for answer in found.values() if isinstance(answer, View))
+    views = (answer for answer in found.values() if isinstance(answer, BrokerView))
     return next((view.cluster_id for view in views if view.cluster_id), None)
 
 

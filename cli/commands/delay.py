@@ -30,7 +30,7 @@ from partitions.client.delays import cancel as cancel_offsets
 from partitions.records import Record
 from partitions.tools.admin import delays, refused_records
 from partitions.tools.admin.connecting import doing, run
-from partitions.tools.admin.delays import DELAY_PREFIX, LEADERS, DelayTopic, Waiting
+from partitions.tools.admin.delays import DELAY_PREFIX, LEADERS, DelayedRecord, DelayTopic
 from partitions.tools.admin.topic_partitions import no_partition
 from partitions.tools.errors import Failed, Invalid
 from partitions.tools.words import counted, moment
@@ -274,13 +274,13 @@ async def _refused(
 
 async def _next_due(
     client: Client, name: str, partition: int | None, key: bytes | None, limit: int
-) -> list[Waiting]:
+) -> list[DelayedRecord]:
     partitions = await _topic_partitions(client, name, partition)
     with doing(f"listing what waits for {name!r}", LEADERS):
         return await delays.next_due(client, partitions, limit, key)
 
 
-def _as_json(record: Waiting) -> dict[str, Any]:
+def _as_json(record: DelayedRecord) -> dict[str, Any]:
     return record._asdict() | {
         "key": json_value(record.key),
         "value": json_value(record.value),
@@ -288,12 +288,12 @@ def _as_json(record: Waiting) -> dict[str, Any]:
     }
 
 
-def _as_text(record: Waiting) -> dict[str, Any]:
+def _as_text(record: DelayedRecord) -> dict[str, Any]:
     shown = {"due": moment(record.due_ms), "key": _cut(record.key), "value": _cut(record.value)}
     return record._asdict() | shown
 
 
-def _decoded(waiting: Waiting, decoding: Decoding | None, output: str) -> dict[str, Any]:
+def _decoded(waiting: DelayedRecord, decoding: Decoding | None, output: str) -> dict[str, Any]:
     """Return the fields that have a schema, as `quorate consume --decode` shows them."""
     headers = tuple((name.decode(errors="replace"), value) for name, value in waiting.headers)
     record = Record(waiting.offset, key=waiting.key, value=waiting.value, headers=headers)
@@ -391,7 +391,7 @@ async def _matching(
 ) -> list[int]:
     found: list[int] = []
 
-    def take(page: list[delays.Waiting]) -> bool:
+    def take(page: list[delays.DelayedRecord]) -> bool:
         found.extend(
             each.offset
             for each in page

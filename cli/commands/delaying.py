@@ -19,7 +19,7 @@ from partitions.tools.words import duration
 HEADERS = ("deliver-at", "deliver-after")
 
 
-class Delay(NamedTuple):
+class DelayOptions(NamedTuple):
     """When the records of a command are due."""
 
     header: tuple[str, bytes]
@@ -34,7 +34,7 @@ class Delay(NamedTuple):
 
 
 def delay_options(command: Command) -> Command:
-    """Add `--delay` and `--at`, passed on as `delay`: a Delay, or None."""
+    """Add `--delay` and `--at`, passed on as `delay`: a DelayOptions, or None."""
     options = [
         click.option(
             "--delay",
@@ -54,7 +54,7 @@ def delay_options(command: Command) -> Command:
     return passed_as("delay", _delay, options, command)
 
 
-def _delay(given: dict[str, Any]) -> Delay | None:
+def _delay(given: dict[str, Any]) -> DelayOptions | None:
     after, at = given.pop("delay_text"), given.pop("at_text")
     if after is None and at is None:
         return None
@@ -75,10 +75,12 @@ def _delay(given: dict[str, Any]) -> Delay | None:
             length_ms = at_ms(value, name=option) - time.time_ns() // 1_000_000
     except ValueError as error:
         raise Invalid(str(error)) from None
-    return Delay((name, value), length_ms)
+    return DelayOptions((name, value), length_ms)
 
 
-def delay_topic_for(topic: str, delay: Delay, target: Target, *, creates: bool = False) -> str:
+def delay_topic_for(
+    topic: str, delay: DelayOptions, target: Target, *, creates: bool = False
+) -> str:
     """The topic to which delayed records for `topic` are sent. `creates`: also if it is missing."""
     from partitions.tools.admin import delays
     from partitions.tools.admin.connecting import run

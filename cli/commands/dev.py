@@ -27,8 +27,8 @@ from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from partitions.tools.words import counted
 
 if TYPE_CHECKING:
-    from cli.dev.options import Options
-    from cli.dev.plan import BrokerPlan, Plan
+    from cli.dev.options import DevOptions
+    from cli.dev.plan import BrokerPlan, DevPlan
     from cli.dev.services import Service
     from cli.dev.supervisor import Supervisor
     from partitions.tools.apply.declarations import Declarations, Difference
@@ -164,7 +164,7 @@ def dev(
     from cli.dev import plan as plans
     from cli.dev import temporary
     from cli.dev.directories import about_lost, prepare
-    from cli.dev.options import Options
+    from cli.dev.options import DevOptions
 
     declared = None
     if apply_file is not None:
@@ -176,7 +176,7 @@ def dev(
         extras.require("The schema registry", "registry", extras.REGISTRY)
     if console_port is not None:
         extras.require("The console", "console", extras.CONSOLE)
-    options = Options(
+    options = DevOptions(
         restart,
         ready_file,
         ready_timeout_s,
@@ -200,7 +200,7 @@ def dev(
         run(plan, options, output, refused, declared)
 
 
-def _check_ports(plan: Plan, options: Options) -> None:
+def _check_ports(plan: DevPlan, options: DevOptions) -> None:
     """Refuse ports that cannot be had, before any directory is formatted for them."""
     from cli.dev import ports, services
     from cli.dev.plan import HOST
@@ -254,8 +254,8 @@ def data_directory(data: Path | None) -> Iterator[Path]:
 
 
 def run(
-    plan: Plan,
-    options: Options,
+    plan: DevPlan,
+    options: DevOptions,
     output: str,
     refused: Mapping[int, str],
     declared: Declarations | None = None,
@@ -290,7 +290,9 @@ def run(
     note("stopped")
 
 
-def _apply(declared: Declarations, plan: Plan, options: Options, supervisor: Supervisor) -> None:
+def _apply(
+    declared: Declarations, plan: DevPlan, options: DevOptions, supervisor: Supervisor
+) -> None:
     from cli.dev.security import ADMIN, client_settings
     from partitions.tools.apply.applying import apply_declarations
     from partitions.tools.client_settings.registries import RegistrySettings
@@ -309,7 +311,7 @@ def _apply(declared: Declarations, plan: Plan, options: Options, supervisor: Sup
 
 
 @contextmanager
-def _services(plan: Plan, options: Options) -> Iterator[tuple[list[Service], socket.socket]]:
+def _services(plan: DevPlan, options: DevOptions) -> Iterator[tuple[list[Service], socket.socket]]:
     """What is served beside the brokers, and the socket for the console's commands."""
     from cli.dev import services
 
@@ -335,7 +337,7 @@ def _services(plan: Plan, options: Options) -> Iterator[tuple[list[Service], soc
         yield found, ours
 
 
-def _lead_commands_to(plan: Plan, url: str, stack: ExitStack) -> None:
+def _lead_commands_to(plan: DevPlan, url: str, stack: ExitStack) -> None:
     """Commands for the default cluster must not take another registry for this one."""
     from partitions.tools.client_settings import dev_registry
     from partitions.tools.client_settings.registries import DEFAULT_URL
@@ -354,7 +356,7 @@ def _why_no_console() -> str | None:
     return extras.missing("The console", "console", extras.CONSOLE)
 
 
-def _console_line(plan: Plan, supervisor: Supervisor) -> str:
+def _console_line(plan: DevPlan, supervisor: Supervisor) -> str:
     from cli.dev.security import ADMIN, client_config
 
     url = supervisor.document()["console"]
@@ -364,7 +366,7 @@ def _console_line(plan: Plan, supervisor: Supervisor) -> str:
     return f"Console: {url}{hint if plan.secure else ''}"
 
 
-def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
+def _registry_lines(plan: DevPlan, supervisor: Supervisor) -> list[str]:
     from partitions.tools.client_settings.registries import VARIABLE
 
     url = supervisor.document()["schema_registry"]
@@ -374,7 +376,7 @@ def _registry_lines(plan: Plan, supervisor: Supervisor) -> list[str]:
     return [f"Schema registry: {url}{advice}"]
 
 
-def _registry_option(plan: Plan, url: str | None) -> str:
+def _registry_option(plan: DevPlan, url: str | None) -> str:
     """What leads a command to the registry at `url`, unless it goes there anyway."""
     from partitions.tools.client_settings.registries import DEFAULT_URL, VARIABLE
 
@@ -383,7 +385,7 @@ def _registry_option(plan: Plan, url: str | None) -> str:
     return "" if url is None or is_found else f" --schema-registry {url}"
 
 
-def _store_lines(plan: Plan) -> list[str]:
+def _store_lines(plan: DevPlan) -> list[str]:
     if plan.store is None:
         return []
     return [
@@ -391,7 +393,7 @@ def _store_lines(plan: Plan) -> list[str]:
     ]
 
 
-def _store_options(plan: Plan) -> str:
+def _store_options(plan: DevPlan) -> str:
     """What leads `quorate meta` to the brokers' store."""
     from cli.dev.security import directory
 
@@ -437,7 +439,7 @@ def _tell(text: str) -> None:
     note(*text.split("\n"))
 
 
-def welcome(plan: Plan, supervisor: Supervisor) -> str:
+def welcome(plan: DevPlan, supervisor: Supervisor) -> str:
     """The text that a started cluster prints: addresses, and commands to try."""
     from cli.dev.security import ADMIN, client_config, examples
 
@@ -489,7 +491,7 @@ def count_of(some: int, total: int) -> str:
     return f"{some}{of_all} {'broker' if total == 1 else 'brokers'}"
 
 
-def copies(plan: Plan, up: int) -> str:
+def copies(plan: DevPlan, up: int) -> str:
     """The option that a new topic needs while fewer brokers run than the default replication
     factor."""
     from cli.dev.plan import REPLICATION_FACTOR_MAX
@@ -498,7 +500,7 @@ def copies(plan: Plan, up: int) -> str:
     return "" if up >= usual else f" --replication-factor {up}"
 
 
-def expendable(plan: Plan, up: list[BrokerPlan]) -> list[BrokerPlan]:
+def expendable(plan: DevPlan, up: list[BrokerPlan]) -> list[BrokerPlan]:
     """One broker without which the others are still a majority of the voters, if there is one."""
     left = [broker for broker in up[:-1] if broker.id in {voter.id for voter in plan.voters}]
     return up[-1:] if len(left) >= plan.majority else []

@@ -11,7 +11,7 @@ import click
 from cli.input.former_spellings import also_spelled
 from cli.input.param_type import ParamType
 from cli.input.paths import InputFile
-from cli.servers.web.listener import Listener
+from cli.servers.web.listener import WebListener
 from cli.shared_options import Command, passed_as
 from partitions.tools.addresses import parse_address
 from raftlog.addresses import Address, InvalidAddress, split
@@ -42,7 +42,8 @@ class _ListenAddress(ParamType[Address]):
 
 
 def listener_options(port: int) -> Callable[[Command], Command]:
-    """Add `--listen` with this default port, and the options of TLS, passed on as one Listener."""
+    """Add `--listen` with this default port, and the options of TLS, passed on as one
+    WebListener."""
     options = [
         click.option(
             "--listen",
@@ -84,7 +85,7 @@ def listener_options(port: int) -> Callable[[Command], Command]:
         click.option("--stop-with-stdin", is_flag=True, hidden=True),
     ]
 
-    def listener(given: dict[str, Any]) -> Listener:
-        return Listener(**{each.name: given.pop(each.name) for each in fields(Listener)})
+    def listener(given: dict[str, Any]) -> WebListener:
+        return WebListener(**{each.name: given.pop(each.name) for each in fields(WebListener)})
 
     return lambda command: passed_as("listener", listener, options, command)

@@ -20,7 +20,7 @@ from partitions.tools.admin.topic_partitions import PartitionSelection
 from partitions.tools.errors import PreconditionFailed
 
 if TYPE_CHECKING:
-    from cli.offline.dump.lines import Line
+    from cli.offline.dump.lines import DumpLine
     from partitions.tools.admin.log_dirs import LogDirRow
 
 _BROKERS = {
@@ -132,7 +132,7 @@ def dump(
     replaces it from the write-ahead log. Exits with 5 if anything is damaged. JSON is one object
     per line.
     """
-    from cli.offline.dump.directory import Selection
+    from cli.offline.dump.directory import DumpSelection
     from cli.offline.dump.directory import dump as lines
     from cli.offline.dump.trust import root_of
 
@@ -141,7 +141,9 @@ def dump(
         note("quorate: not in a broker's directory: everything invalid counts as damage")
     else:
         _warn_if_running(root.path)
-    question = Selection(records, areas or (("partitions",) if partitions else AREAS), partitions)
+    question = DumpSelection(
+        records, areas or (("partitions",) if partitions else AREAS), partitions
+    )
     found = _told_if_none(_progress(lines(path, root, question)), of_topics=bool(partitions))
     count, first = _show(found, output, only_damage=damage)
     if first is not None:
@@ -163,7 +165,9 @@ def _warn_if_running(root: Path) -> None:
         )
 
 
-def _show(lines: Iterable[Line], output: str, *, only_damage: bool) -> tuple[int, Line | None]:
+def _show(
+    lines: Iterable[DumpLine], output: str, *, only_damage: bool
+) -> tuple[int, DumpLine | None]:
     """Print the lines; returns the number of damaged ones, and the first of them."""
     count, first, file = 0, None, None
     for line in lines:
@@ -183,7 +187,7 @@ def _show(lines: Iterable[Line], output: str, *, only_damage: bool) -> tuple[int
     return count, first
 
 
-def _told_if_none(lines: Iterable[Line], *, of_topics: bool) -> Iterator[Line]:
+def _told_if_none(lines: Iterable[DumpLine], *, of_topics: bool) -> Iterator[DumpLine]:
     """Pass the lines on, with a note on stderr if there is none of the given topics."""
     none = True
     for line in lines:
@@ -193,7 +197,7 @@ def _told_if_none(lines: Iterable[Line], *, of_topics: bool) -> Iterator[Line]:
         note("quorate: no files here belong to the topics or partitions of --topic")
 
 
-def _progress(lines: Iterable[Line]) -> Iterator[Line]:
+def _progress(lines: Iterable[DumpLine]) -> Iterator[DumpLine]:
     """Pass the lines on, with progress on stderr unless stdout is a terminal."""
     said = time.monotonic()
     for count, line in enumerate(lines, 1):

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from cli.commands.delaying import Delay, delay_options, delay_topic_for, warn_of_idle_headers
+from cli.commands.delaying import DelayOptions, delay_options, delay_topic_for, warn_of_idle_headers
 from cli.input.completion import complete_topics
 from cli.input.names import name_argument
 from cli.input.paths import InputFile
@@ -20,7 +20,7 @@ from cli.records.parsing import (
     Headers,
     Outgoing,
     Schemas,
-    Text,
+    TextOptions,
     json_records,
     schema_records,
     text_records,
@@ -45,7 +45,7 @@ from partitions.tools.admin.error_codes import type_of
 from partitions.tools.admin.topic_partitions import creation_advice, no_partition
 from partitions.tools.errors import Failed, Incomplete, Invalid, NotFound, Terminated, TimedOut
 from partitions.tools.librdkafka import clients
-from partitions.tools.notices import Progress, waiting
+from partitions.tools.notices import ProgressReporter, waiting
 from partitions.tools.words import noun_for
 
 if TYPE_CHECKING:
@@ -264,7 +264,7 @@ def produce(
     key_encoding: str,
     value_encoding: str,
     chosen: dict[str, tuple[str, str | None]],
-    delay: Delay | None,
+    delay: DelayOptions | None,
     null: str | None,
     partition: int,
     acks: str,
@@ -287,7 +287,9 @@ def produce(
         raise Invalid("--idempotent needs --acks all")
     if "key" in chosen and form == "text" and not key_separator and key is None:
         raise Invalid("--key-schema needs --key, --key-separator or --input json")
-    how = Text(key_separator or None, key_encoding, value_encoding, _encoded(null), _encoded(key))
+    how = TextOptions(
+        key_separator or None, key_encoding, value_encoding, _encoded(null), _encoded(key)
+    )
     lines = reader(source, form, how, _encoders(topic, chosen, target))
     warn_of_idle_headers(topic, headers, target)
     if delay is not None:
@@ -343,12 +345,12 @@ def _encoders(topic: str, chosen: dict[str, tuple[str, str | None]], target: Tar
 
 
 def reader(
-    source: Path, form: str, how: Text, schemas: Schemas | None = None
+    source: Path, form: str, how: TextOptions, schemas: Schemas | None = None
 ) -> Iterator[Outgoing]:
     """An iterator of records over the input."""
     if form == "text":
         return schema_records(source, how, schemas) if schemas else text_records(source, how)
-    if how != Text():
+    if how != TextOptions():
         raise Invalid("with --input json the lines determine keys, encodings and nulls")
     return json_records(source, schemas or {})
 
@@ -428,7 +430,7 @@ def send(
     """
     from confluent_kafka import KafkaException
 
-    progress = Progress("records sent")
+    progress = ProgressReporter("records sent")
     for key, value, headers, timestamp, own in lines:
         where = own if partition < 0 else partition
         merged: Any = [*common, *headers] if headers else common

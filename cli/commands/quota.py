@@ -19,7 +19,7 @@ from cli.shared_options import (
 )
 from cli.terminal.output import emit_rows
 from partitions.tools.errors import Invalid
-from partitions.tools.security.quotas import KINDS, Entity, alter, describe, parse, shown
+from partitions.tools.security.quotas import KINDS, QuotaOwner, alter, describe, parse, shown
 
 DEFAULT: Final = "(default)"
 COLUMNS: Final = {"user": "USER", "client_id": "CLIENT ID", "ip": "ADDRESS", "quota": "QUOTA"}
@@ -45,8 +45,8 @@ def quota() -> None:
 def entity_options(command: Command) -> Command:
     """Add the options that name an entity, passed on as `entity`."""
 
-    def entity(given: dict[str, Any]) -> Entity:
-        return Entity(
+    def entity(given: dict[str, Any]) -> QuotaOwner:
+        return QuotaOwner(
             *[_name(kind, given.pop(kind), given.pop(f"{kind}_default")) for kind in KINDS]
         )
 
@@ -74,7 +74,7 @@ def _name(kind: str, name: str | None, default: bool) -> str | None:
 @entity_options
 @output_option
 @target_options
-def list_quotas(entity: Entity, output: str, target: Target) -> None:
+def list_quotas(entity: QuotaOwner, output: str, target: Target) -> None:
     """Show quotas. Without options: all of them."""
     from partitions.tools.admin.connecting import run
 
@@ -95,7 +95,7 @@ def list_quotas(entity: Entity, output: str, target: Target) -> None:
 @output_option
 @target_options
 def set_quotas(
-    entity: Entity,
+    entity: QuotaOwner,
     quotas: tuple[tuple[str, str], ...],
     dry_run: bool,
     output: str,
@@ -116,7 +116,7 @@ def set_quotas(
 @output_option
 @target_options
 def delete(
-    entity: Entity, names: tuple[str, ...], dry_run: bool, output: str, target: Target
+    entity: QuotaOwner, names: tuple[str, ...], dry_run: bool, output: str, target: Target
 ) -> None:
     """Delete quotas. The next most specific one applies then, or none."""
     _alter(entity, dict.fromkeys(names), output, target, dry_run)
@@ -127,7 +127,7 @@ def _shown(name: str | None) -> str | None:
 
 
 def _alter(
-    entity: Entity,
+    entity: QuotaOwner,
     changes: Mapping[str, float | None],
     output: str,
     target: Target,

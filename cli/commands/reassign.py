@@ -21,11 +21,11 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import emit_json, emit_record, emit_rows, note
-from partitions.tools.errors import Failed, Invalid, NotFound, TimedOut, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Failed, Invalid, NotFound, TimedOut
 
 if TYPE_CHECKING:
     from metadata.cluster.decisions.balance import TopicAndPartition
-    from partitions.tools.admin.reassignments.moving import Layout, MovingRow
+    from partitions.tools.admin.reassignments.moving import ClusterLayout, MovingRow
 
 COLUMNS = {
     "topic": "TOPIC",
@@ -152,7 +152,7 @@ def reassign(
         _finish(set(plan), target, wait_s, output)
 
 
-def _count_hidden(there: Layout, *, is_wanted: bool) -> None:
+def _count_hidden(there: ClusterLayout, *, is_wanted: bool) -> None:
     from metadata.input.partition_names import not_described
 
     if is_wanted and (hidden := there.arriving.keys() - there.replicas.keys()):
@@ -160,14 +160,14 @@ def _count_hidden(there: Layout, *, is_wanted: bool) -> None:
 
 
 def _changes(
-    plan: Mapping[TopicAndPartition, Sequence[int]], there: Layout, *, cancel: bool
+    plan: Mapping[TopicAndPartition, Sequence[int]], there: ClusterLayout, *, cancel: bool
 ) -> Mapping[TopicAndPartition, Sequence[int] | None]:
     return dict.fromkeys(plan.keys() & there.leaving.keys()) if cancel else plan
 
 
 def _preview(
     plan: dict[TopicAndPartition, list[int]],
-    there: Layout,
+    there: ClusterLayout,
     target: Target,
     output: str,
     *,
@@ -187,7 +187,9 @@ def _preview(
             note(f"quorate: warning: broker {broker} would get a replica, which ends `{command}`")
 
 
-def _gaining(changes: Mapping[TopicAndPartition, Sequence[int] | None], there: Layout) -> set[int]:
+def _gaining(
+    changes: Mapping[TopicAndPartition, Sequence[int] | None], there: ClusterLayout
+) -> set[int]:
     """The brokers that get a replica, or keep one that was to leave."""
     return {
         node
@@ -198,7 +200,7 @@ def _gaining(changes: Mapping[TopicAndPartition, Sequence[int] | None], there: L
 
 
 def _begin(
-    changes: Mapping[TopicAndPartition, Sequence[int] | None], there: Layout, target: Target
+    changes: Mapping[TopicAndPartition, Sequence[int] | None], there: ClusterLayout, target: Target
 ) -> None:
     """Send the reassignments, and say which of the brokers' pending operations they have ended."""
     from partitions.tools.admin.connecting import run
@@ -235,7 +237,7 @@ def _check_names(name: str | None, file: Path | None, *, has_plan: bool, needs_n
         raise Invalid("the name of a topic is needed")
 
 
-def _require_topics(names: list[str], there: Layout, target: Target) -> None:
+def _require_topics(names: list[str], there: ClusterLayout, target: Target) -> None:
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.topic_partitions import require_listed
 
@@ -246,7 +248,7 @@ def _require_topics(names: list[str], there: Layout, target: Target) -> None:
 
 def _show_moves(
     plan: Mapping[TopicAndPartition, Sequence[int]],
-    there: Layout,
+    there: ClusterLayout,
     output: str,
     *,
     unchanged: bool = False,
@@ -261,7 +263,7 @@ def _show_moves(
 
 
 def _topic_partitions(
-    name: str | None, partitions: tuple[int, ...], there: Layout
+    name: str | None, partitions: tuple[int, ...], there: ClusterLayout
 ) -> list[TopicAndPartition]:
     """The given partitions of a topic, or those of all topics."""
     if name is None:
@@ -276,7 +278,7 @@ def _topic_partitions(
 
 
 def _require_existing(
-    plan: dict[TopicAndPartition, list[int]], there: Layout, *, with_brokers: bool
+    plan: dict[TopicAndPartition, list[int]], there: ClusterLayout, *, with_brokers: bool
 ) -> None:
     """Checked first, because the controller takes each partition by itself."""
     from partitions.tools.admin.configs import no_broker
@@ -289,7 +291,7 @@ def _require_existing(
                 raise no_broker(node, there.nodes)
 
 
-def _verify(plan: dict[TopicAndPartition, list[int]], there: Layout, output: str) -> None:
+def _verify(plan: dict[TopicAndPartition, list[int]], there: ClusterLayout, output: str) -> None:
     rows = []
     for partition, nodes in sorted(plan.items()):
         state = "moving" if partition in there.leaving else "done"
@@ -342,7 +344,7 @@ def _show_left(left: set[TopicAndPartition], target: Target, output: str) -> lis
     return rows
 
 
-def _warn_of_lost_replicas(broker: int, there: Layout) -> None:
+def _warn_of_lost_replicas(broker: int, there: ClusterLayout) -> None:
     from partitions.tools.admin.reassignments import lost_replicas
 
     if advice := lost_replicas.advice(broker, there):
@@ -472,7 +474,7 @@ def re_replicate(
 
     there = run(target, moving.layout_with, broker)
     if advice := lost_replicas.advice(broker, there):
-        raise Unavailable(f"broker {broker} has to run to be re-replicated", advice)
+        raise ClusterUnavailable(f"broker {broker} has to run to be re-replicated", advice)
     plan = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     offline = run(target, moving.replicas_on, broker)
     for at in sorted(there.held_by(broker) - offline.keys()):

@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 import click
 
 from cli.commands.listening import listener_options
-from cli.servers.web.listener import Listener
+from cli.servers.web.listener import WebListener
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import echo, emit_json, flush_stdout
 from partitions.tools import extras
 
 if TYPE_CHECKING:
-    from partitions.registry.state import State
+    from partitions.registry.state import RegistryState
 
 
 @click.group()
@@ -43,7 +43,7 @@ def registry() -> None:
 @output_option
 @target_options
 def serve(
-    topic: str, replication_factor: int | None, listener: Listener, output: str, target: Target
+    topic: str, replication_factor: int | None, listener: WebListener, output: str, target: Target
 ) -> None:
     """Serve Confluent's REST API for Avro, Protobuf and JSON Schema, until Ctrl-C.
 
@@ -65,7 +65,7 @@ def serve(
         running.run(partial(serving.serve, logins, port, topic, replication_factor, on_ready))
 
 
-def _tell(output: str, url: str, state: State) -> None:
+def _tell(output: str, url: str, state: RegistryState) -> None:
     from cli import logs
 
     logs.configure("json" if output == "json" else "text", "stderr")

@@ -26,18 +26,18 @@ from cli.shared_options import (
 from cli.terminal.output import echo, emit_bytes, emit_json, emit_record, emit_rows, note
 from metadata.input.text import hint
 from partitions.registry import names, review
-from partitions.registry.codes import Refusal
+from partitions.registry.codes import RegistryRefusal
 from partitions.registry.formats import LEVELS, TYPES, MissingLibrary
 from partitions.tools.admin import connecting
 from partitions.tools.errors import Failed, Invalid, PreconditionFailed
-from partitions.tools.notices import Progress
+from partitions.tools.notices import ProgressReporter
 from partitions.tools.registry_client.client import (
     NO_SUBJECT,
     NO_VERSION,
-    Entry,
-    Reference,
-    Refused,
     RegistryClient,
+    RegistryRefused,
+    SchemaEntry,
+    SchemaImport,
     reasons_in,
 )
 from partitions.tools.registry_client.connecting import registry_of
@@ -82,7 +82,7 @@ class Draft(NamedTuple):
     references: tuple[tuple[str, str], ...]
     normalize: bool
 
-    def entry(self, client: RegistryClient) -> Entry:
+    def entry(self, client: RegistryClient) -> SchemaEntry:
         """A reference without a version gets the latest one."""
         kind, text = read_schema(self.file, self.type)
         references = []
@@ -92,8 +92,8 @@ class Draft(NamedTuple):
             subject, version = subject_and_version(chosen)
             meant = names.to_ask(self.subject, subject)
             version = version or client.version(meant).version or 1
-            references.append(Reference(name, subject, version))
-        return Entry(text, kind, references)
+            references.append(SchemaImport(name, subject, version))
+        return SchemaEntry(text, kind, references)
 
 
 @click.group()
@@ -137,7 +137,7 @@ def _client(target: Target) -> RegistryClient:
     return RegistryClient(registry_of(target))
 
 
-def _row(entry: Entry) -> dict[str, Any]:
+def _row(entry: SchemaEntry) -> dict[str, Any]:
     return {"subject": entry.subject, "version": entry.version, "id": entry.id, "type": entry.type}
 
 
@@ -151,7 +151,7 @@ def _row(entry: Entry) -> dict[str, Any]:
 @registry_target_options
 def list_(subject: str | None, prefix: str, deleted: bool, output: str, target: Target) -> None:
     """List the subjects with their latest versions, or all versions of one subject."""
-    client, progress, rows = _client(target), Progress("schemas"), []
+    client, progress, rows = _client(target), ProgressReporter("schemas"), []
     wanted: list[tuple[str, int | None]]
     live: set[tuple[str, int | None]]
     if subject is None:
@@ -173,7 +173,7 @@ def list_(subject: str | None, prefix: str, deleted: bool, output: str, target: 
 def _live_versions(client: RegistryClient, subject: str) -> list[int]:
     try:
         return client.versions(subject)
-    except Refused as error:
+    except RegistryRefused as error:
         if error.code != NO_SUBJECT:
             raise
         return []
@@ -234,12 +234,12 @@ def register(draft: Draft, output: str, target: Target) -> None:
 
 
 def _register(
-    client: RegistryClient, draft: Draft, entry: Entry, output: str
+    client: RegistryClient, draft: Draft, entry: SchemaEntry, output: str
 ) -> tuple[int, int | None]:
     """The id and the version."""
     try:
         return client.register(draft.subject, entry, normalize=draft.normalize)
-    except Refused as error:
+    except RegistryRefused as error:
         if error.status == HTTPStatus.CONFLICT:
             verdict = client.check(draft.subject, entry, None, normalize=draft.normalize)
             if not verdict.is_compatible:
@@ -298,11 +298,11 @@ def register_tree(
     client, rows = None if dry_run else _client(target), []
     versions: dict[str, int] = {}
     for file in tree:
-        references = [Reference(name, name, versions.get(name, 1)) for name in file.imports]
+        references = [SchemaImport(name, name, versions.get(name, 1)) for name in file.imports]
         for subject in (file.name, *(each for name, each in subjects if name == file.name)):
             number = version = None
             if client is not None:
-                entry = Entry(file.text, "PROTOBUF", references)
+                entry = SchemaEntry(file.text, "PROTOBUF", references)
                 draft = Draft(subject, file.path, "PROTOBUF", (), normalize)
                 number, version = _register(client, draft, entry, output)
                 versions.setdefault(file.name, version or 1)
@@ -327,7 +327,7 @@ def check_topic(topic: str, output: str, target: Target) -> None:
     try:
         state = connecting.run(target, review.read, topic, target.timeout_s)
         found = [each._asdict() for each in review.findings(state)]
-    except Refusal as error:
+    except RegistryRefusal as error:
         raise Failed(str(error)) from None
     except MissingLibrary as error:
         raise PreconditionFailed(str(error)) from None
@@ -342,7 +342,9 @@ def check_topic(topic: str, output: str, target: Target) -> None:
     else:
         emit_record(output, {"topic": topic, **counts})
         if found:
-            emit_rows(output, found, {name: name.upper() for name in review.Finding._fields})
+            emit_rows(
+                output, found, {name: name.upper() for name in review.RegistryFinding._fields}
+            )
     if any(each["kind"] != "ignored" for each in found):
         raise Failed(f"the topic {topic} would not move in whole")
 
@@ -368,7 +370,7 @@ def check(draft: Draft, version: int | None, output: str, target: Target) -> Non
         verdict = client.check(draft.subject, entry, version, normalize=draft.normalize)
         if not verdict.is_compatible:
             _report(client, draft, entry, verdict.messages or [], output)
-    except Refused as error:
+    except RegistryRefused as error:
         if versions or version or error.code not in (NO_SUBJECT, NO_VERSION):
             raise
     level = client.level(draft.subject)
@@ -382,7 +384,7 @@ def check(draft: Draft, version: int | None, output: str, target: Target) -> Non
 
 
 def _report(
-    client: RegistryClient, draft: Draft, entry: Entry, messages: list[str], output: str
+    client: RegistryClient, draft: Draft, entry: SchemaEntry, messages: list[str], output: str
 ) -> None:
     """Print why a schema is refused, and fail."""
     reasons = reasons_in(messages)
@@ -392,7 +394,7 @@ def _report(
         emit_json(row)
     elif reasons:
         echo(*reasons)
-    with suppress(Refused):
+    with suppress(RegistryRefused):
         known = client.look_up(draft.subject, entry, normalize=draft.normalize).version
         raise Failed(
             f"{draft.file} is version {known} of {draft.subject} already, but is not compatible "
@@ -442,7 +444,7 @@ def delete(
         return
     try:
         versions = client.delete(subject, version, permanent=False)
-    except Refused as error:
+    except RegistryRefused as error:
         if error.code not in _ALREADY_DELETED:
             raise
         if not permanent:

@@ -11,7 +11,7 @@ from typing import Any
 import click
 
 from cli.input.paths import UserPath
-from cli.input.values import Moment
+from cli.input.values import MomentType
 from cli.shared_options import (
     Setting,
     Target,
@@ -26,7 +26,7 @@ from cli.sql.startup import import_libraries
 from cli.terminal.interrupts import Interrupts
 from partitions.tools import extras
 from partitions.tools.errors import Invalid
-from partitions.tools.tables.options import FORMATS, ON_ERRORS, SAMPLE, Options
+from partitions.tools.tables.options import FORMATS, ON_ERRORS, SAMPLE, TableOptions
 
 _OF_FILES = ("json", "csv", "parquet")
 _OFFSET = click.IntRange(0, 2**63 - 1)
@@ -40,10 +40,10 @@ _OFFSET = click.IntRange(0, 2**63 - 1)
 @click.option(
     "--since",
     "since_ms",
-    type=Moment(),
+    type=MomentType(),
     help="Only records from this time on: 1h (ago), or 2026-11-28T13:30 (UTC).",
 )
-@click.option("--until", "until_ms", type=Moment(), help="Only records before this time.")
+@click.option("--until", "until_ms", type=MomentType(), help="Only records before this time.")
 @lateness_option
 @partitions_option("Read only this partition.")
 @click.option("--start-offset", type=_OFFSET, help="Read each partition from this offset on.")
@@ -109,7 +109,7 @@ def sql(
 
     It needs the extra `tables`.
     """
-    options = Options(**reading)
+    options = TableOptions(**reading)
     if file is not None and not is_given("output"):
         output = file.suffix.lower().removeprefix(".")
     if file is not None and output not in _OF_FILES:

@@ -19,25 +19,25 @@ from partitions.client import (
     NO_RETRY,
     Client,
     ClientError,
-    Node,
+    NodeDestination,
     TopicPartition,
     configs,
     transactions,
 )
-from partitions.client.transactions import Hanging, OpenTransaction, Transaction
+from partitions.client.transactions import DescribedTransaction, Hanging, OpenTransaction
 from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import doing, retold, run, silent, told
 from partitions.tools.admin.error_codes import type_of
 from partitions.tools.errors import (
     BadReference,
+    ClusterUnavailable,
     Denied,
     Failed,
     Incomplete,
     Invalid,
     NotFound,
     TimedOut,
-    Unavailable,
 )
 
 MAX_TIMEOUT = "transaction.max.timeout.ms"
@@ -154,14 +154,16 @@ async def _find_hanging(client: Client, partitions: list[TopicPartition] | None 
     except ClientError as error:
         if error.code is not ErrorCode.COORDINATOR_NOT_AVAILABLE:
             raise
-        raise Unavailable(error.reason) from error  # it was not waited for, so it is no timeout
+        raise ClusterUnavailable(
+            error.reason
+        ) from error  # it was not waited for, so it is no timeout
 
 
 async def _max_timeout_s(client: Client, node: int) -> float:
     """A transaction cannot be open for longer, if its coordinator knows it."""
-    kind, name = configs.ResourceType.BROKER, str(node)
+    kind, name = configs.ConfigOwnerType.BROKER, str(node)
     with doing(f"asking broker {node} for {MAX_TIMEOUT}", "this broker"):
-        found = await configs.describe(client, kind, [name], [MAX_TIMEOUT], Node(node))
+        found = await configs.describe(client, kind, [name], [MAX_TIMEOUT], NodeDestination(node))
     return int(found[name][MAX_TIMEOUT].value or 0) / 1000
 
 
@@ -186,7 +188,7 @@ def _hanging(found: OpenTransaction) -> dict[str, Any]:
     return {"topic": found.partition.topic} | found._asdict() | found.partition._asdict() | ago
 
 
-def _document(found: Transaction) -> dict[str, Any]:
+def _document(found: DescribedTransaction) -> dict[str, Any]:
     at_ms = found.started_ms
     started = None if at_ms is None else datetime.fromtimestamp(at_ms / 1000, UTC)
     return {
@@ -240,7 +242,7 @@ async def _describe(
     """A document for each id, the ids without one, and the partitions that did not respond."""
     client.retry = NO_RETRY
     answers = await _find(client, names)
-    known = [each for each in answers if isinstance(each, Transaction)]
+    known = [each for each in answers if isinstance(each, DescribedTransaction)]
     partitions = {partition for each in known for partition in each.partitions}
     there, unknown = await transactions.open_transactions(client, partitions)
     starts = {(each.producer_id, each.partition): each.start_offset for each in there}
@@ -254,11 +256,11 @@ async def _describe(
     return documents, failures, _unsearched(client, unknown)
 
 
-async def _find(client: Client, names: list[str]) -> list[Transaction | Failed]:
+async def _find(client: Client, names: list[str]) -> list[DescribedTransaction | Failed]:
     addresses = await brokers(client)
-    found: list[Transaction | Failed] = []
+    found: list[DescribedTransaction | Failed] = []
     for name, said in (await transactions.describe(client, addresses, names)).items():
-        if isinstance(said, Transaction):
+        if isinstance(said, DescribedTransaction):
             found.append(said)
         elif any(type_of(error.code) is Denied for error in said.values()):
             text = f"you may not describe the transactional id {name!r}, nor know whether it exists"
@@ -331,7 +333,7 @@ def abort(
 
 
 async def _abort_id(client: Client, name: str, *, yes: bool, dry_run: bool) -> dict[str, Any]:
-    async def find() -> Transaction:
+    async def find() -> DescribedTransaction:
         (found,) = await _find(client, [name])
         if isinstance(found, Failed):
             raise Incomplete([found])

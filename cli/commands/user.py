@@ -14,13 +14,13 @@ from metadata.cluster.scram_credentials import (
     ITERATIONS_MAX,
     ITERATIONS_MIN,
     ITERATIONS_USUAL,
-    Mechanism,
+    ScramMechanism,
 )
 from metadata.input.text import hint
 from partitions.tools.errors import AlreadyExists, NotFound
 
 GENERATED_BYTES = 18
-TITLES = tuple([mechanism.title for mechanism in Mechanism])
+TITLES = tuple([mechanism.title for mechanism in ScramMechanism])
 
 
 @click.group()

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from cli.offline.formatting import parse_voters
-from partitions.ops.membership import Membership
+from partitions.ops.membership import BrokerMembership
 from raftlog.disk.properties import Properties, Voter
 
 PAGE: Final = "docs/operate/containers.md"
@@ -27,27 +27,29 @@ class Seat(NamedTuple):
     host: str
     port: int
     """Of its peer listener."""
-    response: Membership | None = None
+    response: BrokerMembership | None = None
 
 
-class Wait(NamedTuple):
+class StartLater(NamedTuple):
     """Not now, but perhaps later."""
 
     reason: str
 
 
-class Refusal(NamedTuple):
+class StartRefusal(NamedTuple):
     """Not until the operator has changed something."""
 
     reason: str
 
 
-def join(me: Membership, responses: Iterable[Membership], cluster_id: str) -> Properties | Wait:
+def join(
+    me: BrokerMembership, responses: Iterable[BrokerMembership], cluster_id: str
+) -> Properties | StartLater:
     """What the waiting container `me` does. `cluster_id`: the expected one, or empty."""
     members = [each for each in responses if each.cluster_id]
     ids = sorted({str(each.cluster_id) for each in members} | {cluster_id} - {""})
     if len(ids) > 1:
-        return Wait(
+        return StartLater(
             f"the brokers that respond, and CLUSTER_ID if it is set, name different clusters: "
             f"{', '.join(ids)}. Correct the addresses or the id"
         )
@@ -58,12 +60,12 @@ def join(me: Membership, responses: Iterable[Membership], cluster_id: str) -> Pr
         if each.controller is not None or (is_initial_voter and not each.recovery):
             return Properties(ids[0], me.node_id, directory, initial_voters, each.recovery)
     if members:
-        return Wait(
+        return StartLater(
             f"cluster {ids[0]} exists on {_brokers(members)}, but has no controller, and an empty "
             "volume cannot vote. Start the voters that still have their volumes. If a majority of "
             f"the volumes is lost for good, recover from a survivor: see 'Lost volumes' in {PAGE}"
         )
-    return Wait(
+    return StartLater(
         "no broker of a cluster responds. For a NEW cluster, run `quorate container bootstrap` "
         "once, in the container of a voter. If there was a cluster, start its brokers with their "
         f"volumes instead: bootstrapping makes an empty one. See {PAGE}"
@@ -71,15 +73,15 @@ def join(me: Membership, responses: Iterable[Membership], cluster_id: str) -> Pr
 
 
 def bootstrap(
-    node: int, seats: Sequence[Seat], others: Iterable[Membership], cluster_id: str
-) -> Properties | Wait | Refusal:
+    node: int, seats: Sequence[Seat], others: Iterable[BrokerMembership], cluster_id: str
+) -> Properties | StartLater | StartRefusal:
     """The directory of the voter `node` in a new cluster. `others`: all further responses.
 
     The result is the same whenever the same containers wait, so two attempts agree.
     """
     responses = [*[seat.response for seat in seats if seat.response], *others]
     if members := [each for each in responses if each.cluster_id]:
-        return Refusal(
+        return StartRefusal(
             f"cluster {members[0].cluster_id} exists on {_brokers(members)}, and a cluster is "
             f"bootstrapped only once. Empty volumes join it when it has a controller: see {PAGE}"
         )
@@ -87,9 +89,9 @@ def bootstrap(
     for seat in seats:
         if seat.response is None:
             silent = ", ".join([each.host for each in seats if each.response is None])
-            return Wait(f"all voters must be waiting, but there is no response from {silent}")
+            return StartLater(f"all voters must be waiting, but there is no response from {silent}")
         if seat.node not in (None, seat.response.node_id):
-            return Refusal(
+            return StartRefusal(
                 f"{seat.host} should be voter {seat.node}, but its admin port is that of broker "
                 f"{seat.response.node_id}. Each container needs an address of its own"
             )
@@ -97,12 +99,12 @@ def bootstrap(
         voters.append(Voter(seat.response.node_id, directory, seat.host, seat.port))
     own = next((voter for voter in voters if voter.node_id == node), None)
     if own is None:
-        return Refusal(f"broker {node} is no voter: run this in the container of one")
+        return StartRefusal(f"broker {node} is no voter: run this in the container of one")
     voters.sort()
     drawn = hashlib.sha256(b"".join([voter.directory_id for voter in voters])).hexdigest()[:32]
     return Properties(cluster_id or drawn, node, own.directory_id, tuple(voters))
 
 
-def _brokers(members: Iterable[Membership]) -> str:
+def _brokers(members: Iterable[BrokerMembership]) -> str:
     nodes = sorted({each.node_id for each in members})
     return f"broker{'s' * (len(nodes) > 1)} {', '.join(map(str, nodes))}"

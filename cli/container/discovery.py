@@ -15,7 +15,7 @@ from cli.workers.endpoints import get
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN
 from partitions.ops import http, membership
-from partitions.ops.membership import Membership
+from partitions.ops.membership import BrokerMembership
 from partitions.server.host.tls import admin_client_context
 from partitions.tools.errors import Invalid
 from raftlog.addresses import split
@@ -30,10 +30,10 @@ class Responses(NamedTuple):
     """What the containers have answered."""
 
     seats: list[Seat]
-    others: list[Membership]
+    others: list[BrokerMembership]
 
     @property
-    def all(self) -> list[Membership]:
+    def all(self) -> list[BrokerMembership]:
         """Those of voters and of others."""
         return [*[seat.response for seat in self.seats if seat.response], *self.others]
 
@@ -65,7 +65,7 @@ class Discovery:
         """Ask all at once. `until_controller`: one that has a controller is enough."""
         found = Responses(list(self.seats), [])
 
-        def note(response: Membership | None) -> None:
+        def note(response: BrokerMembership | None) -> None:
             if until_controller and response is not None and response.controller is not None:
                 nursery.cancel_scope.cancel()
 
@@ -92,7 +92,7 @@ class Discovery:
                 nursery.start_soon(ask_host, host)
         return found
 
-    async def _ask(self, host: str | None) -> Membership | None:
+    async def _ask(self, host: str | None) -> BrokerMembership | None:
         if host is None:
             body = await self.own("/cluster")
         else:

@@ -38,7 +38,7 @@ def node_label(node: str, label: str, account: Path, environment: Mapping[str, s
     return value
 
 
-def _get(path: str, account: Path, environment: Mapping[str, str]) -> admin_port.Response:
+def _get(path: str, account: Path, environment: Mapping[str, str]) -> admin_port.AdminPortResponse:
     host = environment.get("KUBERNETES_SERVICE_HOST", "")
     port = environment.get("KUBERNETES_SERVICE_PORT", "")
     if not host or not re.fullmatch("[0-9]{1,5}", port) or int(port) > 65535:
@@ -59,7 +59,7 @@ def _get(path: str, account: Path, environment: Mapping[str, str]) -> admin_port
             socket.create_connection((host, int(port)), RESPONSE_S) as plain,
             tls.wrap_socket(plain, server_hostname=host) as secured,
         ):
-            request = admin_port.Request("GET", path, headers)
+            request = admin_port.AdminPortRequest("GET", path, headers)
             return admin_port.ask(secured, address, request, deadline)
     except OSError as error:
         problem = f"cannot ask the API server at {address}: {error}"

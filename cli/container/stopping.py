@@ -11,7 +11,7 @@ import trio
 
 from cli.container.discovery import PAUSE_S
 from partitions.ops import stopping
-from partitions.replicas.redundancy import Cause
+from partitions.replicas.redundancy import RiskCause
 from raftlog.disk.tickets import ticket_in
 
 PATH: Final = f"{stopping.PATH}?{stopping.IGNORE}"
@@ -43,7 +43,7 @@ async def wait_until_spared(ask: Ask, wait_s: float, directories: Sequence[Path]
                 return Verdict(can_stop=True)
         else:
             silences = 0
-            is_final = Cause.NO_TICKET.name.lower() in [each["cause"] for each in verdict.risks]
+            is_final = RiskCause.NO_TICKET.name.lower() in [each["cause"] for each in verdict.risks]
             if verdict.can_stop or is_final or trio.current_time() >= deadline:
                 return verdict
         await trio.sleep(PAUSE_S)

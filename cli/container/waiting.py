@@ -10,13 +10,13 @@ from typing import Final
 import trio
 
 from cli.container import decisions, volume
-from cli.container.decisions import Refusal, Wait
+from cli.container.decisions import StartLater, StartRefusal
 from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.settings import Container
 from cli.variables import FOUND_IF_EMPTY
 from partitions.ops import health, http, membership
-from partitions.ops.endpoints import Answer, text_answer
-from partitions.ops.membership import Membership
+from partitions.ops.endpoints import AdminResponse, text_answer
+from partitions.ops.membership import BrokerMembership
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.tls import BrokerTls
 from partitions.tools.errors import Failed, Invalid, PreconditionFailed, TimedOut
@@ -32,7 +32,7 @@ REPEAT_S: Final = 60.0
 """The reason is logged when it changes, and again after this time."""
 
 
-class Waiting:
+class WaitingContainer:
     """Serves the admin port in place of the broker: alive, and not ready."""
 
     def __init__(self, container: Container) -> None:
@@ -40,7 +40,7 @@ class Waiting:
         self._container = container
         self._discovery = Discovery(container)
         self._tls = BrokerTls(container.settings).admin
-        self._me = Membership(container.node, secrets.token_hex(16))
+        self._me = BrokerMembership(container.node, secrets.token_hex(16))
         self._reason = "looking for the cluster"
         self._logged_at = 0.0
         volume.users(container)
@@ -81,9 +81,9 @@ class Waiting:
         while (present := volume.formatted(container)) is None:
             responses = await self._discovery.take(until_controller=True)
             step = decisions.join(self._me, responses.all, container.cluster_id)
-            if isinstance(step, Wait) and container.bootstraps_if_empty:
+            if isinstance(step, StartLater) and container.bootstraps_if_empty:
                 new = decisions.bootstrap(container.node, *responses, container.cluster_id)
-                step = new if isinstance(new, Properties) else Wait(new.reason)
+                step = new if isinstance(new, Properties) else StartLater(new.reason)
             if isinstance(step, Properties):
                 return volume.format_once(container, step)
             self._say(step.reason)
@@ -95,14 +95,14 @@ class Waiting:
             log.warning("waiting with an empty volume", reason=reason)
             self._reason, self._logged_at = reason, trio.current_time()
 
-    async def _answer(self, request: http.Request) -> Answer:
+    async def _answer(self, request: http.HttpRequest) -> AdminResponse:
         if request.path == "/livez":
             return text_answer(200, "alive\n")
         if request.path == "/cluster":
-            return Answer(200, http.JSON, iter((membership.encode(self._me),)))
+            return AdminResponse(200, http.JSON, iter((membership.encode(self._me),)))
         found = health.Readiness((f"the volume is empty: {self._reason}",))
         if http.JSON in request.accept:
-            return Answer(503, http.JSON, iter((health.as_json(found).encode(),)))
+            return AdminResponse(503, http.JSON, iter((health.as_json(found).encode(),)))
         return text_answer(503, health.as_text(found))
 
 
@@ -125,7 +125,7 @@ async def bootstrap(container: Container, wait_s: float, note: Callable[[str], N
 
     while (present := volume.formatted(container)) is None:
         step = decisions.bootstrap(container.node, *await discovery.take(), container.cluster_id)
-        if isinstance(step, Refusal):
+        if isinstance(step, StartRefusal):
             raise PreconditionFailed(step.reason)
         if isinstance(step, Properties):
             made = volume.format_once(container, step)

@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cli.copying import running
-from cli.copying.objects import Location, open_objects
+from cli.copying.objects import BackupLocation, open_objects
 from cli.copying.scratch import ScratchFile
 from cli.copying.store import BrokersStore, StoreAccess
 from metadata.input.dates import iso
@@ -25,16 +25,23 @@ from partitions.copy.backup.accidents import offsets_of, some_of
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import STORE, USERS
-from partitions.copy.backup.layout import Point
-from partitions.copy.backup.plan import Choice
+from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.comparison import Comparison
+from partitions.copy.comparison import CopyComparison
 from partitions.copy.copier import CopyCycle
-from partitions.copy.model import CopyError, Damaged, Fault, Selection, Span, Topic
+from partitions.copy.model import (
+    BackupDamaged,
+    CopyError,
+    CopyFault,
+    OffsetSpan,
+    SourceTopic,
+    TopicSelection,
+)
 from partitions.errors import KafkaError
 from partitions.tools.admin.connecting import security
 from partitions.tools.target import Target
@@ -48,13 +55,13 @@ def passphrase_of(text: str | None) -> Passphrase | None:
     return None if text is None else Passphrase(text, os.urandom)
 
 
-def _repository(location: Location, *, creates: bool = False) -> Repository:
+def _repository(location: BackupLocation, *, creates: bool = False) -> Repository:
     return Repository(
         open_objects(location, creates=creates), TrioSockets(running.CLIENT_ID), ScratchFile
     )
 
 
-def _faults(faults: list[Fault]) -> list[Document]:
+def _faults(faults: list[CopyFault]) -> list[Document]:
     return [msgspec.to_builtins(each) | {"message": str(each)} for each in faults]
 
 
@@ -65,11 +72,11 @@ def _faults(faults: list[Fault]) -> list[Document]:
 class Backup:
     """What `create` and `follow` do."""
 
-    location: Location
+    location: BackupLocation
     cluster: Target
     store: StoreAccess
     passphrase: str | None = None
-    selection: Selection = field(default_factory=Selection)
+    selection: TopicSelection = field(default_factory=TopicSelection)
     is_full: bool = False
     bytes_per_second: int | None = None
 
@@ -97,7 +104,7 @@ class _Writer:
         cycles, description = self.target.cycles, done.description
         point = cycles.point if done.is_finished else None
         damage, cycles.damage = cycles.damage, []
-        comparison = self.copier.compare(done) if point else Comparison([])
+        comparison = self.copier.compare(done) if point else CopyComparison([])
         names = [
             *[topic.name for topic in description.topics],
             *description.left_out,
@@ -122,7 +129,7 @@ class _Writer:
         }
 
 
-def _contents(point: Point | None) -> Document:
+def _contents(point: RecoveryPoint | None) -> Document:
     topics = [] if point is None else point.description.topics
     return {
         "topics": len(topics),
@@ -183,22 +190,24 @@ async def follow(
 # --- list, verify, prune
 
 
-async def points(location: Location, limit: int) -> list[Document]:
+async def points(location: BackupLocation, limit: int) -> list[Document]:
     """The newest recovery points, or all with 0; the oldest first."""
     repository, rows = _repository(location), list[Document]()
 
-    def visit(key: str, point: Point | Damaged) -> None:
-        is_read = isinstance(point, Point)
+    def visit(key: str, point: RecoveryPoint | BackupDamaged) -> None:
+        is_read = isinstance(point, RecoveryPoint)
         problems = (
             [*[str(f) for f in point.faults if not f.is_cured], *point.description.denied]
-            if isinstance(point, Point)
+            if isinstance(point, RecoveryPoint)
             else [str(point)]
         )
         rows.append(
             {
                 "time": iso(layout.time_of(key)),
-                "cluster_id": point.description.cluster_id if isinstance(point, Point) else None,
-                **_contents(point if isinstance(point, Point) else None),
+                "cluster_id": point.description.cluster_id
+                if isinstance(point, RecoveryPoint)
+                else None,
+                **_contents(point if isinstance(point, RecoveryPoint) else None),
                 "state": "damaged" if not is_read else "faults" if problems else "ok",
                 "problems": problems,
             }
@@ -208,23 +217,23 @@ async def points(location: Location, limit: int) -> list[Document]:
     return rows
 
 
-async def topics(location: Location, on_damage: Callable[[str], None]) -> list[Document]:
+async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> list[Document]:
     """The topics of the newest recovery point, and the deleted ones that can be restored."""
     repository = _repository(location)
-    newest: Point | Damaged | None
+    newest: RecoveryPoint | BackupDamaged | None
     newest = await history.point_or_damage(repository, (await history.point_keys(repository, 1))[0])
-    if isinstance(newest, Damaged):
+    if isinstance(newest, BackupDamaged):
         keys = await history.point_keys(repository)
         _, newest = await history.last_intact(repository, keys, len(keys) - 1, on_damage)
     if newest is None:
-        raise Damaged("no recovery point can be read")
+        raise BackupDamaged("no recovery point can be read")
     oldest = (await DecisionLog(repository).read()).oldest_point
     rows = [_topic(topic, newest) for topic in newest.description.topics]
     deleted = {each.id: each.last_point for each in newest.deleted if each.last_point >= oldest}
     left_out = {each.id for each in newest.deleted if each.is_left_out}
 
-    def visit(key: str, point: Point | Damaged) -> None:
-        if isinstance(point, Damaged):
+    def visit(key: str, point: RecoveryPoint | BackupDamaged) -> None:
+        if isinstance(point, BackupDamaged):
             on_damage(str(point))
             return
         own = [topic for topic in point.description.topics if deleted.get(topic.id) == key]
@@ -240,7 +249,7 @@ async def topics(location: Location, on_damage: Callable[[str], None]) -> list[D
 
 
 def _topic(
-    topic: Topic, point: Point, *, is_deleted: bool = False, is_left_out: bool = False
+    topic: SourceTopic, point: RecoveryPoint, *, is_deleted: bool = False, is_left_out: bool = False
 ) -> Document:
     return {
         "topic": topic.name,
@@ -254,7 +263,7 @@ def _topic(
     }
 
 
-async def verify(location: Location, passphrase: str | None, rate: int | None) -> Document:
+async def verify(location: BackupLocation, passphrase: str | None, rate: int | None) -> Document:
     """Read everything."""
     sizes = [0]
     work = verification.verify(
@@ -269,7 +278,7 @@ async def verify(location: Location, passphrase: str | None, rate: int | None) -
 
 
 async def prune(
-    location: Location, *, older_than_ms: int | None, keep: int, dry_run: bool
+    location: BackupLocation, *, older_than_ms: int | None, keep: int, dry_run: bool
 ) -> Document:
     """Remove old recovery points, and what only they need."""
     objects = open_objects(location)
@@ -293,11 +302,11 @@ async def prune(
 
 
 async def restore(
-    location: Location,
+    location: BackupLocation,
     cluster: Target,
     *,
-    choice: Choice,
-    options: Options,
+    choice: RestoreSelection,
+    options: RestoreOptions,
     store: StoreAccess,
     dry_run: bool,
 ) -> Document:
@@ -306,9 +315,9 @@ async def restore(
         options = dataclasses.replace(
             options, credentials=_credentials(cluster), matching=_matching
         )
-        work = Restore(_repository(location), client, choice, options)
+        work = BackupRestore(_repository(location), client, choice, options)
         await running.beside(work.prepare(), running.tell_progress(lambda: "reading the backup"))
-        brokers_store, faults = BrokersStore(client, store), list[Fault]()
+        brokers_store, faults = BrokersStore(client, store), list[CopyFault]()
         snapshot = None if store.is_left_out else work.store
         if snapshot is not None:
             if not work.is_opening:
@@ -370,18 +379,20 @@ def _matching(pattern: str, names: Collection[str]) -> Collection[str]:
         return names
 
 
-def _reached(work: Restore, topic: Topic) -> Topic:
+def _reached(work: BackupRestore, topic: SourceTopic) -> SourceTopic:
     """Return the topic with the offsets that the cluster has got."""
     positions = work.copier.positions
     spans = [
         span
-        and Span(span.start, positions[partition].offset if partition in positions else span.start)
+        and OffsetSpan(
+            span.start, positions[partition].offset if partition in positions else span.start
+        )
         for partition, span in topic.spans()
     ]
     return replace(topic, partitions=spans)
 
 
-def _restored(work: Restore, topic: Topic) -> Document:
+def _restored(work: BackupRestore, topic: SourceTopic) -> Document:
     return {
         "topic": topic.name,
         "source": work.plan.origins[topic.id].topic.name,

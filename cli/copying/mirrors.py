@@ -14,12 +14,12 @@ from cli.copying import running
 from metadata.input.dates import iso
 from partitions.client import Address, Client, ClientError, imports
 from partitions.copy.cluster.target import RECHECK_S
-from partitions.copy.comparison import Verdict
+from partitions.copy.comparison import CopyVerdict
 from partitions.copy.copier import CopyCycle
 from partitions.copy.mirror.following import Mirror, NothingToMirror
-from partitions.copy.mirror.promotion import QUIET_S, Outcome, Promotion
-from partitions.copy.mirror.status import Status, status
-from partitions.copy.model import CopyError, Selection
+from partitions.copy.mirror.promotion import QUIET_S, Promotion, PromotionOutcome
+from partitions.copy.mirror.status import MirrorStatus, status
+from partitions.copy.model import CopyError, TopicSelection
 from partitions.tools.admin.connecting import failure
 from partitions.tools.errors import Failed
 from partitions.tools.target import Target
@@ -38,9 +38,9 @@ class Pair:
     excluded: Collection[str] = ()
 
     @property
-    def wanted(self) -> Selection:
+    def wanted(self) -> TopicSelection:
         """Says whether a topic is chosen."""
-        return Selection(self.topics, self.excluded)
+        return TopicSelection(self.topics, self.excluded)
 
     @contextmanager
     def clients(self) -> Iterator[tuple[Client | None, Client]]:
@@ -148,20 +148,20 @@ def _document(done: CopyCycle) -> Document:
     }
 
 
-async def compare(pair: Pair) -> tuple[Status, list[str]]:
+async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
     """Return the status, and its differences other than lag. Those get a second look, because a
     running mirror may be about to copy what is new."""
     with pair.clients() as (source, target):
         found = await status(target, source, pair.wanted)
-        if source is not None and found.comparison.texts(Verdict.DIFFERENT):
+        if source is not None and found.comparison.texts(CopyVerdict.DIFFERENT):
             await trio.sleep(QUIET_S)
             found = await status(target, source, pair.wanted)
-        return found, found.comparison.texts(Verdict.DIFFERENT)
+        return found, found.comparison.texts(CopyVerdict.DIFFERENT)
 
 
 async def promote(
     pair: Pair, *, wait_s: float, force: bool, dry_run: bool, redelivers: bool = False
-) -> Outcome:
+) -> PromotionOutcome:
     """See `Promotion.run`."""
     with pair.clients() as (source, target):
         promotion = Promotion(source, target, pair.wanted, redelivers=redelivers)

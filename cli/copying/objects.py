@@ -12,11 +12,11 @@ from typing import Final, NamedTuple, TypeVar
 import trio
 
 from metadata.settings.tiering.url import InputNames, ObjectStoreUrl, parse_url, plain_endpoint
-from partitions.object_stores.backend import Backend
+from partitions.object_stores.backend import ObjectStoreBackend
 from partitions.object_stores.folder import Folder
 from partitions.object_stores.seam import (
     PART_BYTES,
-    Listing,
+    ObjectListing,
     ObjectStoreError,
     ObjectStoreUnavailable,
 )
@@ -42,7 +42,7 @@ BACKUP_INPUTS: Final = InputNames(
 """`quorate backup` reads these options and variables where a broker reads its settings."""
 
 
-class Location(NamedTuple):
+class BackupLocation(NamedTuple):
     """Where a backup is, as it was typed. The credentials are in the environment."""
 
     url: str
@@ -61,7 +61,7 @@ class Location(NamedTuple):
             raise Invalid(f"the backup's URL is wrong: {error}") from None
 
 
-def open_objects(location: Location, *, creates: bool = False) -> ThreadedObjects:
+def open_objects(location: BackupLocation, *, creates: bool = False) -> ThreadedObjects:
     """Open the object store, without sending a request. With `creates`, a missing folder is made
     if its parent exists. Raises Invalid and PreconditionFailed."""
     url = location.parsed()
@@ -79,7 +79,7 @@ def open_objects(location: Location, *, creates: bool = False) -> ThreadedObject
         raise PreconditionFailed(str(error)) from error
 
 
-def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
+def _cloud(url: ObjectStoreUrl, location: BackupLocation) -> ObjectStoreBackend:
     try:
         from partitions.object_stores.cloud import Cloud
     except ImportError as error:
@@ -97,7 +97,7 @@ def _cloud(url: ObjectStoreUrl, location: Location) -> Backend:
 class ThreadedObjects:
     """Implements `Objects` by calling a backend, which blocks, in threads."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: ObjectStoreBackend) -> None:
         self._backend = backend
 
     async def put(self, key: str, data: bytes) -> None:
@@ -114,7 +114,7 @@ class ThreadedObjects:
         """Read at most `length` bytes from the beginning of an object."""
         return await _in_thread(lambda goes_on: self._backend.get(key, 0, length, goes_on))
 
-    async def list(self, folder: str, after: str) -> Listing:
+    async def list(self, folder: str, after: str) -> ObjectListing:
         """List one page of the objects below a folder whose keys are greater than `after`."""
         return await _in_thread(lambda _: self._backend.list(folder, after))
 

@@ -45,10 +45,10 @@ def run(work: Callable[[], Awaitable[T]]) -> T:
         raise failure(error) from error
     except model.Exists as error:
         raise errors.AlreadyExists(str(error)) from error
-    except model.Missing as error:
+    except model.BackupMissing as error:
         raise errors.NotFound(str(error)) from error
-    except model.Unavailable as error:
-        raise errors.Unavailable(str(error)) from error
+    except model.CopyUnavailable as error:
+        raise errors.ClusterUnavailable(str(error)) from error
     except model.CopyError as error:
         raise errors.Failed(str(error)) from error
 
@@ -102,13 +102,13 @@ async def serve_metrics(copier: Copier, address: Address | None) -> None:
     if address is None:
         return
     from partitions.ops import http
-    from partitions.ops.endpoints import Answer, text_answer
+    from partitions.ops.endpoints import AdminResponse, text_answer
     from partitions.server.host.admin import AdminPort
 
-    async def respond(request: http.Request) -> Answer:
+    async def respond(request: http.HttpRequest) -> AdminResponse:
         if request.path != "/metrics":
             return text_answer(404, "there is only /metrics\n")
-        return Answer(200, TEXT, iter([exposition(copier.progress, reactor.wall_ms())]))
+        return AdminResponse(200, TEXT, iter([exposition(copier.progress, reactor.wall_ms())]))
 
     reactor = TrioReactor()
     try:

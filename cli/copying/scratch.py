@@ -7,7 +7,7 @@ import tempfile
 import weakref
 from typing import IO, Final
 
-from partitions.copy.model import Unavailable
+from partitions.copy.model import CopyUnavailable
 
 MEMORY_BYTES = 4 * 1024 * 1024
 """No file is made for listings up to this size."""
@@ -47,4 +47,4 @@ class ScratchFile:
             return os.pread(self._file.fileno(), length, position + _LENGTH_BYTES)
         except OSError as error:
             folder = tempfile.gettempdir()
-            raise Unavailable(f"a temporary file in {folder}: {error.strerror}") from error
+            raise CopyUnavailable(f"a temporary file in {folder}: {error.strerror}") from error

@@ -17,7 +17,7 @@ from metadata.store import snapshots
 from metadata.store.errors import LoginRequired, StoreError, Unavailable
 from metadata.store.state.machine import StoreMachine
 from partitions.client import Address, Client, ClientError, configs
-from partitions.copy.backup.files import Snapshot
+from partitions.copy.backup.files import StoreBackup
 from partitions.errors import ErrorCode
 from partitions.tools.errors import Failed, Invalid
 from raftlog.addresses import split
@@ -53,14 +53,14 @@ class BrokersStore:
         self._client = client
         self._access = access
         self._with_users = with_users
-        self._last: tuple[int, float, Snapshot] = (-1, -inf, Snapshot())
+        self._last: tuple[int, float, StoreBackup] = (-1, -inf, StoreBackup())
         """The revision and the time of the last snapshot."""
 
     async def _addresses(self) -> list[Address]:
         """None if the brokers serve no store."""
         if self._access.addresses:
             return list(self._access.addresses)
-        kind, brokers = configs.ResourceType.BROKER, await self._client.brokers()
+        kind, brokers = configs.ConfigOwnerType.BROKER, await self._client.brokers()
         asked = await self._client.gather(
             {
                 node: configs.describe(self._client, kind, [str(node)], [LISTENER], address)
@@ -97,21 +97,25 @@ class BrokersStore:
         except Misconfigured as error:
             raise Invalid(str(error)) from error
 
-    async def snapshot(self) -> Snapshot:
+    async def snapshot(self) -> StoreBackup:
         """For a recovery point. A store that cannot be read does not stop the backup."""
         if self._access.is_left_out:
-            return Snapshot()
+            return StoreBackup()
         try:
-            return await self._using(self._snapshot) or Snapshot()
+            return await self._using(self._snapshot) or StoreBackup()
         except ClientError as error:
             if error.code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-                return Snapshot(omitted="this user may not ask whether there is a key-value store")
-            return Snapshot(omitted=f"the key-value store was not found: {error}", has_failed=True)
+                return StoreBackup(
+                    omitted="this user may not ask whether there is a key-value store"
+                )
+            return StoreBackup(
+                omitted=f"the key-value store was not found: {error}", has_failed=True
+            )
         except StoreError as error:
             text = f"the key-value store cannot be read: {error}; {_ADVICE}"
-            return Snapshot(omitted=text, has_failed=True)
+            return StoreBackup(omitted=text, has_failed=True)
 
-    async def _snapshot(self, store: RemoteStore) -> Snapshot:
+    async def _snapshot(self, store: RemoteStore) -> StoreBackup:
         await store.count(prefix=b"\0")  # the member is up to date after a read
         revision, now_s = (await store.status()).revision, self._client.network.now_s()
         if revision == self._last[0] and now_s < self._last[1] + UNCHANGED_S:
@@ -122,12 +126,12 @@ class BrokersStore:
         except ValueError as error:
             raise Unavailable(f"its snapshot could not be read back: {error}") from error
         if await store.users() or await store.roles():
-            found = Snapshot(data, has_credentials=True)
+            found = StoreBackup(data, has_credentials=True)
             if not self._with_users:
                 text = "the users of the key-value store are left out: there is no passphrase"
-                found = Snapshot(await copying.without_users(saved), omitted=text)
+                found = StoreBackup(await copying.without_users(saved), omitted=text)
         else:
-            found = Snapshot(data if await store.count() or await store.leases() else None)
+            found = StoreBackup(data if await store.count() or await store.leases() else None)
         self._last = revision, now_s, found
         return found
 

@@ -8,9 +8,9 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from cli.debug_bundle import redaction
-from partitions.client import Client, ClientError, Failure
+from partitions.client import Client, ClientError, FailureStage
 from partitions.tools.admin import connecting, log_dirs, quorum
-from partitions.tools.admin.broker_views import Found, View
+from partitions.tools.admin.broker_views import BrokerView, Found
 from partitions.tools.admin.cluster_description import describe
 from partitions.tools.admin.configs import BROKER, TOPIC, SettingValue, given
 from partitions.tools.admin.error_codes import code_name
@@ -36,7 +36,7 @@ class QueriedBroker(NamedTuple):
 
     address: Address
     node: int | None
-    view: View
+    view: BrokerView
 
     @property
     def name(self) -> str:
@@ -57,7 +57,7 @@ async def ask_all(client: Client, found: Found, until_s: float = math.inf) -> li
             address, next((n for n, a in view.brokers.items() if a == address), None), view
         )
         for address, view in found.items()
-        if isinstance(view, View)
+        if isinstance(view, BrokerView)
     ]
     answers = await client.network.gather([ask(client, each, until_s) for each in asked])
     return sorted(answers, key=lambda each: each.name)
@@ -82,7 +82,7 @@ async def ask(client: Client, asked: QueriedBroker, until_s: float = math.inf) -
     return answers
 
 
-def topic_rows(view: View) -> list[dict[str, Any]]:
+def topic_rows(view: BrokerView) -> list[dict[str, Any]]:
     """A row per partition, as this broker sees it."""
     return [
         {
@@ -122,7 +122,7 @@ async def _cluster(asked: QueriedBroker, client: Client, address: Address) -> di
 async def _settings(asked: QueriedBroker, client: Client, address: Address) -> list[SettingValue]:
     """The broker's settings that are not defaults."""
     if asked.node is None:
-        raise ClientError("it does not say which broker it is", Failure.NO_RESPONSE)
+        raise ClientError("it does not say which broker it is", FailureStage.NO_RESPONSE)
     found = await given(client, BROKER, [str(asked.node)], address)
     return [_hidden(row) for rows in found.values() for row in rows]
 
@@ -136,7 +136,9 @@ async def _topic_settings(
     deadline_s = client.network.now_s() + client.timeout_s
     for first in range(0, len(names), TOPICS_PER_REQUEST):
         if client.network.now_s() > deadline_s:
-            raise ClientError(f"only {first} topics are described in time", Failure.NO_RESPONSE)
+            raise ClientError(
+                f"only {first} topics are described in time", FailureStage.NO_RESPONSE
+            )
         some = await given(client, TOPIC, names[first : first + TOPICS_PER_REQUEST], address)
         found |= {name: list(map(_hidden, rows)) for name, rows in some.items() if rows}
     return found

@@ -10,18 +10,18 @@ from typing import Any
 
 from cli.debug_bundle import groups, local, locations
 from cli.debug_bundle.brokers import ask_all
-from cli.debug_bundle.contents import Contents
+from cli.debug_bundle.contents import BundleContents
 from cli.debug_bundle.locations import LocalBroker
 from cli.debug_bundle.metrics import scrape
 from cli.terminal.output import note
 from partitions.client import Client, ClientError
 from partitions.tools.admin import cluster_description, connecting
-from partitions.tools.admin.broker_views import ASK_S, View, ask_brokers
+from partitions.tools.admin.broker_views import ASK_S, BrokerView, ask_brokers
 from partitions.tools.admin.health import summarize
 from partitions.tools.target import Target, step_s
 from raftlog.addresses import Address
 
-Found = dict[Address, View | ClientError]
+Found = dict[Address, BrokerView | ClientError]
 
 BROKERS_MAX = 128
 """Maximum brokers to query, beside the given ones: answers may name any number of others."""
@@ -51,7 +51,7 @@ class BundleRequest:
         }
 
 
-def collect(contents: Contents, request: BundleRequest) -> Found:
+def collect(contents: BundleContents, request: BundleRequest) -> Found:
     """Fill `contents`; returns the brokers' answers over the Kafka protocol, by address."""
     here = locations.find(request.directories, request.configs, request.target.bootstrap)
     note(f"quorate: querying {request.target.servers}, and every broker that they know")
@@ -70,13 +70,13 @@ def collect(contents: Contents, request: BundleRequest) -> Found:
     return found
 
 
-async def _brokers(client: Client, contents: Contents, here: list[LocalBroker]) -> Found:
+async def _brokers(client: Client, contents: BundleContents, here: list[LocalBroker]) -> Found:
     known = [*client.routes.bootstrap, *(each.kafka for each in here if each.kafka is not None)]
     all_s = ALL_BROKERS_TIMES * client.timeout_s
     until_s = client.network.now_s() + all_s
     found, unasked = asked_only(await ask_brokers(client, known, BROKERS_MAX, until_s))
     _miss_silent(contents, found)
-    reachable = tuple(each for each, answer in found.items() if isinstance(answer, View))
+    reachable = tuple(each for each, answer in found.items() if isinstance(answer, BrokerView))
     if not reachable:
         return found
     contents.add_json("cluster/status.json", summarize(found))
@@ -105,11 +105,11 @@ async def _brokers(client: Client, contents: Contents, here: list[LocalBroker]) 
 
 def asked_only(found: Found) -> tuple[Found, set[Address]]:
     """The views without brokers that were not queried, and the addresses of those."""
-    views = [view for view in found.values() if isinstance(view, View)]
+    views = [view for view in found.values() if isinstance(view, BrokerView)]
     named = {address for view in views for address in view.brokers.values()}
     cut = {
         address: replace(v, brokers={n: a for n, a in v.brokers.items() if a in found})
-        if isinstance(v, View)
+        if isinstance(v, BrokerView)
         else v
         for address, v in found.items()
     }
@@ -117,7 +117,11 @@ def asked_only(found: Found) -> tuple[Found, set[Address]]:
 
 
 async def _fenced(
-    client: Client, contents: Contents, reachable: Iterable[Address], found: Found, until_s: float
+    client: Client,
+    contents: BundleContents,
+    reachable: Iterable[Address],
+    found: Found,
+    until_s: float,
 ) -> tuple[Found, set[Address]]:
     """Registered brokers that no Metadata response lists: they may answer all the same. The second
     set are those that were not queried.
@@ -136,13 +140,13 @@ async def _fenced(
     return {}, set()
 
 
-def _miss_silent(contents: Contents, found: Found) -> None:
+def _miss_silent(contents: BundleContents, found: Found) -> None:
     for address, answer in found.items():
         if isinstance(answer, ClientError):
             contents.miss(f"broker at {address}", f"unreachable, {connecting.told(answer)}")
 
 
-def _admin_ports(contents: Contents, request: BundleRequest, here: list[LocalBroker]) -> None:
+def _admin_ports(contents: BundleContents, request: BundleRequest, here: list[LocalBroker]) -> None:
     """Scrape the given admin ports, and those in settings files."""
     named = [*request.admin, *(broker.admin for broker in here if broker.admin is not None)]
     tls = connecting.security(request.target).tls

@@ -22,7 +22,7 @@ MODE = 0o600
 _UNSAFE = re.compile(r"[^A-Za-z0-9._-]")
 
 
-class Member(NamedTuple):
+class BundleFile(NamedTuple):
     """One file of the archive."""
 
     name: str
@@ -35,12 +35,12 @@ class Member(NamedTuple):
         return {"name": self.name, "bytes": len(self.data), "of_bytes": self.of_bytes}
 
 
-class Contents:
+class BundleContents:
     """The content of an archive, in memory, and the list of missing parts."""
 
     def __init__(self, limit_bytes: int) -> None:
         """`limit_bytes`: the size of all members together, before compression."""
-        self.members: list[Member] = []
+        self.members: list[BundleFile] = []
         self.missing: list[dict[str, str]] = []
         self._left = limit_bytes
         self._limit = limit_bytes
@@ -54,7 +54,7 @@ class Contents:
             self.miss(name, f"left out: the bundle's limit of {self._limit} bytes is reached")
             return
         self._left -= len(data)
-        self.members.append(Member(self._unused(safe_name(name)), data, whole))
+        self.members.append(BundleFile(self._unused(safe_name(name)), data, whole))
 
     def add_json(self, name: str, document: Any) -> None:
         """Add a document with one row per line, so that a truncated one remains readable."""
@@ -99,7 +99,7 @@ def safe_name(name: str) -> str:
     return "/".join(part[:PART_CHARACTERS_MAX] for part in parts if part) or "_"
 
 
-def write(path: Path, root: str, members: Iterable[Member], made_s: int) -> int:
+def write(path: Path, root: str, members: Iterable[BundleFile], made_s: int) -> int:
     """Write the archive; returns its length in bytes. An existing file is a FileExistsError.
 
     `root` is the directory of all members, `made_s` their time (seconds since 1970). After an

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Any
 
 from cli.debug_bundle import redaction
-from cli.debug_bundle.contents import Contents
+from cli.debug_bundle.contents import BundleContents
 from cli.debug_bundle.locations import LocalBroker, read_settings
-from cli.offline.dump.directory import Selection
+from cli.offline.dump.directory import DumpSelection
 from cli.offline.dump.directory import dump as lines
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.trust import WAL, root_of
@@ -35,7 +35,7 @@ IDENTITY = (FILE_NAME, ACQUAINTANCES)
 IDENTITY_BYTES_MAX = 1 << 20
 
 
-def describe(contents: Contents, broker: LocalBroker) -> None:
+def describe(contents: BundleContents, broker: LocalBroker) -> None:
     """Add everything of one broker except its log."""
     below = f"local/{broker.name}"
     if broker.config is not None:
@@ -49,7 +49,7 @@ def describe(contents: Contents, broker: LocalBroker) -> None:
         _directory(contents, below, broker.data)
 
 
-def _directory(contents: Contents, below: str, data: Path) -> None:
+def _directory(contents: BundleContents, below: str, data: Path) -> None:
     if not data.is_dir():
         contents.miss(f"{below}/files.json", f"{data}: there is no such directory")
         return
@@ -112,7 +112,7 @@ def damage(data: Path, limit_s: float = DAMAGE_S) -> dict[str, Any]:
             "why": f"not a broker's directory: it has neither {FILE_NAME} nor {WAL}.used",
         }
     rows: list[dict[str, Any]] = found["damaged"]
-    for line in lines(data, root, Selection()):
+    for line in lines(data, root, DumpSelection()):
         if line.damage is not None:
             rows.append({"file": line.file, "at": line.at, "damage": line.damage})
         if len(rows) >= DAMAGE_LINES_MAX or time.monotonic() - began > limit_s:
@@ -121,7 +121,7 @@ def damage(data: Path, limit_s: float = DAMAGE_S) -> dict[str, Any]:
     return {**found, "looked_through": "everything", "why": None}
 
 
-def add_log(contents: Contents, below: str, log: Path) -> None:
+def add_log(contents: BundleContents, below: str, log: Path) -> None:
     """Add the end of a broker's log."""
     name = f"{below}/{log.name}"
     try:

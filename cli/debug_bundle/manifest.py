@@ -10,7 +10,7 @@ from datetime import datetime
 from importlib import metadata
 from typing import Any
 
-from cli.debug_bundle.contents import Contents, Member
+from cli.debug_bundle.contents import BundleContents, BundleFile
 
 FORMAT = 1
 NAME = "manifest.json"
@@ -18,7 +18,7 @@ LIBRARIES = ("trio", "cbor2", "click", "confluent-kafka", "crc32c", "cramjam", "
 
 
 def build(
-    contents: Contents, cluster: str | None, asked: Mapping[str, Any], made: datetime
+    contents: BundleContents, cluster: str | None, asked: Mapping[str, Any], made: datetime
 ) -> dict[str, Any]:
     """Build the document. `cluster` is the cluster's id, `asked` the command's options."""
     return {
@@ -35,9 +35,9 @@ def build(
     }
 
 
-def member(document: Mapping[str, Any]) -> Member:
+def member(document: Mapping[str, Any]) -> BundleFile:
     """The manifest as a file of the archive; limits do not apply to it."""
-    whole = Contents(1 << 40)
+    whole = BundleContents(1 << 40)
     whole.add_json(NAME, document)
     return whole.members[0]
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cli.dev import plan as plans
 from cli.dev import security
-from cli.dev.plan import BrokerPlan, Plan
+from cli.dev.plan import BrokerPlan, DevPlan
 from cli.offline.formatting import format_directory
 from metadata.cluster.records import FirstUser
 from metadata.input.text import shell_word
@@ -22,7 +22,7 @@ TIERING_INTERVAL_MS = 1000
 """Who tries tiered storage wants to see it work at once."""
 
 
-def prepare(plan: Plan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> dict[int, str]:
+def prepare(plan: DevPlan, kept_in: Path, *, fsync: bool, tiered: bool = False) -> dict[int, str]:
     """Write configuration files, and format directories that have never been formatted.
 
     Returns the reasons why brokers cannot be started, by id. `kept_in` is the plan file, which
@@ -72,7 +72,7 @@ def is_lost(broker: BrokerPlan) -> bool:
     return broker.formatted and not (broker.data / FILE_NAME).exists()
 
 
-def about_lost(plan: Plan, refused: Collection[int]) -> list[str]:
+def about_lost(plan: DevPlan, refused: Collection[int]) -> list[str]:
     """The message about lost data directories: why they are not created again, and what to do.
 
     `refused`: all brokers that are not started. The plan may be as it was before `prepare`.
@@ -118,7 +118,7 @@ def _properties(broker: BrokerPlan) -> Properties | None:
         return None
 
 
-def _common_recovery(plan: Plan) -> str:
+def _common_recovery(plan: DevPlan) -> str:
     """The recovery id that all directories have, as after a restore; otherwise empty."""
     ids = {found.recovery for found in map(_properties, plan.brokers) if found}
     return ids.pop() if len(ids) == 1 else ""

@@ -10,7 +10,7 @@ from cli.supervision.processes import GRACE_S, start_command
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class DevOptions:
     """Options of `quorate dev` for the supervisor."""
 
     restart: bool = True

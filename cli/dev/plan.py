@@ -67,7 +67,7 @@ class BrokerPlan:
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class DevPlan:
     """The brokers of a cluster, and its id."""
 
     cluster_id: str
@@ -104,7 +104,7 @@ class Plan:
         """The log file of a process beside the brokers."""
         return self.brokers[0].root / f"{service}.log"
 
-    def with_formatted(self, brokers: Collection[int]) -> Plan:
+    def with_formatted(self, brokers: Collection[int]) -> DevPlan:
         """A copy of the plan that records the data directories of `brokers` as created."""
         marked = [replace(b, formatted=b.formatted or b.id in brokers) for b in self.brokers]
         return replace(self, brokers=tuple(marked))
@@ -119,7 +119,7 @@ class Plan:
         ]
 
 
-def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = False) -> Plan:
+def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = False) -> DevPlan:
     """Load the plan in `root`, or create a new one there.
 
     `nodes`, `port` and `secure` are the user's options, None or False when not given. An option
@@ -138,7 +138,7 @@ def obtain(root: Path, nodes: int | None, port: int | None, *, secure: bool = Fa
     return plan
 
 
-def with_store(plan: Plan, port: int | None) -> Plan:
+def with_store(plan: DevPlan, port: int | None) -> DevPlan:
     """A copy in which the brokers serve the store at `port` and those that follow; 0 picks free
     ones. Without `port`, only the default cluster gets the default ports."""
     count = len(plan.brokers)
@@ -160,7 +160,7 @@ def _pick(count: int) -> list[int]:
         raise PreconditionFailed(str(error.strerror)) from error
 
 
-def create(root: Path, nodes: int, port: int) -> Plan:
+def create(root: Path, nodes: int, port: int) -> DevPlan:
     """A new plan. Kafka ports are `port` and those that follow; 0 picks free ones."""
     if port == 0:
         picked = _pick(3 * nodes)
@@ -188,7 +188,7 @@ def create(root: Path, nodes: int, port: int) -> Plan:
         )
         for number in range(nodes)
     )
-    return Plan(new_cluster_id(), brokers)
+    return DevPlan(new_cluster_id(), brokers)
 
 
 def new_cluster_id() -> str:
@@ -231,7 +231,7 @@ def toml(wanted: dict[str, str | int | bool]) -> str:
     return "\n".join(["# Written by `quorate dev` at every start.", *lines, ""])
 
 
-def save(plan: Plan, path: Path) -> None:
+def save(plan: DevPlan, path: Path) -> None:
     """Write the plan atomically and durably: a reader sees the old one or the new one."""
     brokers = [
         {
@@ -254,14 +254,14 @@ def save(plan: Plan, path: Path) -> None:
     replace_file(OsFileSystem(path.parent), path.name, json.dumps(document, indent=1).encode())
 
 
-def load(path: Path) -> Plan:
+def load(path: Path) -> DevPlan:
     """Read a stored plan; fails when it is invalid."""
     try:
         document = files.read_json(path, files.SETTINGS)
         if document["format"] not in (1, FORMAT):
             raise ValueError(f"format {document['format']!r}")
         brokers = tuple(_broker(path.parent, about) for about in document["brokers"])
-        plan = Plan(str(document["cluster_id"]), brokers, bool(document.get("secure", False)))
+        plan = DevPlan(str(document["cluster_id"]), brokers, bool(document.get("secure", False)))
         return plan if document["format"] == FORMAT else _from_format_1(plan)
     except (OSError, ValueError, KeyError, TypeError, OverflowError, RecursionError) as error:
         raise PreconditionFailed(
@@ -281,7 +281,7 @@ def _broker(root: Path, about: dict[str, Any]) -> BrokerPlan:
     )
 
 
-def _with_admin_ports(plan: Plan, path: Path) -> Plan:
+def _with_admin_ports(plan: DevPlan, path: Path) -> DevPlan:
     """Add admin ports to a plan of a release that had none, and store it."""
     lacking = [broker for broker in plan.brokers if not broker.admin.port]
     if not lacking:
@@ -295,24 +295,26 @@ def _with_admin_ports(plan: Plan, path: Path) -> Plan:
     return plan
 
 
-def _from_format_1(plan: Plan) -> Plan:
+def _from_format_1(plan: DevPlan) -> DevPlan:
     """Upgrade a plan of format 1. Its releases formatted all directories before they started a
     broker, so a broker's log proves that all were formatted."""
     ran = any(broker.log.exists() for broker in plan.brokers)
     return plan.with_formatted([broker.id for broker in plan.brokers] if ran else [])
 
 
-def _was_made(plan: Plan) -> bool:
+def _was_made(plan: DevPlan) -> bool:
     """Whether any directory was formatted."""
     return any(broker.formatted or broker.data.exists() for broker in plan.brokers)
 
 
-def _is_as_wanted(plan: Plan, nodes: int | None, port: int | None, secure: bool) -> bool:
+def _is_as_wanted(plan: DevPlan, nodes: int | None, port: int | None, secure: bool) -> bool:
     same = nodes in (None, len(plan.brokers)) and port in (None, plan.brokers[0].kafka.port)
     return same and secure == plan.secure
 
 
-def _check_kept(plan: Plan, path: Path, nodes: int | None, port: int | None, secure: bool) -> None:
+def _check_kept(
+    plan: DevPlan, path: Path, nodes: int | None, port: int | None, secure: bool
+) -> None:
     kept_port = plan.brokers[0].kafka.port
     if nodes is not None and nodes != len(plan.brokers):
         wrong = f"--nodes {nodes}, but {path.parent} holds a cluster of {len(plan.brokers)}"

@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from cli.dev.plan import Plan
+from cli.dev.plan import DevPlan
 from cli.dev.security import USERS, client_config
 
 
 def document(
-    plan: Plan,
+    plan: DevPlan,
     pids: Mapping[int, int],
     down: Mapping[int, str],
     urls: Mapping[str, str] | None = None,

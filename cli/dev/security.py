@@ -10,11 +10,17 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from cli.dev.plan import BrokerPlan, Plan
+from cli.dev.plan import BrokerPlan, DevPlan
 from cli.offline.first_users import first_users
-from metadata.cluster.acls import WILDCARD, Operation, PatternType, Permission, ResourceType
+from metadata.cluster.acls import (
+    WILDCARD,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
+    PatternType,
+)
 from metadata.cluster.records import Acl, AclSet, FirstUser
-from metadata.cluster.scram_credentials import Mechanism
+from metadata.cluster.scram_credentials import ScramMechanism
 from metadata.input import files
 from metadata.input.text import shell_word
 from partitions.tools.client_settings.client_files import ADDRESSES, read_client_file
@@ -27,27 +33,27 @@ ALICE: Final = "alice"
 """May do everything with topics, groups and transactional ids whose names begin with her own."""
 USERS: Final = (ADMIN, ALICE)
 PREFIX: Final = f"{ALICE}-"
-MECHANISM: Final = Mechanism.SCRAM_SHA_256.title
+MECHANISM: Final = ScramMechanism.SCRAM_SHA_256.title
 PASSWORD_BYTES: Final = 12
 
 
-def directory(plan: Plan) -> Path:
+def directory(plan: DevPlan) -> Path:
     """Where the files are."""
     return plan.brokers[0].root / "security"
 
 
-def client_config(plan: Plan, user: str) -> Path:
+def client_config(plan: DevPlan, user: str) -> Path:
     """The file with a user's settings, for `--client-config` and for kcat's -F."""
     return directory(plan) / f"{user}.properties"
 
 
-def client_settings(plan: Plan, user: str) -> dict[str, str]:
+def client_settings(plan: DevPlan, user: str) -> dict[str, str]:
     """The user's settings of TLS and credentials, with librdkafka's names."""
     settings = read_client_file(client_config(plan, user)).settings
     return {name: value for name, value in settings.items() if name != ADDRESSES}
 
 
-def prepare(plan: Plan) -> tuple[FirstUser, ...]:
+def prepare(plan: DevPlan) -> tuple[FirstUser, ...]:
     """Make the files if there are none. Returns the records of the users, for voters that are
     formatted now."""
     folder = directory(plan)
@@ -64,11 +70,11 @@ def prepare(plan: Plan) -> tuple[FirstUser, ...]:
     users = [
         f"{mechanism.title}=[name={user},password={password}]"
         for user, password in passwords.items()
-        for mechanism in Mechanism
+        for mechanism in ScramMechanism
     ]
-    kinds = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)
+    kinds = (AclResourceType.TOPIC, AclResourceType.GROUP, AclResourceType.TRANSACTIONAL_ID)
     pattern, operation, permission = (
-        int(number) for number in (PatternType.PREFIXED, Operation.ALL, Permission.ALLOW)
+        int(number) for number in (PatternType.PREFIXED, AclOperation.ALL, AclPermission.ALLOW)
     )
     principal = f"User:{ALICE}"
     acls = [
@@ -93,7 +99,7 @@ def _set_addresses(file: Path, bootstrap: str) -> None:
         draft.replace(file)
 
 
-def _make(plan: Plan, folder: Path) -> None:
+def _make(plan: DevPlan, folder: Path) -> None:
     """Create the directory with all its files at once: a run that is killed leaves none."""
     from cli.dev.certificates import Authority
     from raftlog.host.mesh import node_uri
@@ -137,7 +143,7 @@ def broker_settings(broker: BrokerPlan) -> dict[str, str]:
     }
 
 
-def examples(plan: Plan, bootstrap: str) -> list[str]:
+def examples(plan: DevPlan, bootstrap: str) -> list[str]:
     """Lines to paste into programs of alice."""
     settings = client_settings(plan, ALICE)
     pairs = {"bootstrap.servers": bootstrap, **settings}.items()

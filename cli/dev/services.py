@@ -14,7 +14,7 @@ from subprocess import Popen
 from typing import Final
 
 from cli.dev import ports, security
-from cli.dev.plan import HOST, Plan
+from cli.dev.plan import HOST, DevPlan
 from cli.supervision import processes
 from partitions.tools.client_settings import registries
 from partitions.tools.target import BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE
@@ -69,7 +69,7 @@ class Service:
         """Without a slash at the end."""
         return f"{self.scheme}://{HOST}:{self.port}"
 
-    def start(self, plan: Plan) -> Popen[bytes]:
+    def start(self, plan: DevPlan) -> Popen[bytes]:
         """Start its process."""
         own = self.listener.fileno()
         command = launcher.quorate(*self.words, "--listen-fd", str(own), "--stop-with-stdin")
@@ -98,19 +98,19 @@ class Service:
         self.listener.close()
 
 
-def wanted_port(plan: Plan, chosen: int | None, usual: int) -> int:
+def wanted_port(plan: DevPlan, chosen: int | None, usual: int) -> int:
     """The user's choice, or else `usual` for the default cluster. Others leave it to that one."""
     if chosen is not None:
         return chosen
     return usual if plan.is_default else 0
 
 
-def target_words(plan: Plan) -> list[str]:
+def target_words(plan: DevPlan) -> list[str]:
     """The options that lead a command to this cluster, whatever the user's profile."""
     return ["--bootstrap", plan.bootstrap, "--profile", "none"]
 
 
-def console(plan: Plan, controls: int, registry_url: str | None, port: int | None) -> Service:
+def console(plan: DevPlan, controls: int, registry_url: str | None, port: int | None) -> Service:
     """`controls` is its end of the sockets of `cli.dev.controls`. It gets no user's password."""
     settings: Mapping[str, str] = {}
     if plan.secure:
@@ -125,7 +125,7 @@ def console(plan: Plan, controls: int, registry_url: str | None, port: int | Non
     return Service(CONSOLE, wanted_port(plan, port, CONSOLE_PORT), words, [controls], option=option)
 
 
-def registry(plan: Plan, port: int | None) -> Service:
+def registry(plan: DevPlan, port: int | None) -> Service:
     """In a secure cluster it authenticates as the admin, and has the certificate of the first
     broker."""
     words = ["registry", "serve", *target_words(plan), "--timeout", "60"]

@@ -15,8 +15,8 @@ from typing import Any
 import trio
 
 from cli.dev import controls, ready, security
-from cli.dev.options import Options, broker_command
-from cli.dev.plan import BrokerPlan, Plan
+from cli.dev.options import DevOptions, broker_command
+from cli.dev.plan import BrokerPlan, DevPlan
 from cli.dev.services import Service
 from cli.exits import ExitCode
 from cli.supervision import processes
@@ -44,8 +44,8 @@ class Supervisor:
 
     def __init__(
         self,
-        plan: Plan,
-        options: Options,
+        plan: DevPlan,
+        options: DevOptions,
         say: Say,
         command: CommandOf | None = None,
         refused: Mapping[int, str] | None = None,

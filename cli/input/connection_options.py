@@ -11,7 +11,7 @@ from click.core import ParameterSource
 
 from cli.terminal.output import note
 from metadata.input.text import printable
-from partitions.tools.destination import ClusterChoice, Destination
+from partitions.tools.destination import ClusterChoice, CommandDestination
 from partitions.tools.errors import TimedOut, Unreachable
 
 DESTRUCTIVE: Final = frozenset(
@@ -42,7 +42,7 @@ def on_command_line(ctx: click.Context, name: str) -> Any:
 
 
 @contextmanager
-def announced(ctx: click.Context, destination: Destination, kind: str) -> Iterator[None]:
+def announced(ctx: click.Context, destination: CommandDestination, kind: str) -> Iterator[None]:
     """Tell the user where the command goes: before it destroys something, and when it gets no
     response. `kind` is "cluster" or "store"."""
     for warning in destination.warnings:

@@ -100,7 +100,7 @@ class Duration(ParamType[int]):
         return int(_read(self, units.duration_ms, value, param, ctx))
 
 
-class Moment(ParamType[int]):
+class MomentType(ParamType[int]):
     """A point in time, as milliseconds since 1970."""
 
     name = "time"

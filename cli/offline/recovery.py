@@ -15,7 +15,14 @@ from cli.terminal.output import emit_json
 from metadata.input import files
 from metadata.quorum.groups import STORE_GROUP
 from partitions import recover
-from partitions.recover import Bucket, Comparison, Copy, Directory, Forced, Report
+from partitions.recover import (
+    Bucket,
+    ExaminedDirectory,
+    Forced,
+    LocalReplica,
+    RecoveryReport,
+    ReplicaComparison,
+)
 from partitions.tools.errors import Invalid, PreconditionFailed
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.peer_addresses import read_addresses
@@ -39,9 +46,9 @@ class GroupSelection:
         """Whether any group is selected."""
         return bool(self.metadata or self.partitions or self.topics)
 
-    def pick(self, copies: Sequence[Copy]) -> list[Copy]:
+    def pick(self, copies: Sequence[LocalReplica]) -> list[LocalReplica]:
         """The selected copies, by group; Invalid for a name without a copy here."""
-        picked: dict[int, Copy] = {}
+        picked: dict[int, LocalReplica] = {}
         if self.metadata:
             found = [copy for copy in copies if _goes_with_the_metadata(copy)]
             self._add(picked, "--metadata", found, "it holds no copy of the metadata")
@@ -63,24 +70,26 @@ class GroupSelection:
         return [picked[group] for group in sorted(picked)]
 
     @staticmethod
-    def _add(picked: dict[int, Copy], option: str, found: list[Copy], here: str) -> None:
+    def _add(
+        picked: dict[int, LocalReplica], option: str, found: list[LocalReplica], here: str
+    ) -> None:
         if not found:
             raise Invalid(f"{option}: not in this directory; {here}")
         picked.update({copy.group: copy for copy in found})
 
 
-def _goes_with_the_metadata(copy: Copy) -> bool:
+def _goes_with_the_metadata(copy: LocalReplica) -> bool:
     """True for the store, unless its copy is damaged: that must not prevent the recovery."""
     return copy.group == METADATA_GROUP or (copy.group == STORE_GROUP and not copy.offline)
 
 
-def _is_spared(each: Comparison, me: ReplicaId) -> bool:
+def _is_spared(each: ReplicaComparison, me: ReplicaId) -> bool:
     """True for a store that has its majority, or whose copy here is empty or has no vote."""
     copy = each.copy
     return copy.is_store and (each.majority or not copy.last.index or not copy.votes(me))
 
 
-class Session(NamedTuple):
+class RecoverySession(NamedTuple):
     """One run of the command on a locked directory."""
 
     data: Path
@@ -98,7 +107,7 @@ class Session(NamedTuple):
         if unread := [copy.group for copy in picked if copy.topic and not copy.offline]:
             here = recover.examine(fs, self.part_bytes, unread)
             picked = choice.pick(here.copies)
-        mine = Report(here.properties, here.copies)
+        mine = RecoveryReport(here.properties, here.copies)
         alone = [
             copy
             for copy in picked
@@ -119,7 +128,9 @@ class Session(NamedTuple):
         plan = self._plan(here, todo, survivors, choice, digits, bucket)
         done = None
         if choice.forced and plan is not None:
-            mine = Report(plan.properties, here.copies, tuple([copy.group for copy in todo]))
+            mine = RecoveryReport(
+                plan.properties, here.copies, tuple([copy.group for copy in todo])
+            )
             document = recover.encode_report(mine, plan)
             done = recover.keep_report(fs, self.wall_ms, json.dumps(document))
             random = SystemRandom()
@@ -134,8 +145,8 @@ class Session(NamedTuple):
 
     def _plan(
         self,
-        here: Directory,
-        todo: Sequence[Copy],
+        here: ExaminedDirectory,
+        todo: Sequence[LocalReplica],
         survivors: Sequence[ReplicaId],
         choice: GroupSelection,
         digits: bytes,
@@ -174,8 +185,8 @@ class Session(NamedTuple):
 
 
 def refuse_comparison(
-    compared: Sequence[Comparison],
-    others: Sequence[tuple[str, Report]],
+    compared: Sequence[ReplicaComparison],
+    others: Sequence[tuple[str, RecoveryReport]],
     *,
     accept_worse: bool,
     noun: str = "broker",
@@ -204,7 +215,7 @@ def refuse_comparison(
             )
 
 
-def read_report(path: Path) -> Report:
+def read_report(path: Path) -> RecoveryReport:
     """The report in a file; Invalid if it is none."""
     try:
         return recover.decode_report(files.read_text(path, files.REPORT), str(path))

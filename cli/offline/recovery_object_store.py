@@ -8,7 +8,7 @@ from functools import cache
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import parse_url
-from partitions.object_stores.backend import Backend
+from partitions.object_stores.backend import ObjectStoreBackend
 from partitions.object_stores.seam import ObjectStoreDenied
 from partitions.object_stores.threads import connector
 from partitions.recover.copies import last_image
@@ -22,7 +22,7 @@ def object_reader(
     is read or reached before the first call."""
 
     @cache
-    def backend() -> Backend:
+    def backend() -> ObjectStoreBackend:
         image = last_image(fs, part_bytes)
         live = LiveSettings(static, node, lambda: image)
         url = live.optional_text(URL)

@@ -10,12 +10,12 @@ from cli.terminal.output import echo, emit_record, emit_rows
 from metadata.input.text import shell_word
 from partitions.recover import (
     LOG_NAME,
-    Comparison,
-    Copy,
-    Directory,
+    ExaminedDirectory,
     Following,
     Forced,
-    Report,
+    LocalReplica,
+    RecoveryReport,
+    ReplicaComparison,
     Salvage,
 )
 from raftlog.core.membership import voters_of
@@ -36,10 +36,10 @@ COLUMNS = {
 
 def show(
     data: Path,
-    here: Directory,
-    alone: Sequence[Copy],
+    here: ExaminedDirectory,
+    alone: Sequence[LocalReplica],
     plan: Forced | None,
-    compared: Sequence[Comparison],
+    compared: Sequence[ReplicaComparison],
     report: str | None,
 ) -> None:
     """The whole output; `report` names the file that was written when the plan was carried out."""
@@ -79,7 +79,7 @@ start them: it goes on by itself. If it is lost for good:
 docs/operate/recovery.md describes all steps."""
 
 
-def _show_directory(data: Path, here: Directory) -> None:
+def _show_directory(data: Path, here: ExaminedDirectory) -> None:
     properties = here.properties
     record = {
         "directory": str(data),
@@ -108,7 +108,7 @@ def _show_directory(data: Path, here: Directory) -> None:
     emit_rows("table", rows, COLUMNS)
 
 
-def compared_row(each: Comparison) -> dict[str, Any]:
+def compared_row(each: ReplicaComparison) -> dict[str, Any]:
     """One comparison, for JSON."""
     return {
         "group": each.copy.group,
@@ -124,7 +124,7 @@ def compared_row(each: Comparison) -> dict[str, Any]:
     }
 
 
-def _compared_line(each: Comparison) -> str:
+def _compared_line(each: ReplicaComparison) -> str:
     term, index = each.best_rank
     nodes = ", ".join(map(str, each.best))
     if each.majority:
@@ -153,7 +153,7 @@ def _show_copies(plan: Forced, me: ReplicaId, *, done: bool) -> None:
     echo(f"  {became} committed, also those whose producers were told that they failed.")
 
 
-def _show_copy(copy: Copy, term: int, me: ReplicaId, *, done: bool) -> None:
+def _show_copy(copy: LocalReplica, term: int, me: ReplicaId, *, done: bool) -> None:
     became, kept = ("became", "kept") if done else ("would become", "would be kept")
     last = copy.last
     nodes = _nodes(voter for voter in voters_of(copy.configuration) if voter != me)
@@ -194,7 +194,7 @@ def _show_salvage(data: Path, salvage: Salvage, me: ReplicaId, *, done: bool) ->
         echo(f"  USE A HEALTHY COPY INSTEAD, IF THERE IS ONE: see {_nodes(others)}.")
 
 
-def _show_left_out(here: Directory, plan: Forced) -> None:
+def _show_left_out(here: ExaminedDirectory, plan: Forced) -> None:
     """Print groups that lose their majority too, but are not selected."""
     gone = set(plan.properties.abandoned)
     forced = {copy.group for copy in plan.copies}
@@ -207,7 +207,7 @@ def _show_left_out(here: Directory, plan: Forced) -> None:
         echo("", f"Not named, and without a majority when these are lost: {', '.join(names)}.")
 
 
-def _without_majority(copy: Copy, gone: set[ReplicaId]) -> bool:
+def _without_majority(copy: LocalReplica, gone: set[ReplicaId]) -> bool:
     return any(
         sum(voter in gone for voter in voters) * 2 >= len(voters)
         for voters in (copy.configuration.voters, copy.configuration.outgoing)
@@ -254,7 +254,9 @@ def _format_command(properties: Properties) -> list[str]:
     ]
 
 
-def followed(here: Directory, plan: Following, leader: Report, *, done: bool) -> dict[str, Any]:
+def followed(
+    here: ExaminedDirectory, plan: Following, leader: RecoveryReport, *, done: bool
+) -> dict[str, Any]:
     """The outcome of `--follow`, for JSON."""
     return {
         "followed": done,
@@ -267,7 +269,9 @@ def followed(here: Directory, plan: Following, leader: Report, *, done: bool) ->
     }
 
 
-def show_followed(here: Directory, plan: Following, leader: Report, *, done: bool) -> None:
+def show_followed(
+    here: ExaminedDirectory, plan: Following, leader: RecoveryReport, *, done: bool
+) -> None:
     """Print the outcome of `--follow` as text."""
     properties = plan.properties
     will = "now" if done else "would from then on"

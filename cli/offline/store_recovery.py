@@ -13,7 +13,7 @@ from cli.offline.recovery_text import compared_row
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.quorum.groups import STORE_GROUP
 from partitions import recover
-from partitions.recover import Copy, Directory, Forced, Report
+from partitions.recover import ExaminedDirectory, Forced, LocalReplica, RecoveryReport
 from partitions.recover.open_peers import image_of
 from partitions.recover.store import NO_COPY, copy_of_store
 from partitions.tools.errors import PreconditionFailed
@@ -24,7 +24,7 @@ from raftlog.host.service import WAL_SEGMENT_BYTES
 from raftlog.types import METADATA_GROUP
 
 
-class Choice(NamedTuple):
+class StoreRecoveryOptions(NamedTuple):
     """The operator's options."""
 
     reports: Sequence[Path]
@@ -34,14 +34,21 @@ class Choice(NamedTuple):
 
 
 def recover_store(
-    data: Path, part_bytes: int, choice: Choice, wall_ms: int, digits: bytes, output: str
+    data: Path,
+    part_bytes: int,
+    choice: StoreRecoveryOptions,
+    wall_ms: int,
+    digits: bytes,
+    output: str,
 ) -> None:
     """Show the plan for a locked directory, or carry it out. `digits`: 8 random bytes."""
     fs = OsFileSystem(data)
     here = recover.examine(fs, part_bytes)
     copy, me = copy_of_store(here), here.properties.replica
     in_broker = any(each.group == METADATA_GROUP for each in here.copies)
-    mine = Report(here.properties, here.copies if copy is not NO_COPY else (*here.copies, copy))
+    mine = RecoveryReport(
+        here.properties, here.copies if copy is not NO_COPY else (*here.copies, copy)
+    )
     others = [(str(path), read_report(path)) for path in choice.reports]
     compared = recover.compare(mine, others, [copy.group])
     plan, report = None, None
@@ -51,7 +58,7 @@ def recover_store(
         refuse_comparison(compared, others, accept_worse=choice.accept_worse, noun=noun)
         plan = None if copy.alone(me) else _plan(fs, here, copy, others, choice, digits)
     if choice.forced and plan is not None:
-        mine = Report(plan.properties, mine.copies, (copy.group,))
+        mine = RecoveryReport(plan.properties, mine.copies, (copy.group,))
         report = recover.keep_report(fs, wall_ms, json.dumps(recover.encode_report(mine, plan)))
         size = part_bytes if in_broker else WAL_SEGMENT_BYTES
         recover.force(fs, plan, wall_ms, part_bytes=size, random=SystemRandom())
@@ -61,13 +68,18 @@ def recover_store(
         _show(data, here, copy, plan, report)
 
 
-def _is_usable(copy: Copy, here: Directory) -> bool:
+def _is_usable(copy: LocalReplica, here: ExaminedDirectory) -> bool:
     """The report of another copy is printed without a plan: it is still needed for --compare."""
     return bool(copy.last.index) and copy.votes(here.properties.replica)
 
 
 def _check_data(
-    fs: OsFileSystem, copy: Copy, choice: Choice, *, in_broker: bool, best_index: int
+    fs: OsFileSystem,
+    copy: LocalReplica,
+    choice: StoreRecoveryOptions,
+    *,
+    in_broker: bool,
+    best_index: int,
 ) -> None:
     problem = ""
     if choice.empty and not in_broker:
@@ -85,10 +97,10 @@ def _check_data(
 
 def _plan(
     fs: OsFileSystem,
-    here: Directory,
-    copy: Copy,
-    others: Sequence[tuple[str, Report]],
-    choice: Choice,
+    here: ExaminedDirectory,
+    copy: LocalReplica,
+    others: Sequence[tuple[str, RecoveryReport]],
+    choice: StoreRecoveryOptions,
     digits: bytes,
 ) -> Forced:
     return recover.plan(
@@ -101,7 +113,9 @@ def _plan(
     )
 
 
-def _show(data: Path, here: Directory, copy: Copy, plan: Forced | None, report: str | None) -> None:
+def _show(
+    data: Path, here: ExaminedDirectory, copy: LocalReplica, plan: Forced | None, report: str | None
+) -> None:
     in_broker = copy.group == STORE_GROUP
     record = {
         "directory": str(data),

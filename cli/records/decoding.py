@@ -15,7 +15,13 @@ from partitions.tools.admin.subjects import final_topic
 from partitions.tools.errors import Failed
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
-from partitions.tools.registry_client.serdes import HEADERS, Decoder, Frame, UnknownSchema, frame_of
+from partitions.tools.registry_client.serdes import (
+    HEADERS,
+    FramedField,
+    RegistryDecoder,
+    UnknownSchema,
+    frame_of,
+)
 from partitions.tools.target import Target
 
 if TYPE_CHECKING:
@@ -28,7 +34,7 @@ class Decoding:
     """What names no schema is left as it is. So is what does not fit its own, with a warning."""
 
     def __init__(self, target: Target, headers: HeaderReader) -> None:
-        self._decoder = Decoder(RegistryClient(registry_of(target)))
+        self._decoder = RegistryDecoder(RegistryClient(registry_of(target)))
         self._final_topic = cache(lambda topic: run(target, final_topic, topic))
         self._headers = headers
         self._warned: set[tuple[str, str, object]] = set()
@@ -84,6 +90,6 @@ class Decoding:
             raise Failed(f"{self._failed} {what} could not be decoded")
 
 
-def _frame(record: Record, field: str) -> Frame | None:
+def _frame(record: Record, field: str) -> FramedField | None:
     data = record.key if field == "key" else record.value
     return None if data is None else frame_of(data, dict(record.headers).get(HEADERS[field]))

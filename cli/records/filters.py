@@ -59,7 +59,7 @@ class Selector(Protocol):
         """Whether this record is wanted."""
 
 
-class Filter:
+class RecordFilter:
     """A record is wanted if it has all the given texts, and all conditions hold. Case is ignored,
     except in regular expressions and in conditions. A header is searched as `name=value`."""
 

@@ -45,7 +45,7 @@ class Outgoing(NamedTuple):
     """-1: chosen by the key."""
 
 
-class Text(NamedTuple):
+class TextOptions(NamedTuple):
     """Options for lines of text."""
 
     separator: bytes | None = None
@@ -58,7 +58,7 @@ class Text(NamedTuple):
     """The key of a line that has none."""
 
 
-def text_records(source: Source, how: Text) -> Iterator[Outgoing]:
+def text_records(source: Source, how: TextOptions) -> Iterator[Outgoing]:
     """A record per line, without its line end. InvalidFile for a line that is not one."""
     separator, key_encoding, value_encoding, null, usual_key = how
     decode_key, decode_value = _DECODERS[key_encoding], _DECODERS[value_encoding]
@@ -77,7 +77,7 @@ def text_records(source: Source, how: Text) -> Iterator[Outgoing]:
             raise InvalidFile(source, cause, number) from error
 
 
-def schema_records(source: Source, how: Text, schemas: Schemas) -> Iterator[Outgoing]:
+def schema_records(source: Source, how: TextOptions, schemas: Schemas) -> Iterator[Outgoing]:
     """As `text_records`, with JSON for what has a schema. Blank lines are no values of one."""
     for number, (key, value, *_) in enumerate(text_records(source, how), 1):
         is_blank = (key is None or how.key is not None) and value is not None and not value.strip()

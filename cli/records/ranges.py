@@ -33,7 +33,7 @@ Candidate = tuple[int, int, TopicAndPartition]
 """Timestamp, offset and partition of a record."""
 
 
-class Selection(NamedTuple):
+class RecordSelection(NamedTuple):
     """The records that the options ask for."""
 
     topics: tuple[str, ...]
@@ -65,7 +65,7 @@ def partition_of(message: Message) -> TopicAndPartition:
 
 
 def ranges_of(
-    client: Consumer, partitions: list[TopicAndPartition], wanted: Selection, target: Target
+    client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
 ) -> Ranges:
     """The offsets to read that the partitions have now. An empty range starts where to wait."""
     from confluent_kafka import TopicPartition

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from cli.records.filters import Filter, InvalidPattern
+from cli.records.filters import InvalidPattern, RecordFilter
 from cli.records.rendering import HeaderReader
 from cli.terminal.output import note
 from partitions.records import Record
@@ -34,7 +34,7 @@ class MessageFilter:
         self._headers, self._decoding = headers, decoding
         self._topic, self._has_warned = "", False
         try:
-            self._filter = Filter(text, fields=fields, regex=regex, decode=self._decode)
+            self._filter = RecordFilter(text, fields=fields, regex=regex, decode=self._decode)
         except InvalidPattern as error:
             raise Invalid(str(error)) from None
 

@@ -23,7 +23,7 @@ def accepts(address: Address, timeout_s: float = CONNECT_S) -> bool:
     return True
 
 
-class Reachability:
+class ReachabilityReporter:
     """Reports when no broker is reachable, and when one is reachable again."""
 
     def __init__(

@@ -16,10 +16,10 @@ from functools import partial
 
 import trio
 
-from cli.workers.worker import Worker
+from cli.workers.worker import BrokerWorker
 from metadata.settings.addresses import Endpoint
 from partitions.ops import health, http, stopping
-from partitions.ops.endpoints import PATHS, Answer, text_answer
+from partitions.ops.endpoints import PATHS, AdminResponse, text_answer
 from partitions.ops.exported_metrics import WORKER_STARTS, WORKER_UP
 from partitions.tools import admin_port
 from raftlog.host.threads import in_thread
@@ -33,10 +33,10 @@ LABEL = "broker"
 class MachineEndpoints:
     """Answers requests to the machine's admin port."""
 
-    def __init__(self, workers: Sequence[Worker]) -> None:
+    def __init__(self, workers: Sequence[BrokerWorker]) -> None:
         self._workers = workers
 
-    async def answer(self, request: http.Request) -> Answer:
+    async def answer(self, request: http.HttpRequest) -> AdminResponse:
         """The response to a GET."""
         if request.path == "/livez":
             return text_answer(200, "alive\n")  # the supervisor restarts workers that hang
@@ -47,12 +47,12 @@ class MachineEndpoints:
         if request.path == "/cluster":
             first = self._workers[0].admin
             body = b"" if first is None else await get(first, request.path, http.JSON)
-            return Answer(200 if body else 503, http.JSON, iter((body,)))
+            return AdminResponse(200 if body else 503, http.JSON, iter((body,)))
         if request.path == stopping.PATH:
             return await self._can_stop(request)
         return text_answer(404, f"there are {', '.join(PATHS)}, {stopping.PATH}\n")
 
-    async def _can_stop(self, request: http.Request) -> Answer:
+    async def _can_stop(self, request: http.HttpRequest) -> AdminResponse:
         """The workers stop together, so one of them answers for all."""
         others = [f"{stopping.WORKER}={worker.node}" for worker in self._workers]
         path = f"{stopping.PATH}?{'&'.join(filter(None, [request.query, *others]))}"
@@ -60,10 +60,10 @@ class MachineEndpoints:
         for worker in self._workers:
             if worker.admin is not None and worker.pid is not None:
                 if response := await _respond(worker.admin, path, kind, WORKER_S, None):
-                    return Answer(response.status, kind, iter((response.body,)))
+                    return AdminResponse(response.status, kind, iter((response.body,)))
         return text_answer(503, "no worker responds, so it is unknown what needs them\n")
 
-    async def _metrics(self, *, openmetrics: bool) -> Answer:
+    async def _metrics(self, *, openmetrics: bool) -> AdminResponse:
         kind = exposition.OPENMETRICS if openmetrics else exposition.TEXT
         pages = await self._ask_all("/metrics", kind)
         up = [((str(w.node),), int(w.node in pages)) for w in self._workers]
@@ -72,7 +72,7 @@ class MachineEndpoints:
             *exposition.family(WORKER_UP, up, openmetrics=openmetrics),
             *exposition.family(WORKER_STARTS, starts, openmetrics=openmetrics),
         ]
-        return Answer(200, kind, merged(own, pages, openmetrics=openmetrics))
+        return AdminResponse(200, kind, merged(own, pages, openmetrics=openmetrics))
 
     async def _reasons(self) -> list[str]:
         """Why clients should not be sent to this machine."""
@@ -93,7 +93,7 @@ class MachineEndpoints:
         time."""
         bodies: dict[int, bytes] = {}
 
-        async def ask(worker: Worker) -> None:
+        async def ask(worker: BrokerWorker) -> None:
             if worker.admin is not None and worker.pid is not None:
                 body = await get(worker.admin, path, accept)
                 if body:
@@ -128,11 +128,11 @@ def merged(own: Iterable[str], pages: Mapping[int, bytes], *, openmetrics: bool)
         yield b"# EOF\n"
 
 
-def _readiness(reasons: list[str], *, as_json: bool) -> Answer:
+def _readiness(reasons: list[str], *, as_json: bool) -> AdminResponse:
     found = health.Readiness(tuple(reasons))
     status = 200 if found.ready else 503
     if as_json:
-        return Answer(status, http.JSON, iter((health.as_json(found).encode(),)))
+        return AdminResponse(status, http.JSON, iter((health.as_json(found).encode(),)))
     return text_answer(status, health.as_text(found))
 
 
@@ -150,10 +150,10 @@ async def get(
 
 async def _respond(
     address: Endpoint, path: str, accept: str, timeout_s: float, tls: ssl.SSLContext | None
-) -> admin_port.Response | None:
+) -> admin_port.AdminPortResponse | None:
     deadline = time.monotonic() + timeout_s
 
-    def read(plain: socket.socket) -> admin_port.Response:
+    def read(plain: socket.socket) -> admin_port.AdminPortResponse:
         plain.settimeout(timeout_s)
         with plain, tls.wrap_socket(plain) if tls else plain as connection:
             return admin_port.get(connection, address.address, path, deadline, accept=accept)

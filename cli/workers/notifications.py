@@ -37,7 +37,7 @@ class NotificationSocket:
                         receive(pid, data.decode("utf-8", "replace").split("\n"))
 
 
-class Watchdog:
+class WorkerWatchdog:
     """Decides whether a worker hangs, from its pings and regular checks.
 
     It counts checks instead of time: if the whole machine was suspended, no worker is blamed.

@@ -17,7 +17,7 @@ from cli.supervision.kept_process import FINAL, KeptProcess, how
 from cli.supervision.restarts import RestartPolicy
 from cli.workers.endpoints import MachineEndpoints
 from cli.workers.notifications import CHECKS_MAX, NotificationSocket
-from cli.workers.worker import Worker, make_workers
+from cli.workers.worker import BrokerWorker, make_workers
 from metadata.settings.addresses import Endpoint
 from metadata.settings.loading import BrokerSettings
 from partitions.server.host.admin import AdminPort
@@ -39,7 +39,10 @@ class WorkerSupervisor:
     """The workers' processes. `run` is called once."""
 
     def __init__(
-        self, workers: Sequence[Worker], admin: Endpoint | None, environment: Mapping[str, str]
+        self,
+        workers: Sequence[BrokerWorker],
+        admin: Endpoint | None,
+        environment: Mapping[str, str],
     ) -> None:
         self._workers = workers
         self._admin = admin
@@ -95,7 +98,7 @@ class WorkerSupervisor:
         await anext(signals)
         self._hurry.set()
 
-    async def _keep(self, worker: Worker) -> None:
+    async def _keep(self, worker: BrokerWorker) -> None:
         def changed() -> None:
             worker.serves = False
             worker.watchdog.restarted()
@@ -116,7 +119,7 @@ class WorkerSupervisor:
         if all(each.given_up for each in self._workers):
             self._scope.cancel()
 
-    def _start(self, worker: Worker) -> Popen[bytes]:
+    def _start(self, worker: BrokerWorker) -> Popen[bytes]:
         environment = {
             "NOTIFY_SOCKET": self._notifications.name,
             "WATCHDOG_USEC": str(round(self._watchdog_s * 1e6)),

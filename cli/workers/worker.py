@@ -7,7 +7,7 @@ from pathlib import Path
 
 from cli.supervision import processes
 from cli.supervision.kept_process import KeptProcess
-from cli.workers.notifications import Watchdog
+from cli.workers.notifications import WorkerWatchdog
 from metadata.settings.addresses import Endpoint, parse_address
 from metadata.settings.loading import BrokerSettings
 from metadata.settings.workers import worker_settings
@@ -16,7 +16,7 @@ from raftlog.disk.properties import FILE_NAME, DirectoryLock
 from raftlog.errors import Misconfigured
 
 
-class Worker:
+class BrokerWorker:
     """One broker of this machine."""
 
     def __init__(self, settings: Mapping[str, str], options: Sequence[str]) -> None:
@@ -33,7 +33,7 @@ class Worker:
         self.given_up = ""
         """Why it is not restarted any more."""
         self.last_status = 0
-        self.watchdog = Watchdog()
+        self.watchdog = WorkerWatchdog()
 
     @property
     def pid(self) -> int | None:
@@ -41,12 +41,12 @@ class Worker:
         return None if self.process is None else self.process.pid
 
 
-def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[Worker, ...]:
+def make_workers(settings: BrokerSettings, options: Sequence[str]) -> tuple[BrokerWorker, ...]:
     """The workers of these settings. Fails if a directory is not formatted, or in
     use."""
     workers = tuple(
         [
-            Worker(_flags(settings) | worker_settings(settings.values, number), options)
+            BrokerWorker(_flags(settings) | worker_settings(settings.values, number), options)
             for number in range(settings.integer("broker.workers"))
         ]
     )

@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from typing import Any
 
 from partitions.api.permissions import DELEGATION_TOKENS, PERMISSIONS, SHARE_GROUP_STATES
-from partitions.api.registry import APIS, Api
+from partitions.api.registry import APIS, ServedApi
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 from partitions.wire.apikeys import OWN_SOFTWARE
-from partitions.wire.schema import ApiRange, Schema, load_index, load_schema
+from partitions.wire.schema import ApiRange, WireSchema, load_index, load_schema
 
 from .error_meanings import MEANINGS
 from .wire_schemas import OLDER
@@ -131,11 +131,11 @@ def _served() -> Iterable[str]:
         )
 
 
-def _apis(*, own: bool) -> list[Api[Any]]:
+def _apis(*, own: bool) -> list[ServedApi[Any]]:
     return sorted([api for api in APIS if api.key.is_own == own], key=lambda api: api.key)
 
 
-def _permissions(api: Api[Any]) -> str:
+def _permissions(api: ServedApi[Any]) -> str:
     return ", ".join(f"{operation.name} on {kind.name}" for operation, kind in PERMISSIONS[api.key])
 
 
@@ -155,7 +155,7 @@ def _own() -> Iterable[str]:
         yield ""
 
 
-def _fields(schema: Schema, struct: str, path: str) -> Iterable[str]:
+def _fields(schema: WireSchema, struct: str, path: str) -> Iterable[str]:
     for field in schema.structs[struct]:
         is_nested = field.element in schema.structs
         kind = field.type.replace(field.element, "struct") if is_nested else field.type
@@ -164,7 +164,7 @@ def _fields(schema: Schema, struct: str, path: str) -> Iterable[str]:
             yield from _fields(schema, field.element, f"{path}.{field.name}")
 
 
-def _notes(api: Api[Any]) -> str:
+def _notes(api: ServedApi[Any]) -> str:
     notes = [f"{version}: {text}" for version, text in BEYOND.get(api.key, {}).items()]
     notes += [WITHIN[api.key]] if api.key in WITHIN else []
     return "; ".join(notes)

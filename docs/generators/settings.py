@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from metadata.settings.definition import ConfigDef, Scope
 from metadata.settings.groups import OF_ONE_GROUP
 from metadata.settings.ignored import GROUPS, NO_EFFECT
-from metadata.settings.rows import Row
+from metadata.settings.rows import UnreadSetting
 from metadata.settings.table import CONFIGS
 from metadata.settings.unsupported import HARMLESS, UNAVAILABLE
 
@@ -122,7 +122,7 @@ def _broker_table(definitions: Iterable[ConfigDef]) -> Iterable[str]:
         yield _row(names, d.type.name.lower(), _default(d), dynamic, d.rule.allowed, _text(d))
 
 
-def _by_reason(table: Mapping[str, Iterable[Row]]) -> Iterable[str]:
+def _by_reason(table: Mapping[str, Iterable[UnreadSetting]]) -> Iterable[str]:
     for reason, rows in table.items():
         text = reason.rstrip(".")
         for singular, plural in _PLURALS:

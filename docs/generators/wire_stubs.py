@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from partitions.wire.schema import Field, Schema, load_schema
+from partitions.wire.schema import WireField, WireSchema, load_schema
 
 _WIRE = Path(__file__).parents[2] / "partitions/wire"
 STUBS = _WIRE / "stubs"
@@ -35,7 +35,7 @@ def generate() -> dict[str, str]:
     return files
 
 
-def _stub(schema: Schema) -> str:
+def _stub(schema: WireSchema) -> str:
     bases = {schema.request: f"Request[{schema.response}]", schema.response: "Response"}
     lines = [
         f"{_NOTICE} Versions {schema.first}-{schema.last}.",
@@ -49,7 +49,7 @@ def _stub(schema: Schema) -> str:
     return "\n".join([*lines, ""])
 
 
-def _declaration(schema: Schema, field: Field) -> str:
+def _declaration(schema: WireSchema, field: WireField) -> str:
     """One field; a comment has its versions, unless all have it."""
     always = (field.first, field.last) == (schema.first, schema.last)
     nested = field.element in schema.structs

@@ -35,7 +35,7 @@ IDLE_READS: Final = 150
 """The same for dead letters. A broker that gets no answer writes them again after 10 s."""
 
 
-class Delivery:
+class PolledRecord:
     """One record in the response to a poll."""
 
     __slots__ = (
@@ -66,7 +66,7 @@ class Delivery:
         """When that began and ended."""
 
 
-class Record:
+class OffsetFacts:
     """What is known of one offset."""
 
     __slots__ = ("accepted", "deliveries", "has_dead_letter", "sent", "values")
@@ -76,22 +76,22 @@ class Record:
         """Was the send acknowledged? Was it accepted, perhaps? Is there a dead letter?"""
         self.values: dict[Any, int] = {}
         """There should be one. With each, the first line that had it."""
-        self.deliveries: list[Delivery] = []
+        self.deliveries: list[PolledRecord] = []
 
 
-class Log:
+class PolledLog:
     """The records of one partition, and the polls for them."""
 
     def __init__(self, key: int) -> None:
         self.key = key
-        self.records: defaultdict[int, Record] = defaultdict(Record)
+        self.records: defaultdict[int, OffsetFacts] = defaultdict(OffsetFacts)
         self.sends: dict[Any, tuple[int, str]] = {}
         """Begin and outcome of the send of each value."""
         self.dead_letters: dict[int, int] = {}
         """When the dead letter of an offset was first read."""
         self.unheld: list[tuple[int, int]] = []
         """Offset and end of acknowledgements that succeeded without a delivery."""
-        self.polls: list[list[Delivery]] = []
+        self.polls: list[list[PolledRecord]] = []
         """Those that returned records, by their begin."""
         self.unknown: list[tuple[int, int]] = []
         """Begin and end of polls without a response: they may have locked records."""
@@ -111,11 +111,11 @@ class Log:
         return max(self.idle_polls.values(), default=0) >= IDLE_POLLS
 
 
-class Deliveries:
+class DeliveryHistory:
     """What a whole history says, by partition."""
 
     def __init__(self, history: Iterable[Op]) -> None:
-        self.logs: dict[int, Log] = {}
+        self.logs: dict[int, PolledLog] = {}
         self.lines: list[Mention] = []
         self.acknowledged = defaultdict[int, int](int)
         """The number of records by type."""
@@ -145,10 +145,10 @@ class Deliveries:
         """Have all dead letters been read?"""
         return max(self.idle_reads.values(), default=0) >= IDLE_READS
 
-    def _log(self, key: int) -> Log:
+    def _log(self, key: int) -> PolledLog:
         log = self.logs.get(key)
         if log is None:
-            log = self.logs[key] = Log(key)
+            log = self.logs[key] = PolledLog(key)
         return log
 
     def _end(self, begun: int, ended: int, invoke: Op, end: Op) -> None:
@@ -182,7 +182,7 @@ class Deliveries:
                 record.sent = True
                 record.values.setdefault(value, ended)
 
-    def _acknowledge(self, log: Log, begun: int, ended: int, end: Op) -> None:
+    def _acknowledge(self, log: PolledLog, begun: int, ended: int, end: Op) -> None:
         if end.value.get("refused"):
             return
         is_ok, process = end.type == OK, end.process
@@ -199,7 +199,7 @@ class Deliveries:
                 else:
                     log.unheld.append((offset, ended))
 
-    def _poll(self, log: Log, begun: int, ended: int, end: Op) -> None:
+    def _poll(self, log: PolledLog, begun: int, ended: int, end: Op) -> None:
         if end.type == INFO:
             log.unknown.append((begun, ended))
         elif end.type == OK and end.value["records"]:
@@ -208,7 +208,7 @@ class Deliveries:
             for offset, value, count in end.value["records"]:
                 record = log.records[offset]
                 record.values.setdefault(value, ended)
-                delivery = Delivery(end.process, node, offset, count, begun, ended)
+                delivery = PolledRecord(end.process, node, offset, count, begun, ended)
                 record.deliveries.append(delivery)
                 found.append(delivery)
             log.polls.append(found)

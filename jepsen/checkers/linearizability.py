@@ -9,7 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from jepsen.checkers.linearization_search import STEPS_EACH, Search, Task, tasks
+from jepsen.checkers.linearization_search import (
+    STEPS_EACH,
+    LinearizationSearch,
+    SearchOperation,
+    tasks,
+)
 from jepsen.checkers.models import UNKNOWN, Model
 from jepsen.checkers.verdict import Verdict, collected
 from jepsen.histories.operation import Op
@@ -28,7 +33,10 @@ def judge(
     Steps are calls of the model. Keys that need more than `steps_max`, and `STEPS_EACH` for each
     operation, are `undecided`.
     """
-    found = {key: Search(some, model) for key, some in tasks(history, model, keyed=keyed).items()}
+    found = {
+        key: LinearizationSearch(some, model)
+        for key, some in tasks(history, model, keyed=keyed).items()
+    }
     quick = steps_max // 10  # enough for most keys; after an anomaly, skip the hard ones
     _decide(found.values(), quick)
     if all(search.valid is not False for search in found.values()):
@@ -53,7 +61,7 @@ def judge(
     return verdict
 
 
-def _decide(searches: Iterable[Search], steps: int) -> None:
+def _decide(searches: Iterable[LinearizationSearch], steps: int) -> None:
     """Search the undecided keys. Steps that the short ones leave are for the longer ones."""
     left = [search for search in searches if search.valid is None]
     left.sort(key=lambda search: len(search.ended))
@@ -64,7 +72,7 @@ def _decide(searches: Iterable[Search], steps: int) -> None:
         steps -= min(max(search.steps - before - earned, 0), share)
 
 
-def explain(search: Search) -> str:
+def explain(search: LinearizationSearch) -> str:
     """Describe the longest possible order, and the operations that cannot follow it."""
     order, misfits = search.order(), search.misfits()
     again = ", some of them more than once," if len(set(map(id, order))) < len(order) else ""
@@ -85,7 +93,7 @@ def _some(names: list[str]) -> list[str]:
     return names if len(names) <= SHOWN else [*names[:SHOWN], "..."]
 
 
-def _name(task: Task) -> str:
+def _name(task: SearchOperation) -> str:
     """For example `read 5 (process 1)`."""
     unknown = ", outcome unknown" if task.result is UNKNOWN else ""
     return f"{task.f} {task.value!r} (process {task.invoke.process}{unknown})"

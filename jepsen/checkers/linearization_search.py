@@ -30,7 +30,7 @@ SKIPS_A_STEP: Final = 16
 """Looking at so many operations counts as a step."""
 
 
-class Task(NamedTuple):
+class SearchOperation(NamedTuple):
     """An operation that took effect, or may have."""
 
     f: str
@@ -44,11 +44,13 @@ class Task(NamedTuple):
     """For explanations: the result, or else the argument."""
 
 
-def tasks(history: Iterable[Op], model: Model, *, keyed: bool = False) -> dict[Any, list[Task]]:
+def tasks(
+    history: Iterable[Op], model: Model, *, keyed: bool = False
+) -> dict[Any, list[SearchOperation]]:
     """The relevant operations by key, in the order of their completions: without failed ones, and
     without reads with unknown outcomes. If `keyed`, values are `[key, value]`, as with
     `jepsen.independent`; else the key is None."""
-    found: defaultdict[Any, list[Task]] = defaultdict(list)
+    found: defaultdict[Any, list[SearchOperation]] = defaultdict(list)
     key = None
     for _, begun, ended, invoke, end in spans(history):
         f, argument = invoke.f, invoke.value
@@ -60,9 +62,9 @@ def tasks(history: Iterable[Op], model: Model, *, keyed: bool = False) -> dict[A
             argument = _hashable(argument)
         if end is not None and end.type == OK:
             result = _hashable(result) if type(result) is list else result
-            own.append(new(Task, (f, argument, result, begun, ended, invoke, value)))
+            own.append(new(SearchOperation, (f, argument, result, begun, ended, invoke, value)))
         elif (end is None or end.type != FAIL) and f not in model.reads:
-            own.append(Task(f, argument, UNKNOWN, begun, inf, invoke, value))
+            own.append(SearchOperation(f, argument, UNKNOWN, begun, inf, invoke, value))
     return found
 
 
@@ -70,7 +72,7 @@ def _hashable(values: list[Any]) -> State:
     return tuple([_hashable(each) if type(each) is list else each for each in values])
 
 
-Position = tuple[State, int, int, int, bool, Task | None, Any]
+Position = tuple[State, int, int, int, bool, SearchOperation | None, Any]
 """A state of the search, as a plain tuple for speed:
 
 - the state of the object;
@@ -88,15 +90,15 @@ class Guess(NamedTuple):
     It does not matter which of them took effect.
     """
 
-    tasks: list[Task]
+    tasks: list[SearchOperation]
     bits: int
     """Their bits in `unsure`."""
 
 
-class Search:
+class LinearizationSearch:
     """The search for one object. `farthest` is the position with the most operations executed."""
 
-    def __init__(self, found: list[Task], model: Model) -> None:
+    def __init__(self, found: list[SearchOperation], model: Model) -> None:
         self.model = model
         self.valid: bool | None = None
         self.steps = 0
@@ -136,7 +138,7 @@ class Search:
         if self.valid is not False:
             self._seen, self._open, self._opening, self.farthest = {}, [], {}, self._start
 
-    def order(self) -> list[Task]:
+    def order(self) -> list[SearchOperation]:
         """The operations that led to the farthest position, the last one first."""
         found, position = [], self.farthest
         while position[5] is not None:
@@ -148,7 +150,7 @@ class Search:
         guessed = [task.begun for task in self.order() if task.result is UNKNOWN]
         return len(set(guessed)) < len(guessed)
 
-    def misfits(self) -> list[Task]:
+    def misfits(self) -> list[SearchOperation]:
         """The completed operations that might follow the farthest position, but do not fit."""
         _, first, ahead, *_ = self.farthest
         return [self.ended[at] for at in self._open[first] if not ahead >> (at - first) & 1]
@@ -238,14 +240,14 @@ class Search:
                 yield after, first, ahead, more, True, task, position
 
 
-def _done(position: Position, bit: int, task: Task, state: State) -> Position:
+def _done(position: Position, bit: int, task: SearchOperation, state: State) -> Position:
     ahead = position[2] | bit
     more = (~ahead & (ahead + 1)).bit_length() - 1
     return state, position[1] + more, ahead >> more, position[3], False, task, position
 
 
-def _guesses(unsure: Iterable[Task]) -> Iterator[Guess]:
-    alike: dict[tuple[str, State], list[Task]] = {}
+def _guesses(unsure: Iterable[SearchOperation]) -> Iterator[Guess]:
+    alike: dict[tuple[str, State], list[SearchOperation]] = {}
     for task in unsure:
         alike.setdefault((task.f, task.argument), []).append(task)
     position = 0

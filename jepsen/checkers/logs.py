@@ -24,7 +24,7 @@ from jepsen.histories.operation import (
     OK,
     POLL,
     REBALANCE,
-    Call,
+    HistoryCall,
     Mention,
     Op,
     new,
@@ -60,7 +60,7 @@ class Jump(NamedTuple):
     end: int
 
 
-class Log:
+class ObservedLog:
     """One topic partition, as far as it was observed."""
 
     def __init__(self, key: str) -> None:
@@ -133,12 +133,12 @@ class Log:
         return (self.order[first][0], self.order[-1][0]) if first < len(self.order) else None
 
 
-class _Logs(dict[Any, Log]):
+class _Logs(dict[Any, ObservedLog]):
     """Logs by key, either as a string or as in the history."""
 
-    def __missing__(self, key: Any) -> Log:
+    def __missing__(self, key: Any) -> ObservedLog:
         text = str(key)
-        log = self[key] = Log(text) if key == text else self[text]
+        log = self[key] = ObservedLog(text) if key == text else self[text]
         return log
 
 
@@ -148,16 +148,16 @@ class _Client:
     __slots__ = ("adrift", "polled", "sent")
 
     def __init__(self) -> None:
-        self.sent: dict[Log, Any] = {}
+        self.sent: dict[ObservedLog, Any] = {}
         """The last value sent to each log."""
-        self.polled: dict[Log, tuple[int, int]] = {}
+        self.polled: dict[ObservedLog, tuple[int, int]] = {}
         """The last poll of each log, and its last offset."""
         self.adrift = False
         """Its logs may be revoked and assigned again at any time."""
 
 
 class VersionOrders:
-    """The logs of a history; `Log.order` is the order of the writes.
+    """The logs of a history; `ObservedLog.order` is the order of the writes.
 
     A log consists of all polled records, and of the sends that certainly took effect. Polls count
     whatever their outcome was: a consumer must never get a record that may disappear. `subscribed`:
@@ -169,12 +169,12 @@ class VersionOrders:
         """Invocations by their number, in the order of the completions."""
         self.acknowledged: set[int] = set()
         """Successful operations that sent records."""
-        self.since: list[tuple[int, Call]] = []
+        self.since: list[tuple[int, HistoryCall]] = []
         """Operations that completed after the last send with a known outcome."""
         self.doubtful: dict[int, float] = {}
         """Transactions with an unknown outcome, and the time of their completion."""
         self._logs = _Logs()
-        self._unsure: list[tuple[int, Log, Record]] = []
+        self._unsure: list[tuple[int, ObservedLog, Record]] = []
         """Records sent by operations with an unknown outcome."""
         self._subscribed = subscribed
         self._clients: defaultdict[int | str, _Client] = defaultdict(_Client)
@@ -211,7 +211,7 @@ class VersionOrders:
             elif f == TRIM:
                 for key, offset in invoke.value:
                     self._logs[key].start = max(offset, self._logs[key].start)
-            self.since.append((number, new(Call, (invoke, end))))
+            self.since.append((number, new(HistoryCall, (invoke, end))))
 
     def _move(self, invoke: Op) -> None:
         """A consumer keeps its position in the logs that it keeps; a new client has none."""
@@ -243,7 +243,9 @@ class VersionOrders:
                         polled[log] = number, records[-1][0]
         return has_sent
 
-    def _send(self, number: int, outcome: str, log: Log, sent: Any, last: dict[Log, Any]) -> None:
+    def _send(
+        self, number: int, outcome: str, log: ObservedLog, sent: Any, last: dict[ObservedLog, Any]
+    ) -> None:
         offset, value = sent if type(sent) is list else (None, sent)
         if value in log.writer:
             raise ValueError(f"{value!r} was sent to log {log.key} twice")

@@ -30,10 +30,10 @@ from itertools import chain
 from operator import itemgetter
 from typing import Any, Final
 
-from jepsen.checkers.logs import ASSIGN, SEND, Log, VersionOrders, polled
+from jepsen.checkers.logs import ASSIGN, SEND, ObservedLog, VersionOrders, polled
 from jepsen.checkers.verdict import Found, Loss, Verdict, collected
 from jepsen.garbage_collection import gc_disabled
-from jepsen.histories.operation import OK, POLL, Call, Op, mentioned
+from jepsen.histories.operation import OK, POLL, HistoryCall, Op, mentioned
 
 IDLE_POLLS: Final = 20
 """A process that has completed this many empty polls, and nothing else, has read all records."""
@@ -80,7 +80,7 @@ def judge_orders(orders: VersionOrders) -> Verdict:
 class _Judged:
     """The anomalies of one log."""
 
-    def __init__(self, log: Log, orders: VersionOrders, final: _FinalRead) -> None:
+    def __init__(self, log: ObservedLog, orders: VersionOrders, final: _FinalRead) -> None:
         self._log = log
         self._orders = orders
         self._final = final
@@ -305,7 +305,7 @@ class _FinalRead:
                 if self._first[process] == reader.number and reader.began.get(key, first) > first:
                     yield reader.number, first, reader.began[key]
 
-    def _follow(self, number: int, call: Call) -> None:
+    def _follow(self, number: int, call: HistoryCall) -> None:
         invoke, end = call
         if end is None or end.type != OK:
             self._readers.pop(invoke.process, None)

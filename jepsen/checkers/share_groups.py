@@ -26,10 +26,10 @@ from jepsen.checkers.deliveries import (
     REJECT,
     RELEASE,
     REPLACED,
-    Deliveries,
-    Delivery,
-    Log,
-    Record,
+    DeliveryHistory,
+    OffsetFacts,
+    PolledLog,
+    PolledRecord,
 )
 from jepsen.checkers.logs import SEND
 from jepsen.checkers.verdict import Found, Loss, Verdict, collected
@@ -46,7 +46,7 @@ def judge(history: Iterable[Op], limit: int) -> Verdict:
     Until the last polls, records may just not have been delivered yet, so a history is neither
     valid nor has lost records.
     """
-    group = _Group(Deliveries(history), limit)
+    group = _Group(DeliveryHistory(history), limit)
     anomalies, counts = collected(group.anomalies())
     verdict = Verdict(not anomalies, anomalies, {**group.figures(), "anomalies": counts})
     verdict.lose(group.losses)
@@ -56,7 +56,7 @@ def judge(history: Iterable[Op], limit: int) -> Verdict:
 
 
 class _Group:
-    def __init__(self, deliveries: Deliveries, limit: int) -> None:
+    def __init__(self, deliveries: DeliveryHistory, limit: int) -> None:
         self._deliveries = deliveries
         self._logs = deliveries.logs.values()
         self._limit = limit
@@ -88,7 +88,7 @@ class _Group:
                     if log.is_drained() or self._has_failed(log.records[offset]):
                         yield "lost-write", self._lost(log, offset)
 
-    def _sources(self, log: Log) -> Iterator[Found]:
+    def _sources(self, log: PolledLog) -> Iterator[Found]:
         """Compare the records with the sends, each of which makes one attempt."""
         offsets: dict[Any, int] = {}
         for offset, record in log.records.items():
@@ -112,7 +112,7 @@ class _Group:
                 has = f"{self._deliveries.named(position)} has {value!r} at offset {offset}"
                 yield name, f"{has} of key {log.key}, which {said}"
 
-    def _responses(self, log: Log) -> Iterator[Found]:
+    def _responses(self, log: PolledLog) -> Iterator[Found]:
         for poll in log.polls:
             for one, other in pairwise(poll):
                 if other.offset <= one.offset:
@@ -122,14 +122,14 @@ class _Group:
             said = f"acknowledged offset {offset} of key {log.key}, which this process never got"
             yield "unexpected", f"{self._deliveries.named(ended)} {said}"
 
-    def _has_failed(self, record: Record) -> bool:
+    def _has_failed(self, record: OffsetFacts) -> bool:
         """Is it certain that the record is not delivered again?"""
         return any(
             each.kind == REJECT or (each.kind == RELEASE and each.count >= self._limit)
             for each in record.deliveries
         )
 
-    def _lost(self, log: Log, offset: int) -> str:
+    def _lost(self, log: PolledLog, offset: int) -> str:
         record = log.records[offset]
         first = min(record.values.values())
         if self._deliveries.lines[first][1] == SEND:
@@ -139,7 +139,7 @@ class _Group:
         where = f"offset {offset} of key {log.key}, known from {sent},"
         return f"{where} was not accepted, has no dead letter, and is not delivered: {last}"
 
-    def _of_record(self, log: Log, offset: int, record: Record) -> Iterator[Found]:
+    def _of_record(self, log: PolledLog, offset: int, record: OffsetFacts) -> Iterator[Found]:
         if len(record.values) > 1:
             held = (f"{x!r} in {self._deliveries.named(at)}" for x, at in record.values.items())
             yield "inconsistent-offsets", f"holds {', and '.join(held)}"
@@ -159,7 +159,7 @@ class _Group:
             if each.kind == RELEASE and each.count < self._limit and REPLACED not in record.values:
                 yield from self._overtaken(log, record, each)
 
-    def _again(self, record: Record, before: Delivery) -> Iterator[Found]:
+    def _again(self, record: OffsetFacts, before: PolledRecord) -> Iterator[Found]:
         """Compare an acknowledged delivery with all others."""
         for after in record.deliveries:
             if after is before or not (after.kind or after.node == before.node):
@@ -168,7 +168,9 @@ class _Group:
             if name is not None:
                 yield name, f"had {self._told(before)}, and {self._told(after)}"
 
-    def _overtaken(self, log: Log, record: Record, released: Delivery) -> Iterator[Found]:
+    def _overtaken(
+        self, log: PolledLog, record: OffsetFacts, released: PolledRecord
+    ) -> Iterator[Found]:
         """Available records are delivered in the order of their offsets. So until the next delivery
         of this one, nobody gets later ones."""
         others = [each.begun for each in record.deliveries if each.ended > released.asked]
@@ -191,16 +193,16 @@ class _Group:
                 yield "overtaken", f"{said}: {self._named(last)}"
                 return
 
-    def _told(self, delivery: Delivery) -> str:
+    def _told(self, delivery: PolledRecord) -> str:
         end = f", {NAMES[delivery.kind]}" if delivery.kind else ""
         return f"{self._named(delivery)}, number {delivery.count}{end}"
 
-    def _named(self, delivery: Delivery) -> str:
+    def _named(self, delivery: PolledRecord) -> str:
         at_s = self._deliveries.lines[delivery.ended][2] / 1e9
         return f"process {delivery.process}'s poll of node {delivery.node} at {at_s:.6f} s"
 
 
-def _compared(before: Delivery, after: Delivery) -> str | None:
+def _compared(before: PolledRecord, after: PolledRecord) -> str | None:
     """The anomaly of two deliveries, the first of which was acknowledged."""
     is_later = after.begun > before.answered
     if before.kind in FINAL and (is_later or after.asked > before.answered):

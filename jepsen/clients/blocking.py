@@ -8,7 +8,7 @@ from typing import Any, Final, TypeVar
 
 from jepsen.clients.client import AsyncClient, Failed, Unknown
 from jepsen.clients.protocol import new_client
-from partitions.client import Address, Client, ClientError, Failure, Network
+from partitions.client import Address, Client, ClientError, FailureStage, Network
 from partitions.client.security import Security
 from partitions.client.socket_base import NO_SECURITY
 from partitions.client.sockets import Sockets, run
@@ -26,7 +26,7 @@ def sockets(security: Security = NO_SECURITY) -> Network:
     return Sockets("jepsen", security, response_bytes_max=RESPONSE_BYTES_MAX)
 
 
-class Blocking:
+class BlockingClientAdapter:
     """Makes a `Client` of an `AsyncClient` that uses `sockets`."""
 
     def __init__(self, client: AsyncClient) -> None:
@@ -56,7 +56,7 @@ def ask_any(brokers: Iterable[Address], work: Work[T]) -> T:
             with closing(new_client(Sockets("jepsen"), [broker], CHANGE_S)) as client:
                 return run(work(client))
         except ClientError as error:
-            if error.failure is Failure.ERROR_CODE:
+            if error.failure is FailureStage.ERROR_CODE:
                 raise Failed(error.code.name) from error
             reason = error.reason
     raise Unknown(reason)

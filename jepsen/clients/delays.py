@@ -26,11 +26,11 @@ from partitions.client import (
     Address,
     Client,
     ClientError,
-    Coordinator,
+    CoordinatorDestination,
     KeyType,
-    Leader,
+    LeaderDestination,
     Network,
-    Retry,
+    RetryPolicy,
     TopicPartition,
     delays,
     records,
@@ -56,7 +56,7 @@ OPEN_S: Final = 0.03
 TRANSACTION_MS: Final = 2000
 _VERSIONS: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.INIT_PRODUCER_ID: 4, ApiKey.END_TXN: 5}
 """With these, partitions need not be added to a transaction, and each has an epoch of its own."""
-_RETRY: Final = Retry(TIMEOUT_S, 0.02, frozenset([ErrorCode.CONCURRENT_TRANSACTIONS]))
+_RETRY: Final = RetryPolicy(TIMEOUT_S, 0.02, frozenset([ErrorCode.CONCURRENT_TRANSACTIONS]))
 """No batch is repeated that may have been written. Once its producer has expired, it would be in
 the delay topic twice, and rightly arrive twice."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -79,7 +79,7 @@ class DelayClient:
             network, brokers, timeout_s=TIMEOUT_S, retry=_RETRY, versions=_VERSIONS
         )
         self._replicas, self._transactional_id = replicas, transactional_id
-        self._coordinator = Coordinator(transactional_id, KeyType.TRANSACTION)
+        self._coordinator = CoordinatorDestination(transactional_id, KeyType.TRANSACTION)
         self._idempotent = self._transactional = _NO_PRODUCER
         """The ids and epochs of the two producers."""
         self._sequences = Counter[int]()
@@ -88,7 +88,9 @@ class DelayClient:
     async def invoke(self, f: str, value: Any) -> Any:
         key = value[0]
         try:
-            await self._connect(Leader(TARGET if f in ("read", "trim") else DELAY_TOPIC, key))
+            await self._connect(
+                LeaderDestination(TARGET if f in ("read", "trim") else DELAY_TOPIC, key)
+            )
             if f == "read":
                 return [*value, *await self._read(*value)]
             if f == "write":
@@ -105,7 +107,7 @@ class DelayClient:
             raise outcome(error) from error
         return value
 
-    async def _connect(self, leader: Leader) -> None:
+    async def _connect(self, leader: LeaderDestination) -> None:
         """If there is no topic, create it for the next operation."""
         try:
             await self._client.connect(leader)
@@ -167,7 +169,7 @@ class DelayClient:
             transactional=transactional_id is not None,
         )
         request = records.produce_request(self._client, partition, bytes(batch), transactional_id)
-        response = await self._client.request(Leader(*partition), request)
+        response = await self._client.request(LeaderDestination(*partition), request)
         part = response.responses[0].partition_responses[0]
         return [part.base_offset, now, part.log_append_time]
 

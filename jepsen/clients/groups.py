@@ -6,9 +6,9 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.members import Group, Identity, Member
+from jepsen.clients.members import Identity, TestedGroup, TestedMember
 from jepsen.clients.protocol import name_of, outcome
-from partitions.client import ClientError, Failure
+from partitions.client import ClientError, FailureStage
 from partitions.errors import ErrorCode
 
 REFUSALS: Final = frozenset(
@@ -32,10 +32,10 @@ def static_name(node: int, nodes: Sequence[int]) -> str | None:
 class GroupClient:
     """See `AsyncClient`. It commits as a member of the group, or `late`, as its former member."""
 
-    def __init__(self, group: Group, instance: str | None = None) -> None:
-        """`instance`: see `Member`."""
+    def __init__(self, group: TestedGroup, instance: str | None = None) -> None:
+        """`instance`: see `TestedMember`."""
         self._keys = list(group.partitions)
-        self._member = Member(group, instance)
+        self._member = TestedMember(group, instance)
         self._lives = [Identity(), Identity()]
         """Its identities before and after its last join."""
 
@@ -52,7 +52,7 @@ class GroupClient:
             if f == "commit":
                 await member.beat()
         except ClientError as error:
-            is_lost = error.unknown and error.failure is not Failure.ERROR_CODE
+            is_lost = error.unknown and error.failure is not FailureStage.ERROR_CODE
             raise (Unknown if is_lost else Failed)(name_of(error)) from error
         try:
             await member.commit(dict([value]), self._lives[f == "commit"])

@@ -13,7 +13,7 @@ from partitions.client import (
     Address,
     Client,
     ClientError,
-    Coordinator,
+    CoordinatorDestination,
     Network,
     TopicPartition,
     offsets,
@@ -33,7 +33,7 @@ OVER: Final = GONE | {ErrorCode.ILLEGAL_GENERATION, ErrorCode.REBALANCE_IN_PROGR
 """Errors after which the member has to join again."""
 
 
-class Group(NamedTuple):
+class TestedGroup(NamedTuple):
     """A consumer group, its brokers, and the partitions to assign."""
 
     name: str
@@ -54,10 +54,10 @@ class Identity(NamedTuple):
     generation: int = -1
 
 
-class Member:
+class TestedMember:
     """A group member. No request is repeated, and its methods raise ClientError."""
 
-    def __init__(self, group: Group, instance: str | None = None) -> None:
+    def __init__(self, group: TestedGroup, instance: str | None = None) -> None:
         """`instance` is the name of a static member. A new client with the same name replaces the
         old one, in the same generation."""
         self.instance = instance
@@ -67,7 +67,7 @@ class Member:
         """The member id for the next join."""
         self._group = group
         self._client = group.client()
-        self._coordinator = Coordinator(group.name)
+        self._coordinator = CoordinatorDestination(group.name)
         self._partitions = {
             key: TopicPartition(*partition) for key, partition in group.partitions.items()
         }
@@ -134,7 +134,7 @@ class Member:
 
     async def commit(self, ends: Mapping[int, int], identity: Identity | None = None) -> None:
         """Commit offsets by key, optionally with a former identity."""
-        who = offsets.Committer(*(identity or self.identity), self.instance)
+        who = offsets.CommittingMember(*(identity or self.identity), self.instance)
         wanted = {self._partitions[key]: offset for key, offset in ends.items()}
         with self._speaking_as(who.member):
             await offsets.commit(self._client, self._group.name, wanted, who)

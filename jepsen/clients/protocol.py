@@ -18,7 +18,7 @@ from partitions.client import (
     Client,
     ClientError,
     Destination,
-    Failure,
+    FailureStage,
     Network,
 )
 from partitions.wire import ApiKey
@@ -52,14 +52,14 @@ def new_client(
 
 def name_of(error: ClientError) -> str:
     """An error as a history shows it."""
-    return error.code.name if error.failure is Failure.ERROR_CODE else error.reason
+    return error.code.name if error.failure is FailureStage.ERROR_CODE else error.reason
 
 
 def outcome(error: ClientError, refusals: Container[int] = ()) -> Failed | Unknown:
     """A write has only failed if it was not sent, or got one of `refusals`. The suite does not
     trust any other code to mean that nothing has happened."""
     is_unknown = (
-        error.code not in refusals if error.failure is Failure.ERROR_CODE else error.unknown
+        error.code not in refusals if error.failure is FailureStage.ERROR_CODE else error.unknown
     )
     return (Unknown if is_unknown else Failed)(name_of(error))
 

@@ -72,7 +72,7 @@ async def is_complete(client: Client, nodes: Sequence[int]) -> bool:
 async def drain(client: Client, node: int | None, nodes: Collection[int]) -> None:
     """Drain one of quorate's `nodes`, and end the draining of the others."""
     changes = {str(each): {DRAINS: str(each == node).lower()} for each in nodes}
-    await configs.alter(client, configs.ResourceType.BROKER, changes)
+    await configs.alter(client, configs.ConfigOwnerType.BROKER, changes)
 
 
 async def prefer_others(client: Client, node: int) -> None:

@@ -7,10 +7,22 @@ from typing import Any, Final
 
 from jepsen.checkers.deliveries import REPLACED
 from jepsen.clients.client import Failed, Unknown, number_in
-from jepsen.clients.members import Group
+from jepsen.clients.members import TestedGroup
 from jepsen.clients.protocol import name_of, outcome
-from partitions.client import Client, ClientError, Leader, TopicPartition, configs, records
-from partitions.client.groups.share_consumer import JOINS, PartitionId, ShareSession, heartbeat
+from partitions.client import (
+    Client,
+    ClientError,
+    LeaderDestination,
+    TopicPartition,
+    configs,
+    records,
+)
+from partitions.client.groups.share_consumer import (
+    JOINS,
+    ClientShareSession,
+    PartitionId,
+    heartbeat,
+)
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
@@ -48,7 +60,7 @@ class ShareClient:
 
     def __init__(
         self,
-        group: Group,
+        group: TestedGroup,
         member: str,
         *,
         compacted: bool = False,
@@ -94,7 +106,7 @@ class ShareClient:
         name, topics = self._group.name, sorted({self._group.partitions[key][0] for key in keys})
         try:
             with closing(self._group.client()) as client:
-                await configs.alter(client, configs.ResourceType.GROUP, {name: self._settings})
+                await configs.alter(client, configs.ConfigOwnerType.GROUP, {name: self._settings})
                 await heartbeat(client, name, FIRST_MEMBER, JOINS, topics)
         except ClientError as error:
             raise Failed(name_of(error)) from error
@@ -118,11 +130,11 @@ class ShareClient:
         if key not in self._leaders:
             client, partition = self._group.client(), TopicPartition(*self._places[key])
             try:
-                node, address = await client.look_up(Leader(*partition))
+                node, address = await client.look_up(LeaderDestination(*partition))
             except ClientError as error:
                 client.close()
                 raise Failed(name_of(error)) from error
-            session = ShareSession(client, address, self._group.name, f"{self._member}-{key}")
+            session = ClientShareSession(client, address, self._group.name, f"{self._member}-{key}")
             self._leaders[key] = _Leader(client, node, session, partition, self._compacted)
         return self._leaders[key]
 
@@ -137,7 +149,12 @@ class _Leader:
     another one than those of the other partitions. Methods raise ClientError."""
 
     def __init__(
-        self, client: Client, node: int, session: ShareSession, of: TopicPartition, compacted: bool
+        self,
+        client: Client,
+        node: int,
+        session: ClientShareSession,
+        of: TopicPartition,
+        compacted: bool,
     ) -> None:
         self._client = client
         self._node = node

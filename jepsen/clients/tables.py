@@ -7,7 +7,15 @@ from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown, number_in
 from jepsen.clients.protocol import name_of, new_client
-from partitions.client import Address, ClientError, Leader, Network, TopicPartition, records, topics
+from partitions.client import (
+    Address,
+    ClientError,
+    LeaderDestination,
+    Network,
+    TopicPartition,
+    records,
+    topics,
+)
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
@@ -56,7 +64,7 @@ class TableClient:
         """Connect to the leaders. If there is no topic, create it for the next operation."""
         try:
             for partition in range(PARTITIONS):
-                await self._client.connect(Leader(self._topic, partition))
+                await self._client.connect(LeaderDestination(self._topic, partition))
         except ClientError as error:
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
                 await topics.create(

@@ -8,7 +8,7 @@ from typing import Any, Final
 from jepsen.clients.client import Failed
 from jepsen.clients.protocol import all_topics, name_of, new_client, outcome
 from partitions.client import Address, Client, ClientError, Network, configs, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 
 TIMEOUT_S: Final = 5.0
@@ -56,13 +56,15 @@ class TopicsClient:
         elif f == "grow":
             await topics.grow(client, name, count)
         else:
-            await configs.alter(client, ResourceType.TOPIC, {name: setting})
+            await configs.alter(client, ConfigOwnerType.TOPIC, {name: setting})
 
     async def _look(self, client: Client) -> dict[str, list[int]]:
         """The topics that this broker knows."""
         counts = {t.name or "": len(t.partitions) for t in await all_topics(client, self._broker)}
         names = [name for name in counts if name.startswith(self._prefix + PREFIX)]
-        found = await configs.describe(client, ResourceType.TOPIC, names, [RETENTION], self._broker)
+        found = await configs.describe(
+            client, ConfigOwnerType.TOPIC, names, [RETENTION], self._broker
+        )
         return {
             name.removeprefix(self._prefix): [counts[name], int(own[RETENTION].value or "")]
             for name, own in found.items()

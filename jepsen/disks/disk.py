@@ -18,7 +18,7 @@ LARGEST: Final = 10
 """Damage to small files would rarely be noticed."""
 
 
-class Disk:
+class NodeDisk:
     """`files` has the node's files; `directory` has the flags and the log of unsynced pages."""
 
     def __init__(self, directory: Path, files: Path) -> None:

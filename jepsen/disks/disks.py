@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
-from jepsen.disks.disk import Disk
+from jepsen.disks.disk import NodeDisk
 
 
 class Disks:
@@ -18,7 +18,7 @@ class Disks:
         self._directory = directory
         self._nodes = nodes
         self._reason = reason
-        self._disks: dict[int, Disk] = {}
+        self._disks: dict[int, NodeDisk] = {}
         self.erased = Counter[int]()
         """How often each node has lost all its files."""
         self.rotten: int | None = None
@@ -36,10 +36,10 @@ class Disks:
             self.rotten = max(self._nodes)
         return self._reason
 
-    def _new(self, node: str) -> Disk:
-        return Disk(self._directory / f"{node}.disk", self._directory / node)
+    def _new(self, node: str) -> NodeDisk:
+        return NodeDisk(self._directory / f"{node}.disk", self._directory / node)
 
-    def __getitem__(self, node: int) -> Disk:
+    def __getitem__(self, node: int) -> NodeDisk:
         return self._disks[node]
 
     def arguments(self, node: int) -> list[str]:

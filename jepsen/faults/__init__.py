@@ -15,41 +15,55 @@ from types import MappingProxyType
 from typing import Final
 
 from jepsen.faults.clients import ClientKill, ClientPause
-from jepsen.faults.clocks import Clock
+from jepsen.faults.clocks import ClockFault
 from jepsen.faults.commands import Command
-from jepsen.faults.disks import DiskError, DiskFull, DiskSlow, Power, Rot, Truncated
-from jepsen.faults.network import OF_CLIENTS, Flapping, Loss, Partition, Reorder, Slow, Swizzle
-from jepsen.faults.processes import Freeze, Kill, PartitionKill, Pause, PauseKill, Restart
+from jepsen.faults.disks import (
+    DiskErrorFault,
+    DiskFullFault,
+    DiskSlowFault,
+    PowerFault,
+    RotFault,
+    Truncated,
+)
+from jepsen.faults.network import OF_CLIENTS, Flapping, Loss, PartitionFault, Reorder, Slow, Swizzle
+from jepsen.faults.processes import (
+    Freeze,
+    Kill,
+    PartitionKill,
+    PauseFault,
+    PauseKillFault,
+    RestartFault,
+)
 from jepsen.faults.reassignments import Reassign
 from jepsen.faults.replacements import Replace
 from jepsen.faults.schedule import Fault
-from jepsen.faults.transfers import Transfer
+from jepsen.faults.transfers import TransferFault
 from jepsen.systems.system import System
 
 FAULTS: Final[dict[str, type[Fault]]] = {
     "kill": Kill,
-    "pause": Pause,
-    "pause-kill": PauseKill,
+    "pause": PauseFault,
+    "pause-kill": PauseKillFault,
     "partition-kill": PartitionKill,
     "freeze": Freeze,
     "kill-clients": ClientKill,
     "pause-clients": ClientPause,
-    "restart": Restart,
-    "transfer": Transfer,
+    "restart": RestartFault,
+    "transfer": TransferFault,
     "reassign": Reassign,
     "replace": Replace,
-    "partition": Partition,
+    "partition": PartitionFault,
     "flapping": Flapping,
     "swizzle": Swizzle,
     "slow": Slow,
     "loss": Loss,
     "reorder": Reorder,
-    "clock": Clock,
-    "disk-full": DiskFull,
-    "disk-error": DiskError,
-    "disk-slow": DiskSlow,
-    "power": Power,
-    "rot": Rot,
+    "clock": ClockFault,
+    "disk-full": DiskFullFault,
+    "disk-error": DiskErrorFault,
+    "disk-slow": DiskSlowFault,
+    "power": PowerFault,
+    "rot": RotFault,
     "truncated": Truncated,
     "command": Command,
 }
@@ -68,7 +82,7 @@ def is_between_nodes(name: str) -> bool:
 def prepare(name: str, system: System) -> str:
     """Like `Fault.prepare`, but even a single node has links to its clients."""
     kind = kind_of(name)
-    if issubclass(kind, Partition) and name.partition(":")[2] in OF_CLIENTS:
+    if issubclass(kind, PartitionFault) and name.partition(":")[2] in OF_CLIENTS:
         return system.links.lacks().get(kind.effect, "")
     return kind.prepare(system)
 

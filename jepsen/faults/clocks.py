@@ -15,7 +15,7 @@ DRIFT_S: Final = 0.5
 """The largest change of a drifting clock per step."""
 
 
-class Clock(Fault):
+class ClockFault(Fault):
     """Wall clocks of some nodes jump by up to five minutes, or drift away."""
 
     variants = ("jump", "drift")

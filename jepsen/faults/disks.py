@@ -6,7 +6,7 @@ import time
 from collections.abc import Collection
 from typing import Any, ClassVar, Final
 
-from jepsen.disks.disk import NO_FILES, Disk
+from jepsen.disks.disk import NO_FILES, NodeDisk
 from jepsen.disks.fault_flags import ERROR, FULL, SLOW
 from jepsen.faults.evidence import Evidence, on_nodes
 from jepsen.faults.processes import NodeFault, kill
@@ -19,7 +19,7 @@ STALL_S: Final = 0.3
 """Shorter than the longest sync."""
 
 
-class DiskFull(NodeFault):
+class DiskFullFault(NodeFault):
     """The disk is full: files can be overwritten, but cannot grow."""
 
     flag: ClassVar[int] = FULL
@@ -44,13 +44,13 @@ class DiskFull(NodeFault):
         system.disks.heal()
 
 
-class DiskError(DiskFull):
+class DiskErrorFault(DiskFullFault):
     """The next sync fails. The node must stop, because its data on disk is unknown."""
 
     flag, met = ERROR, "a failed sync"
 
 
-class DiskSlow(DiskFull):
+class DiskSlowFault(DiskFullFault):
     """Each sync takes up to half a second longer, and so does each read of older records."""
 
     flag, met = SLOW, "a slow sync"
@@ -59,7 +59,7 @@ class DiskSlow(DiskFull):
         return self.random.randint(1, SLOW_MAX)
 
 
-class Power(DiskFull):
+class PowerFault(DiskFullFault):
     """Nodes lose power, and with it some or, every other time, all of their unsynced data.
 
     Syncs are slowed before the power loss, and the last ones do not finish, so there is a lot of
@@ -90,7 +90,7 @@ class Power(DiskFull):
         return self._nodes
 
 
-class Rot(Fault):
+class RotFault(Fault):
     """A bit of a file flips while its node is down.
 
     Only one node of a run is affected: it may lose its replicas, so the others must stay intact.
@@ -110,12 +110,12 @@ class Rot(Fault):
         )
         return [node, place]
 
-    def damage(self, disk: Disk) -> str:
+    def damage(self, disk: NodeDisk) -> str:
         return disk.rot(self.random)
 
 
-class Truncated(Rot):
+class Truncated(RotFault):
     """The end of a file is missing, on the same conditions."""
 
-    def damage(self, disk: Disk) -> str:
+    def damage(self, disk: NodeDisk) -> str:
         return disk.truncate(self.random)

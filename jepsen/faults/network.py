@@ -75,7 +75,7 @@ HITS: Final[dict[Effect, str]] = {
 }
 
 
-class Traffic:
+class TrafficEffect:
     """What an effect does to the traffic on some links from now on."""
 
     def __init__(self, system: System, effect: Effect, links: Sequence[Link]) -> None:
@@ -92,7 +92,7 @@ class Traffic:
         return Evidence(True, f"packets {self._word}: {now - self._before}")
 
 
-class Partition(Fault):
+class PartitionFault(Fault):
     """Some links are cut."""
 
     variants = SHAPES
@@ -108,7 +108,7 @@ class Partition(Fault):
         shape = self.variant or self.random.choice(list(SHAPES))
         nodes = shuffled(system, self.random, leader_first=bool(self.variant))
         links = SHAPES[shape](nodes)
-        self._traffic = Traffic(system, self.effect, links)
+        self._traffic = TrafficEffect(system, self.effect, links)
         self._steps = cycle(self.steps(links, self.random))
         self.change(system)
         return [shape, *nodes]
@@ -127,7 +127,7 @@ class Partition(Fault):
         return self._traffic.evidence()
 
 
-class Flapping(Partition):
+class Flapping(PartitionFault):
     """Links are cut every other second."""
 
     changes_s = 1.0
@@ -136,7 +136,7 @@ class Flapping(Partition):
         return [links, []]
 
 
-class Swizzle(Partition):
+class Swizzle(PartitionFault):
     """Links are cut one by one, and healed one by one in another order."""
 
     changes_s = 0.25
@@ -147,13 +147,13 @@ class Swizzle(Partition):
         return [*cutting, *(last[count:] for count in range(len(links) + 1))]
 
 
-class Slow(Partition):
+class Slow(PartitionFault):
     """Links have a random additional latency."""
 
     effect = "slow"
 
 
-class Loss(Partition):
+class Loss(PartitionFault):
     """Links lose three packets out of ten."""
 
     effect = "loss"
@@ -170,7 +170,7 @@ class Reorder(Fault):
 
     def begin(self, system: System) -> list[int]:
         links = one_way([CLIENT], system.nodes)
-        self._traffic = Traffic(system, "reorder", links)
+        self._traffic = TrafficEffect(system, "reorder", links)
         system.links.disturb("reorder", links, cause=self)
         return list(system.nodes)
 

@@ -8,7 +8,7 @@ from random import Random
 from typing import ClassVar, Final
 
 from jepsen.faults.evidence import Evidence, of_both, of_kill, of_pause, states
-from jepsen.faults.network import Partition, Traffic, between
+from jepsen.faults.network import PartitionFault, TrafficEffect, between
 from jepsen.faults.schedule import Fault
 from jepsen.faults.targets import GROUPS, shuffled
 from jepsen.links.links import Effect
@@ -57,7 +57,7 @@ class Kill(NodeFault):
         return self._nodes
 
 
-class Pause(Kill):
+class PauseFault(Kill):
     """SIGSTOP of some nodes: their connections stay open, but nothing is answered."""
 
     def inject(self, system: System, nodes: list[int]) -> None:
@@ -69,7 +69,7 @@ class Pause(Kill):
         self._evidence = of_pause(self._before, states(system, self._nodes))
 
 
-class PauseKill(Pause):
+class PauseKillFault(PauseFault):
     """Nodes are paused, and killed without being resumed."""
 
     def __init__(self, random: Random, variant: str = "") -> None:
@@ -93,7 +93,7 @@ class Isolation(NodeFault):
 
     @classmethod
     def prepare(cls, system: System) -> str:
-        return Partition.prepare(system)
+        return PartitionFault.prepare(system)
 
     def __init__(self, random: Random, variant: str = "") -> None:
         super().__init__(random, variant)
@@ -102,7 +102,7 @@ class Isolation(NodeFault):
     def inject(self, system: System, nodes: list[int]) -> None:
         self._isolated = nodes
         links = between(nodes, [node for node in system.nodes if node not in nodes])
-        self._traffic = Traffic(system, "cut", links) if links else None
+        self._traffic = TrafficEffect(system, "cut", links) if links else None
         system.links.disturb("cut", links, cause=self)
 
     def end(self, system: System) -> None:
@@ -129,14 +129,14 @@ class PartitionKill(Isolation):
         self._evidence = kill(system, nodes)
 
 
-class Freeze(Isolation, Pause):
+class Freeze(Isolation, PauseFault):
     """Nodes are paused, and at first resume without contact to the others, like a migrated VM.
 
     They do not know yet that others have been elected, and continue to answer clients.
     """
 
     def inject(self, system: System, nodes: list[int]) -> None:
-        Pause.inject(self, system, nodes)
+        PauseFault.inject(self, system, nodes)
         Isolation.inject(self, system, nodes)
 
     def before_heal(self, system: System, nodes: list[int]) -> None:
@@ -145,7 +145,7 @@ class Freeze(Isolation, Pause):
         time.sleep(ALONE_S)
 
 
-class Restart(Fault):
+class RestartFault(Fault):
     """One node after the other is stopped with SIGTERM and started again."""
 
     def __init__(self, random: Random, variant: str = "") -> None:

@@ -12,7 +12,7 @@ from jepsen.faults.targets import leaders, shuffled
 from jepsen.systems.system import System
 
 
-class Transfer(Fault):
+class TransferFault(Fault):
     """The current leader transfers its leaderships to other nodes, again and again."""
 
     changes_s = 2.0

@@ -67,7 +67,7 @@ new: Final = tuple.__new__
 """`new(Op, fields)` takes a third of the time of `Op(*fields)`, and a fifth of `_replace`."""
 
 
-class Call(NamedTuple):
+class HistoryCall(NamedTuple):
     """An invocation and its completion."""
 
     invoke: Op
@@ -75,7 +75,7 @@ class Call(NamedTuple):
     """None if the history ends before the completion. Checkers treat it as an `info`."""
 
 
-def calls(history: Iterable[Op]) -> Iterator[Call]:
+def calls(history: Iterable[Op]) -> Iterator[HistoryCall]:
     """The operations of all clients, in the order of their invocations.
 
     Raises ValueError if a process overlaps with itself.
@@ -83,12 +83,14 @@ def calls(history: Iterable[Op]) -> Iterator[Call]:
     return map(itemgetter(1), sorted(ended(history), key=itemgetter(0)))
 
 
-def ended(history: Iterable[Op]) -> Iterator[tuple[int, Call]]:
+def ended(history: Iterable[Op]) -> Iterator[tuple[int, HistoryCall]]:
     """The same operations in the order of their completions, with their invocation numbers.
 
     Operations that never complete come last. The caller need not keep the whole history.
     """
-    return ((number, new(Call, (invoke, end))) for number, _, _, invoke, end in spans(history))
+    return (
+        (number, new(HistoryCall, (invoke, end))) for number, _, _, invoke, end in spans(history)
+    )
 
 
 Span = tuple[int, int, float, Op, Op | None]

@@ -19,7 +19,7 @@ RUN_S: Final = 240.0
 OUTPUT_BYTES_MAX: Final = 1 << 20
 
 
-class Process(Protocol):
+class NodeProcess(Protocol):
     """The first process of a node, and all that it has started."""
 
     pid: int
@@ -63,7 +63,7 @@ class Host(Protocol):
     def execute(self, command: Sequence[str]) -> tuple[int, str]:
         """Run a command to its end, in the run's directory. Its exit code and its output."""
 
-    def launch(self, command: Sequence[str], environment: Mapping[str, str]) -> Process:
+    def launch(self, command: Sequence[str], environment: Mapping[str, str]) -> NodeProcess:
         """Start the node, with these additional variables. Its output is added to its log."""
 
     def erase(self, path: Path) -> None:
@@ -74,7 +74,7 @@ class Host(Protocol):
 
 
 class LocalProcess:
-    """A `Process` on this machine."""
+    """A `NodeProcess` on this machine."""
 
     def __init__(self, reaper: Reaper, process: subprocess.Popen[bytes]) -> None:
         self.pid, self.poll = process.pid, process.poll

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from threading import Lock
 from typing import Final, NamedTuple
 
-from jepsen.links.relay import CLOSED, Chunk
+from jepsen.links.relay import CLOSED, RelayedChunk
 from partitions import wire
 from partitions.api import BY_KEY, CloseConnection, RequestContext
 from partitions.api.data.refused_batches import Origin, RefusedBatches
@@ -118,31 +118,31 @@ class KafkaRelay:
         self._open: deque[_Open] = deque()
         self._refused = RefusedBatches()
 
-    def from_client(self, data: bytes) -> Iterator[Chunk]:
+    def from_client(self, data: bytes) -> Iterator[RelayedChunk]:
         try:
             for frame in self._requests.cut(data):
                 yield from self._ask(frame)
         except (wire.MalformedFrame, CloseConnection):
             yield CLOSED
 
-    def from_server(self, data: bytes) -> Iterator[Chunk]:
+    def from_server(self, data: bytes) -> Iterator[RelayedChunk]:
         try:
             for frame in self._answers.cut(data):
                 if not self._open or self._open.popleft().is_lost:
                     yield CLOSED
                     return
-                yield Chunk(_sized(frame), to_client=True)
+                yield RelayedChunk(_sized(frame), to_client=True)
                 yield from self._answer()
         except wire.MalformedFrame:
             yield CLOSED
 
-    def _answer(self) -> Iterator[Chunk]:
+    def _answer(self) -> Iterator[RelayedChunk]:
         """Our own responses that are due."""
         while self._open and (answer := self._open[0].answer) is not None:
             self._open.popleft()
-            yield Chunk(answer, to_client=True)
+            yield RelayedChunk(answer, to_client=True)
 
-    def _ask(self, frame: bytes) -> Iterator[Chunk]:
+    def _ask(self, frame: bytes) -> Iterator[RelayedChunk]:
         key, version, _ = wire.peek_header(frame)
         fault, after_s = self._request_faults.next_fault(key, _client_id(frame))
         error = None if fault is None else fault.error
@@ -159,7 +159,7 @@ class KafkaRelay:
             return
         if is_answered:
             self._open.append(_Open(is_lost=fault is not None))
-        yield Chunk(_sized(frame), to_client=False, after_s=after_s)
+        yield RelayedChunk(_sized(frame), to_client=False, after_s=after_s)
 
     def _follows_refused(self, body: wire.produce.ProduceRequest) -> bool:
         """True if the preceding records were refused here, and have not been sent again.

@@ -23,7 +23,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import trio
 
-from jepsen.links.relay import Chunk, PassThrough, Relay
+from jepsen.links.relay import PassThrough, Relay, RelayedChunk
 from raftlog import free_ports, system
 from raftlog.system import Address
 
@@ -160,7 +160,7 @@ class _Connection:
     async def _read(
         self,
         side: trio.SocketStream,
-        relay: Callable[[bytes], Iterable[Chunk]],
+        relay: Callable[[bytes], Iterable[RelayedChunk]],
         onward: DeliveryQueue,
     ) -> None:
         with suppress(trio.BrokenResourceError):

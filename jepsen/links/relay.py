@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple, Protocol
 
 
-class Chunk(NamedTuple):
+class RelayedChunk(NamedTuple):
     """Data to forward, in order with earlier data in the same direction."""
 
     data: bytes
@@ -15,24 +15,24 @@ class Chunk(NamedTuple):
     after_s: float = 0.0
 
 
-CLOSED: Final = Chunk(b"", to_client=True)
+CLOSED: Final = RelayedChunk(b"", to_client=True)
 
 
 class Relay(Protocol):
     """Handles the data of one connection."""
 
-    def from_client(self, data: bytes) -> Iterable[Chunk]:
+    def from_client(self, data: bytes) -> Iterable[RelayedChunk]:
         """Handle data from the client. It may be answered without contacting the server."""
 
-    def from_server(self, data: bytes) -> Iterable[Chunk]:
+    def from_server(self, data: bytes) -> Iterable[RelayedChunk]:
         """Handle data from the server."""
 
 
 class PassThrough:
     """Forwards all data unchanged."""
 
-    def from_client(self, data: bytes) -> Iterable[Chunk]:
-        return (Chunk(data, to_client=False),)
+    def from_client(self, data: bytes) -> Iterable[RelayedChunk]:
+        return (RelayedChunk(data, to_client=False),)
 
-    def from_server(self, data: bytes) -> Iterable[Chunk]:
-        return (Chunk(data, to_client=True),)
+    def from_server(self, data: bytes) -> Iterable[RelayedChunk]:
+        return (RelayedChunk(data, to_client=True),)

@@ -31,11 +31,11 @@ from jepsen.histories.operation import HEAL
 from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
 from jepsen.links.links import Links
 from jepsen.links.proxies import missing, open_proxies
-from jepsen.live.nemesis import Nemesis
+from jepsen.live.nemesis import LiveNemesis
 from jepsen.systems.processes import POLL_S, READY_S
 from jepsen.systems.quorate import Quorate
 from partitions import wire
-from partitions.client import Address, Client, Coordinator
+from partitions.client import Address, Client, CoordinatorDestination
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
 
@@ -96,7 +96,9 @@ class Brokers(Quorate):
         while running and monotonic() < deadline:
             for node in running:
                 address = Address(self.links.listens(node), self.clients[node])
-                found = ask(address, lambda client: client.coordinator(Coordinator(group)))
+                found = ask(
+                    address, lambda client: client.coordinator(CoordinatorDestination(group))
+                )
                 if found is not None and found in running:
                     return found
             time.sleep(POLL_S)
@@ -145,7 +147,7 @@ class FaultInjector:
         return self._story
 
     def note(self, what: str, whom: Any = "", error: Any = None) -> None:
-        """Log a fault, as `Nemesis` calls it; the call before the fault is ignored."""
+        """Log a fault, as `LiveNemesis` calls it; the call before the fault is ignored."""
         if whom is not None:
             text = "healed" if what == HEAL else f"{what} {whom}"
             self._story.append(f"{monotonic() - self._began:6.2f} s  {text}")
@@ -212,7 +214,7 @@ class Schedule:
     ) -> None:
         """Raises ValueError if a fault does not exist or is impossible here."""
         random = Random(seed)
-        self._nemesis = Nemesis(brokers, faults, random, injector.note)
+        self._nemesis = LiveNemesis(brokers, faults, random, injector.note)
         for name in faults:
             if reason := kind_of(name).prepare(brokers):
                 raise ValueError(f"{name}: {reason}")

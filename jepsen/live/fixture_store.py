@@ -13,7 +13,7 @@ from jepsen.faults.network import between
 from jepsen.links.links import CLIENT
 from jepsen.links.proxies import missing, open_proxies
 from jepsen.systems.processes import POLL_S, READY_S
-from jepsen.systems.store import Store
+from jepsen.systems.store import StoreSystem
 from metadata import blocking
 
 NODES: Final = (1, 2, 3)
@@ -23,7 +23,7 @@ class StoreCluster:
     """Three members in processes of their own, which are named by their addresses. Methods block,
     and raise TimeoutError if the members do not get there."""
 
-    def __init__(self, system: Store, stack: ExitStack) -> None:
+    def __init__(self, system: StoreSystem, stack: ExitStack) -> None:
         """`stack` closes the connections."""
         self.system = system
         self.addresses = [system.for_clients(node) for node in NODES]
@@ -103,7 +103,7 @@ def store_cluster(directory: Path) -> Iterator[StoreCluster]:
     if reason := missing():
         raise Unsuitable(reason)
     with open_proxies(len(NODES)) as links, ExitStack() as stack:
-        system = Store(directory, links, NODES)
+        system = StoreSystem(directory, links, NODES)
         stack.callback(system.stop)
         system.start()
         cluster = StoreCluster(system, stack)

@@ -15,7 +15,7 @@ from jepsen.systems.system import System
 LOOK_S: Final = 1.0
 
 
-class LeaderWatch:
+class LeaderChangeWatch:
     """Asks a system for its leaders, until one of them has changed."""
 
     def __init__(self, system: System) -> None:

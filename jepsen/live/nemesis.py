@@ -13,11 +13,11 @@ from jepsen.faults.evidence import Evidence, despite_writes
 from jepsen.faults.schedule import Fault, FaultSet
 from jepsen.faults.words import described
 from jepsen.histories.operation import HEAL
-from jepsen.live.leaders import LeaderWatch
+from jepsen.live.leaders import LeaderChangeWatch
 from jepsen.systems.system import System
 
 
-class Witness(Protocol):
+class FaultWitness(Protocol):
     """The clients of a run, as far as they show the effects of faults."""
 
     def now_ns(self) -> int:
@@ -30,7 +30,7 @@ class Witness(Protocol):
         """Called for each fault after its heal, with its variant if one was selected."""
 
 
-class Nemesis:
+class LiveNemesis:
     """Injects faults into one system, which must be running."""
 
     def __init__(
@@ -40,8 +40,8 @@ class Nemesis:
         random: Random,
         note: Callable[[str, Any, Any], None],
         recovered: Callable[[], Awaitable[object]] = trio.lowlevel.checkpoint,
-        witness: Witness | None = None,
-        leaders: LeaderWatch | None = None,
+        witness: FaultWitness | None = None,
+        leaders: LeaderChangeWatch | None = None,
     ) -> None:
         """`note` is called for each fault and each heal, once before and once after it.
 

@@ -28,15 +28,15 @@ from jepsen.faults.schedule import (
     in_turn,
 )
 from jepsen.histories.operation import FAIL, HEAL, INFO, INVOKE, NEMESIS, OK, Op
-from jepsen.live.leaders import LeaderWatch
-from jepsen.live.nemesis import Nemesis
+from jepsen.live.leaders import LeaderChangeWatch
+from jepsen.live.nemesis import LiveNemesis
 from jepsen.live.periodic_check import check_periodically
 from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.processes import Processes
 from jepsen.systems.system import System
 from jepsen.user_errors import check_client, check_result, failover_of, leader_of
-from jepsen.workers import RunContext, Worker
-from jepsen.workloads.results import Result, results_of
+from jepsen.workers import ClientWorker, RunContext
+from jepsen.workloads.results import ResultShape, results_of
 from jepsen.workloads.workload import Invocation, Workload
 
 log = logging.getLogger(__name__)
@@ -55,7 +55,7 @@ ALWAYS_EFFECTIVE: Final = ("kill", "pause")
 
 
 @dataclass(frozen=True, slots=True)
-class Plan:
+class LivePlan:
     """The options of a run that concern its clients and faults."""
 
     faults: Sequence[str]
@@ -77,7 +77,7 @@ class Plan:
 
 
 @dataclass(slots=True)
-class Progress:
+class RunProgress:
     """The state of a run, to display."""
 
     ended: Counter[str] = field(default_factory=Counter)
@@ -89,16 +89,16 @@ class Progress:
     """The anomalies found so far, by periodic checks."""
 
 
-Watch = Callable[[Progress], None]
+Watch = Callable[[RunProgress], None]
 """Called regularly with the progress."""
 
 
-class Run(RunContext):
+class LiveRun(RunContext):
     """A run of one workload on one system, which must be running."""
 
     def __init__(
         self,
-        plan: Plan,
+        plan: LivePlan,
         system: System,
         workload: Workload,
         note: Callable[[Op], None],
@@ -107,7 +107,7 @@ class Run(RunContext):
         """`note` stores the history, which is checked periodically if there is a directory."""
         super().__init__(workload, plan.rate / plan.clients, note)
         self.recovery_s = max(self.recovery_s, plan.start_timeout_s or 0)
-        self.progress = Progress()
+        self.progress = RunProgress()
         self.stuck = False
         """A client could not write after the heal."""
         self.effects: list[dict[str, Any]] = []
@@ -118,7 +118,7 @@ class Run(RunContext):
         """The named faults that have not had their turn."""
         self._random_until_ns = inf
         """The time limit, while the random faults run."""
-        self._leaders = LeaderWatch(system)
+        self._leaders = LeaderChangeWatch(system)
         self._has_failed_over = True
         """False if a failover was due, and there was no leader to cut off."""
         self._recent: set[int | str] = set()
@@ -142,7 +142,7 @@ class Run(RunContext):
         """Run until all data has been read, or until the time limit for this."""
         try:
             trio.run(self._watched, watch)
-        except BaseExceptionGroup as error:  # `Nemesis` has healed all faults
+        except BaseExceptionGroup as error:  # `LiveNemesis` has healed all faults
             if error.subgroup(KeyboardInterrupt) is not None:
                 raise KeyboardInterrupt from None
             reason: BaseException | None = error.subgroup(Unsuitable)  # a lost machine, say
@@ -199,12 +199,12 @@ class Run(RunContext):
     # --- clients
 
     async def _use(self, number: int, random: Random) -> None:
-        async with aclosing(Worker(self, number, random)) as worker:
+        async with aclosing(ClientWorker(self, number, random)) as worker:
             if not await worker.work():
                 self.stuck = True
 
     async def _read_all(self, number: int) -> None:
-        async with aclosing(Worker(self, number, self._random)) as worker:
+        async with aclosing(ClientWorker(self, number, self._random)) as worker:
             await worker.read_all()
 
     def now_ns(self) -> int:
@@ -252,7 +252,7 @@ class Run(RunContext):
         plan = self._plan
         leaders = self._leaders if plan.faults and len(self._system.nodes) > 1 else None
         names = [*plan.faults, LEADER_CUT_OFF] if "partition" in plan.faults else plan.faults
-        nemesis = Nemesis(
+        nemesis = LiveNemesis(
             self._system, names, random, self._done_to_nodes, self._takes_writes, self, leaders
         )
         self.progress.faults = nemesis.in_force
@@ -306,12 +306,12 @@ class Run(RunContext):
         return figures
 
     def count_writes(self) -> Callable[[], int]:
-        """See `Witness`."""
+        """See `FaultWitness`."""
         self._recent, self._writes = set(), 0
         return lambda: self._writes
 
     def saw(self, fault: str, whom: Any, began_ns: int, found: evidence.Evidence, /) -> None:
-        """See `Witness`."""
+        """See `FaultWitness`."""
         is_waiting = any(self.now_ns() - each >= NOTICED_NS for each in self._writing.values())
         if found.had_effect is None and (is_waiting or self._noticed_ns >= began_ns):
             found = evidence.Evidence(True, "operations of clients failed or waited")
@@ -329,14 +329,14 @@ class Run(RunContext):
             await self._wrote.wait()
 
     def _done_to_nodes(self, fault: str, whom: Any, error: Any = None) -> None:
-        """Record a fault; see `Nemesis`."""
+        """Record a fault; see `LiveNemesis`."""
         self.record(INFO, NEMESIS, (fault, whom), error)
 
 
 class _InThreads:
     """A blocking client, called in threads. It is created by the first operation."""
 
-    def __init__(self, open_: Callable[[], Client], results: Mapping[str, Result]) -> None:
+    def __init__(self, open_: Callable[[], Client], results: Mapping[str, ResultShape]) -> None:
         self._results = results
         self._open = open_
         self._client: Client | None = None

@@ -2,7 +2,7 @@
 
     python -m jepsen.mutants [--disk=DIRECTORY] [NAME]... -- ARGUMENTS OF QUORATE
 
-DIRECTORY belongs to a `jepsen.disks.disk.Disk`.
+DIRECTORY belongs to a `jepsen.disks.disk.NodeDisk`.
 """
 
 from __future__ import annotations

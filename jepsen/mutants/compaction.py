@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.storage.compaction.filtering import Filter
+from partitions.storage.compaction.filtering import CompactionFilter
 from partitions.storage.compaction.latest_positions import LatestPositions
 
 
@@ -25,9 +25,9 @@ def drop_the_latest_value(patch: Patch) -> None:
 @mutant(fault=14)
 def drop_deletions_at_once(patch: Patch) -> None:
     """The second compaction removes deletions, whatever `delete.retention.ms` is."""
-    begin = Filter.__init__
+    begin = CompactionFilter.__init__
 
-    def hasty(self: Filter, latest: Any, aborted: Any, horizon: Any) -> None:
+    def hasty(self: CompactionFilter, latest: Any, aborted: Any, horizon: Any) -> None:
         begin(self, latest, aborted, horizon._replace(next=horizon.now))
 
-    patch.setattr(Filter, "__init__", hasty)
+    patch.setattr(CompactionFilter, "__init__", hasty)

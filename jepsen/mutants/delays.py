@@ -6,12 +6,12 @@ from operator import attrgetter
 from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
-from partitions.api.data.deliveries import Deliveries
-from partitions.delays.delivery import Delivery
-from partitions.delays.index import Due, DueIndex, Waiting, log_reader
+from partitions.api.data.deliveries import DelayedDeliveries
+from partitions.delays.delivery import PartitionDelivery
+from partitions.delays.index import Due, DueIndex, WaitingRecord, log_reader
 from partitions.delays.replicas import DelayPartition
 from partitions.delays.state import LeaderState
-from partitions.delays.targets import Target
+from partitions.delays.targets import DeliveryTarget
 from partitions.delays.waiting import WaitingRecords
 from partitions.storage.states import producers
 from partitions.storage.states.producers import ProducerTable
@@ -37,14 +37,14 @@ def let_retention_pass_waiting_records(patch: Patch) -> None:
 @mutant()
 def go_on_before_the_target_commits(patch: Patch) -> None:
     """A step is done as soon as its batch is sent."""
-    send = Deliveries.send
+    send = DelayedDeliveries.send
 
-    def hasty(self: Deliveries, group: int, delay_topic_id: bytes, *rest: Any) -> None:
+    def hasty(self: DelayedDeliveries, group: int, delay_topic_id: bytes, *rest: Any) -> None:
         batches, time_ms, done = rest
         send(self, group, delay_topic_id, batches, time_ms, lambda last_sequence: None)
         done(max(batches, default=0))
 
-    patch.setattr(Deliveries, "send", hasty)
+    patch.setattr(DelayedDeliveries, "send", hasty)
 
 
 @mutant()
@@ -91,9 +91,11 @@ def forget_cancellations_on_failover(patch: Patch) -> None:
 @mutant()
 def deliver_in_the_order_of_offsets(patch: Patch) -> None:
     """The records of a step are not in the order of their times."""
-    pack = Delivery._pack
+    pack = PartitionDelivery._pack
 
-    def unsorted(self: Delivery, target: Target, records: list[Waiting], *rest: Any) -> Any:
+    def unsorted(
+        self: PartitionDelivery, target: DeliveryTarget, records: list[WaitingRecord], *rest: Any
+    ) -> Any:
         return pack(self, target, sorted(records, key=attrgetter("offset")), *rest)
 
-    patch.setattr(Delivery, "_pack", unsorted)
+    patch.setattr(PartitionDelivery, "_pack", unsorted)

@@ -81,7 +81,7 @@ class FaultyFile(OsFile):
 
 
 def replace_disk(patch: Patch, directory: Path) -> None:
-    """Put all files that this process opens from now on onto the disk of a `disk.Disk`."""
+    """Put all files that this process opens from now on onto the disk of a `disk.NodeDisk`."""
     flags, undo_path = map_flags(directory / "flags"), directory / "notes"
     volume = OsFileSystem.volume
 

@@ -6,14 +6,14 @@ from typing import Any
 
 from jepsen.mutants.table import Patch, mutant
 from partitions.api.framework.controller_calls import ControllerCall
-from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.leadership import PartitionLeadership
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage import retention
 from partitions.storage.states.controls import PendingControls
 from partitions.storage.states.producers import ACCEPTED, ProducerTable
-from raftlog.engine.reachability import Reachability
+from raftlog.engine.reachability import PeerReachability
 from raftlog.host.mesh import Mesh
 
 
@@ -129,8 +129,8 @@ def wait_for_tcp(patch: Patch) -> None:
 @mutant()
 def hide_what_the_controller_does_not_hear(patch: Patch) -> None:
     """Brokers only ask the controller directly, and ignore fenced leaders."""
-    patch.setattr(Reachability, "connected_nodes", lambda self: [])
-    patch.setattr(Leadership, "is_live", lambda self, broker: not broker.fenced)
+    patch.setattr(PeerReachability, "connected_nodes", lambda self: [])
+    patch.setattr(PartitionLeadership, "is_live", lambda self, broker: not broker.fenced)
 
 
 @mutant()

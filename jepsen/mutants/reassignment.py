@@ -11,7 +11,7 @@ from partitions.replicas import preferred_leaders
 from partitions.replicas.manager import ReplicaManager
 from raftlog.core import Node, changes, replication
 from raftlog.core.progress import ProgressState
-from raftlog.core.replica import Replica
+from raftlog.core.replica import RaftReplica
 from raftlog.engine import Group, reconfiguration
 
 
@@ -56,7 +56,7 @@ def count_learners(patch: Patch) -> None:
 @mutant()
 def vote_without_the_log(patch: Patch) -> None:
     """A replica that comes back with an empty log votes for anybody."""
-    patch.setattr(Replica, "is_joining", False)
+    patch.setattr(RaftReplica, "is_joining", False)
 
 
 @mutant()

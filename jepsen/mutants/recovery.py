@@ -12,7 +12,7 @@ from raftlog.wal.format import FLAG_LOST, RecordKind
 from raftlog.wal.kept_entries import KeptEntries
 from raftlog.wal.recovered_groups import ScannedGroups
 from raftlog.wal.references import Payloads
-from raftlog.wal.scan import Row
+from raftlog.wal.scan import ScannedRow
 
 
 @mutant()
@@ -32,7 +32,9 @@ def take_unreachable_for_lost(patch: Patch) -> None:
     """A payload that one start did not find is never looked for again, and its file is cut."""
     right = Payloads._entry
 
-    def entry(self: Payloads, number: int, row: Row, encoded: bytes) -> tuple[Row, bytes]:
+    def entry(
+        self: Payloads, number: int, row: ScannedRow, encoded: bytes
+    ) -> tuple[ScannedRow, bytes]:
         if row.flags:
             missing = self._groups.missing.setdefault(row.group, {})
             missing[row.index] = encoded if row.flags == FLAG_LOST else None

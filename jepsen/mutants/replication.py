@@ -7,7 +7,7 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from raftlog.core import following, reads, replication
 from raftlog.core.node import Node
-from raftlog.core.roles import Leader
+from raftlog.core.roles import RaftLeader
 from raftlog.errors import WouldBlock
 from raftlog.messages import AppendReply, AppendRequest
 from raftlog.ready import ReadState
@@ -38,7 +38,7 @@ def count_itself_before_sync(patch: Patch) -> None:
     """The leader considers its own entries durable as soon as they are written."""
     right = replication.broadcast
 
-    def broadcast(replica: Any, leader: Leader) -> None:
+    def broadcast(replica: Any, leader: RaftLeader) -> None:
         leader.own.match = replica.log.last_index
         right(replica, leader)
 
@@ -56,7 +56,7 @@ def commit_old_terms_by_counting(patch: Patch) -> None:
     """Figure 8 of the Raft paper: entries of old terms are committed by counting replicas."""
     right = replication.advance_commit
 
-    def advance(replica: Any, leader: Leader) -> None:
+    def advance(replica: Any, leader: RaftLeader) -> None:
         leader.first_index = 0
         right(replica, leader)
 
@@ -99,7 +99,7 @@ def read_without_a_quorum(patch: Patch) -> None:
     """A leader serves reads without confirming its leadership."""
 
     def ask(replica: Any, context: int, now_us: int) -> None:
-        leads = type(replica.state) is Leader
+        leads = type(replica.state) is RaftLeader
         replica.reads.append(ReadState(context, replica.log.commit if leads else -1))
 
     patch.setattr(reads, "ask", ask)
@@ -112,7 +112,7 @@ def vouch_for_what_a_follower_once_knew(patch: Patch) -> None:
 
     def stale(self: Node, replica: ReplicaId, covered: bool) -> None:
         state = self._replica.state
-        progress = state.peers.get(replica) if type(state) is Leader else None
+        progress = state.peers.get(replica) if type(state) is RaftLeader else None
         known = 0 if progress is None else progress.known_commit
         cover(self, replica, covered)
         if progress is not None:

@@ -14,7 +14,7 @@ from partitions.storage.remote.segments import parse_key
 from partitions.storage.remote.tier import Tier
 from partitions.tiering import deleted_topics, local_copies, ownership
 from partitions.tiering.claim import Claim
-from partitions.tiering.garbage import Garbage
+from partitions.tiering.garbage import RemoteGarbage
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.ownership import Ownership
 
@@ -63,23 +63,25 @@ def upload_the_index_of_another_segment(patch: Patch) -> None:
 @mutant()
 def remove_uploads_of_later_terms(patch: Patch) -> None:
     """A leader removes all objects that its log does not name, also when it is deposed."""
-    has = Garbage.has
+    has = RemoteGarbage.has
 
-    def any_term(self: Garbage, key: str) -> bool:
+    def any_term(self: RemoteGarbage, key: str) -> bool:
         name = parse_key(key)
         return has(
             self._replace(term=name.term + 1) if name and name.term > self.term else self, key
         )
 
-    patch.setattr(Garbage, "has", any_term)
+    patch.setattr(RemoteGarbage, "has", any_term)
     claim_a_folder_only_once(patch)
 
 
 @mutant()
 def remove_uploads_of_the_own_term(patch: Patch) -> None:
     """A leader removes the unnamed objects of its own term, which it may still name."""
-    has = Garbage.has
-    patch.setattr(Garbage, "has", lambda self, key: has(self._replace(serial=self.serial + 1), key))
+    has = RemoteGarbage.has
+    patch.setattr(
+        RemoteGarbage, "has", lambda self, key: has(self._replace(serial=self.serial + 1), key)
+    )
 
 
 @mutant()
@@ -100,9 +102,9 @@ def remove_before_the_manifest(patch: Patch) -> None:
 @mutant()
 def keep_uploads_of_former_leaders(patch: Patch) -> None:
     """Nobody removes what a deposed leader has uploaded and never named."""
-    has = Garbage.has
+    has = RemoteGarbage.has
     patch.setattr(
-        Garbage,
+        RemoteGarbage,
         "has",
         lambda self, key: has(self._replace(term=0) if parse_key(key) else self, key),
     )

@@ -7,10 +7,10 @@ from typing import Any
 from jepsen.mutants.table import Patch, mutant
 from raftlog.core import election
 from raftlog.core.node import Node
-from raftlog.core.replica import Replica
+from raftlog.core.replica import RaftReplica
 from raftlog.engine.network.identities import Identities
 from raftlog.engine.network.refusals import judge
-from raftlog.engine.reachability import Reachability
+from raftlog.engine.reachability import PeerReachability
 from raftlog.types import HardState
 from raftlog.wal.wal import Wal
 
@@ -18,7 +18,7 @@ from raftlog.wal.wal import Wal
 @mutant(fault=3)
 def speak_before_vote_is_durable(patch: Patch) -> None:
     """Messages of a new term, including votes, are sent before (term, vote) is on disk."""
-    patch.setattr(Replica, "send", lambda self, to, message: self.outbox.append((to, message)))
+    patch.setattr(RaftReplica, "send", lambda self, to, message: self.outbox.append((to, message)))
 
 
 @mutant(fault=3)
@@ -63,8 +63,8 @@ def believe_any_accuser(patch: Patch) -> None:
 def count_on_silent_voters(patch: Patch) -> None:
     """Campaigns that need the vote of a frozen broker take the slots of those that can be won."""
 
-    def reaches_majority(self: Reachability, group: Any) -> bool:
+    def reaches_majority(self: PeerReachability, group: Any) -> bool:
         voters = group.node.configuration.voters
         return 2 * sum(map(self.is_up, voters)) > len(voters)
 
-    patch.setattr(Reachability, "reaches_majority", reaches_majority)
+    patch.setattr(PeerReachability, "reaches_majority", reaches_majority)

@@ -17,7 +17,7 @@ from typing import Any, Final, TypeVar
 import asyncssh
 
 from jepsen.clients.client import Unsuitable
-from jepsen.remote.logins import Login, Ssh
+from jepsen.remote.logins import Ssh, SshLogin
 
 T = TypeVar("T")
 MODULES: Final = (
@@ -58,7 +58,7 @@ SAID_MAX: Final = 1000
 LINE_BYTES_MAX: Final = 16 << 20
 
 
-class Refused(Unsuitable):
+class RemoteCallFailed(Unsuitable):
     """A call failed on the machine."""
 
     def __init__(self, machine: str, reason: str) -> None:
@@ -66,10 +66,10 @@ class Refused(Unsuitable):
         self.reason = reason
 
 
-class Connection:
+class MachineConnection:
     """Thread-safe. Methods block, for a limited time, and raise Unsuitable."""
 
-    def __init__(self, login: Login, ssh: Ssh) -> None:
+    def __init__(self, login: SshLogin, ssh: Ssh) -> None:
         self.name = str(login)
         self.facts: dict[str, Any] = {}
         """See `Agent.describe`."""
@@ -177,7 +177,7 @@ class Connection:
             try:
                 await self._call("beat", (), self._ssh.timeout_s)
             except Unsuitable as error:
-                self._lose(error.reason if isinstance(error, Refused) else str(error))
+                self._lose(error.reason if isinstance(error, RemoteCallFailed) else str(error))
 
     async def _call(self, name: str, arguments: tuple[Any, ...], limit_s: float) -> Any:
         number = next(self._numbers)
@@ -195,7 +195,7 @@ class Connection:
             finally:
                 del self._waiting[number]
         if "error" in answer:
-            raise Refused(self.name, answer["error"])
+            raise RemoteCallFailed(self.name, answer["error"])
         if not answer:
             raise Unsuitable(self.lost)
         return answer["result"]
@@ -238,7 +238,7 @@ def _command(ssh: Ssh) -> str:
     return f'{shlex.join(["sudo", "-n", *words] if ssh.sudo else words)} "$SSH_CONNECTION"'
 
 
-def _options(login: Login, ssh: Ssh) -> dict[str, Any]:
+def _options(login: SshLogin, ssh: Ssh) -> dict[str, Any]:
     """What is not here comes from ~/.ssh/config. Raises ValueError."""
     given = {"username": login.user or ssh.user, "port": login.port or ssh.port}
     options: dict[str, Any] = {name: value for name, value in given.items() if value}
@@ -258,7 +258,7 @@ def _options(login: Login, ssh: Ssh) -> dict[str, Any]:
     return options
 
 
-def _why(error: Exception, login: Login, ssh: Ssh) -> str:
+def _why(error: Exception, login: SshLogin, ssh: Ssh) -> str:
     if isinstance(error, asyncssh.HostKeyNotVerifiable):
         return (
             f"its host key is not the one in {ssh.known_hosts or '~/.ssh/known_hosts'}, or none is "

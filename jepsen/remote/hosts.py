@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from jepsen.clients.client import Unsuitable
 from jepsen.hosts.process_tree import State
-from jepsen.remote.connection import Connection, Refused
+from jepsen.remote.connection import MachineConnection, RemoteCallFailed
 from jepsen.remote.files import Files
 from jepsen.remote.node.agent import PART_BYTES, unpacked
 
@@ -25,7 +25,7 @@ class RemoteHost:
     is_local = False
 
     def __init__(
-        self, connection: Connection, node: int, directory: Path, others: Collection[str]
+        self, connection: MachineConnection, node: int, directory: Path, others: Collection[str]
     ) -> None:
         """`others`: names in the directory that belong to other nodes."""
         self.connection = connection
@@ -92,13 +92,13 @@ class RemoteHost:
             self.look()
             for path, size in self.connection.call("sizes", self._patterns).items():
                 name = f"{self._node}-{path.strip('/').replace('/', '-')}"
-                with suppress(Refused), (self._directory / name).open("wb") as file:
+                with suppress(RemoteCallFailed), (self._directory / name).open("wb") as file:
                     for position in range(0, size, PART_BYTES):
                         file.write(unpacked(self.connection.call("read", path, position)))
 
 
 class RemoteProcess:
-    """A `Process` there. Methods raise Unsuitable if the machine is lost."""
+    """A `NodeProcess` there. Methods raise Unsuitable if the machine is lost."""
 
     def __init__(self, host: RemoteHost, pid: int) -> None:
         self._host, self.pid = host, pid

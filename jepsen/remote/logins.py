@@ -16,7 +16,7 @@ _LOGIN: Final = re.compile(
 )
 
 
-class Login(NamedTuple):
+class SshLogin(NamedTuple):
     """A machine. What is None comes from `Ssh`, or else from the configuration of `ssh`."""
 
     host: str
@@ -30,7 +30,7 @@ class Login(NamedTuple):
 class Ssh(NamedTuple):
     """The machines of nodes 1, 2..., and the options for all of them."""
 
-    logins: Sequence[Login]
+    logins: Sequence[SshLogin]
     user: str | None = None
     port: int | None = None
     key: Path | None = None
@@ -69,7 +69,7 @@ class Ssh(NamedTuple):
         return words + [f"--{name}" for name, is_set in flags.items() if is_set]
 
 
-def parse(text: str) -> Login:
+def parse(text: str) -> SshLogin:
     """Raises ValueError."""
     match = _LOGIN.fullmatch(text.strip())
     port = int(match["port"]) if match and match["port"] else None
@@ -78,10 +78,10 @@ def parse(text: str) -> Login:
             f"{text[:80]!r} is not a machine: write [USER@]HOST[:PORT], with a name or an IPv4 "
             "address"
         )
-    return Login(match["host"], match["user"], port)
+    return SshLogin(match["host"], match["user"], port)
 
 
-def read(path: Path) -> list[Login]:
+def read(path: Path) -> list[SshLogin]:
     """A file with one machine on each line, and comments after `#`. Raises InvalidFile."""
     found = []
     for number, line in enumerate(read_text(path, SETTINGS).split("\n"), start=1):

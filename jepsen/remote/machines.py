@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from jepsen.clients.client import Unsuitable
 from jepsen.links.links import CLIENT, EFFECTS, Effect, Link, Links
 from jepsen.links.relay import PassThrough, Relay
-from jepsen.remote.connection import Connection, Refused
+from jepsen.remote.connection import MachineConnection, RemoteCallFailed
 from jepsen.remote.hosts import RemoteHost
 from jepsen.remote.logins import Ssh
 from jepsen.remote.node import probes
@@ -36,7 +36,7 @@ class Machines(Links):
     kind = "ssh"
     is_local = False
 
-    def __init__(self, ssh: Ssh, connections: Mapping[int, Connection]) -> None:
+    def __init__(self, ssh: Ssh, connections: Mapping[int, MachineConnection]) -> None:
         super().__init__()
         self._lacks = dict(LACKS)
         self._ssh, self._connections = ssh, connections
@@ -73,7 +73,7 @@ class Machines(Links):
         there = self._addresses[to], self._probes[to]
         try:
             self._sources[link] = self._connections[one].call("source", *there, CONNECT_S)
-        except Refused as error:
+        except RemoteCallFailed as error:
             where = f"port {there[1]} of {there[0]}"
             raise Unsuitable(f"{error}, when it connects to {where}. {OPEN_PORTS}") from error
 
@@ -89,7 +89,7 @@ class Machines(Links):
         ports = [each.facts["ssh_port"] for each in self._connections.values()]
         try:
             connection.call("prepare_firewall", links | {TO_CLIENTS: links[FROM_CLIENTS]}, ports)
-        except Refused as error:
+        except RemoteCallFailed as error:
             raise Unsuitable(f"{error}, {NO_CUTS}") from error
         self._active[node] = []
 
@@ -172,10 +172,12 @@ def _for_each(keys: Iterable[K], work: Callable[[K], object]) -> None:
 @contextmanager
 def open_machines(ssh: Ssh, effects: Collection[Effect] = ()) -> Iterator[Machines]:
     """Use the machines for a block. Raises Unsuitable."""
-    connections = {node: Connection(login, ssh) for node, login in enumerate(ssh.logins, start=1)}
+    connections = {
+        node: MachineConnection(login, ssh) for node, login in enumerate(ssh.logins, start=1)
+    }
     try:
         machines = Machines(ssh, connections)
         machines.open(effects)
         yield machines
     finally:
-        _for_each(connections.values(), Connection.close)
+        _for_each(connections.values(), MachineConnection.close)

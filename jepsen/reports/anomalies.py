@@ -10,7 +10,7 @@ from jepsen.histories.operation import NEMESIS
 from jepsen.reports import cycles, moments
 from jepsen.reports.glossary import MEANINGS, explained
 from jepsen.reports.markup import brief, element
-from jepsen.reports.moments import Line, Moment
+from jepsen.reports.moments import HistoryLine, HistoryMoment
 
 LINE_MAX: Final = 1000
 LINES_MAX: Final = 60
@@ -43,14 +43,14 @@ def told(anomalies: Anomalies, examples_max: int = OPEN) -> Iterator[str]:
             yield from (f"    {line}" for line in others)
 
 
-def mentioned(anomalies: Anomalies) -> list[Moment]:
+def mentioned(anomalies: Anomalies) -> list[HistoryMoment]:
     """The moments of all examples that a report shows."""
     shown = (example for examples in anomalies.values() for example in examples[:SHOWN])
     return [moment for example in shown for moment in moments.of(example)]
 
 
 def section(
-    anomalies: Anomalies, counts: Mapping[str, int], lines: Mapping[Moment, Line]
+    anomalies: Anomalies, counts: Mapping[str, int], lines: Mapping[HistoryMoment, HistoryLine]
 ) -> Iterator[Element]:
     """The part of the report, with links to the `lines` in the timeline."""
     if anomalies:
@@ -67,7 +67,7 @@ def section(
             yield element("details", element("summary", f"{len(shown) - OPEN} more"), *shown[OPEN:])
 
 
-def _example(example: Any, lines: Mapping[Moment, Line]) -> Element:
+def _example(example: Any, lines: Mapping[HistoryMoment, HistoryLine]) -> Element:
     is_drawn = isinstance(example, Mapping) and "transactions" in example
     drawn = [cycles.draw(example)] if is_drawn else []
     told_ = element("div", *drawn, element("pre", "\n".join(sentences(example))), class_="beside")
@@ -76,7 +76,7 @@ def _example(example: Any, lines: Mapping[Moment, Line]) -> Element:
     return element("div", *where, told_, class_="example")
 
 
-def _link(line: Line) -> Element:
+def _link(line: HistoryLine) -> Element:
     who = "the nemesis" if line.op.process == NEMESIS else f"process {line.op.process}"
     return element(
         "a", f"{who} at {moments.seconds(line.op.time)} s", href=f"#line-{line.position}"

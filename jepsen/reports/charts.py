@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from xml.etree.ElementTree import Element
 
 from jepsen.faults.words import described
-from jepsen.reports.fault_windows import Window
+from jepsen.reports.fault_windows import FaultWindow
 from jepsen.reports.markup import brief, element
 
 WIDTH: Final = 1100
@@ -73,7 +73,7 @@ def line(x1: float, y1: float, x2: float, y2: float, colour: str = GRID) -> Elem
 class TimeChart:
     """A chart over `last` nanoseconds, with a row for each kind of fault at the top."""
 
-    def __init__(self, windows: Sequence[Window], last: int, height: int) -> None:
+    def __init__(self, windows: Sequence[FaultWindow], last: int, height: int) -> None:
         self.across = Scale(0, last, LEFT, RIGHT)
         self._windows = windows
         self._kinds = list(dict.fromkeys(window.fault for window in windows))

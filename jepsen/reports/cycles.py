@@ -8,7 +8,7 @@ from typing import Any, Final
 from xml.etree.ElementTree import Element
 
 from jepsen.checkers.transactions.dependencies import PROCESS, REALTIME, RW, WR, WW
-from jepsen.checkers.transactions.differences import Part, parts
+from jepsen.checkers.transactions.differences import TransactionText, parts
 from jepsen.reports.markup import brief, element, elided
 
 COLOURS: Final = {
@@ -46,7 +46,9 @@ def draw(example: Mapping[str, Any]) -> Element:
     return element("svg", *marks, width=WIDTH, height=y - gap + 2)
 
 
-def _box(name: str, txn: Mapping[str, Any], lines: list[Part], y: int, height: int) -> Element:
+def _box(
+    name: str, txn: Mapping[str, Any], lines: list[TransactionText], y: int, height: int
+) -> Element:
     title = f"{name}, process {txn['process']}, {txn['type']}"
     frame = {"width": WIDTH - SIDE - 2, "height": height, "rx": 5}
     return element(
@@ -60,7 +62,7 @@ def _box(name: str, txn: Mapping[str, Any], lines: list[Part], y: int, height: i
     )
 
 
-def _fitted(part: Part) -> list[Element | str]:
+def _fitted(part: TransactionText) -> list[Element | str]:
     """Shorten a line, but not at its mark."""
     if not part.marked:
         return [elided(part.before, LETTERS)]

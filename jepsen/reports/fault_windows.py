@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from jepsen.histories.operation import HEAL, NEMESIS, RUN, Op
 
 
-class Window(NamedTuple):
+class FaultWindow(NamedTuple):
     """The time from the beginning of a fault until it was healed, in nanoseconds."""
 
     fault: str
@@ -18,9 +18,9 @@ class Window(NamedTuple):
     ended: int
 
 
-def windows(history: Iterable[Op]) -> list[Window]:
+def windows(history: Iterable[Op]) -> list[FaultWindow]:
     """The windows by their beginnings. Faults without a heal last until the end of the history."""
-    found: list[Window] = []
+    found: list[FaultWindow] = []
     open_: list[tuple[str, Any, int]] = []
     begun: dict[str, int] = {}
     """The current operations of the nemesis."""
@@ -36,9 +36,9 @@ def windows(history: Iterable[Op]) -> list[Window]:
         if op.f != HEAL:
             open_.append((op.f, op.value, since))
         else:
-            found += (Window(*fault, op.time) for fault in open_)
+            found += (FaultWindow(*fault, op.time) for fault in open_)
             open_.clear()
     begun.pop(HEAL, None)
     open_ += ((fault, None, since) for fault, since in begun.items())
-    found += (Window(*fault, last) for fault in open_)
+    found += (FaultWindow(*fault, last) for fault in open_)
     return sorted(found, key=lambda window: window.begun)

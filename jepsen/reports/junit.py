@@ -21,7 +21,7 @@ TABLES: Final = ("availability", "effects")
 
 
 @dataclass(slots=True)
-class Result:
+class JunitResult:
     """A run, or a checked file."""
 
     system: str
@@ -32,7 +32,7 @@ class Result:
     """Or why there is none."""
 
 
-def document(results: Iterable[Result]) -> bytes:
+def document(results: Iterable[JunitResult]) -> bytes:
     """The content of the file."""
     root = _element("testsuites", *map(_suite, results), name="quorate jepsen")
     _count(root)
@@ -60,7 +60,7 @@ def _count(parent: Element) -> None:
         parent.set(name, str(len(list(parent.iter(tag)))))
 
 
-def _suite(result: Result) -> Element:
+def _suite(result: JunitResult) -> Element:
     name, time = f"{result.system} {result.workload}", f"{result.seconds:.3f}"
     properties = (
         _element("property", name=key, value=value)

@@ -8,9 +8,9 @@ from xml.etree.ElementTree import Element
 
 from jepsen.faults.words import described
 from jepsen.histories.operation import Op, spans
-from jepsen.reports.fault_windows import Window
+from jepsen.reports.fault_windows import FaultWindow
 from jepsen.reports.markup import brief, element, table
-from jepsen.reports.moments import Line, seconds
+from jepsen.reports.moments import HistoryLine, seconds
 
 SHOWN: Final = 10
 TITLES: Final = (
@@ -26,19 +26,19 @@ class LostWrite(NamedTuple):
     """The lines of a `verdict.Loss`."""
 
     invoke: Op
-    end: Line
-    read: Line | None
+    end: HistoryLine
+    read: HistoryLine | None
 
 
 def located(history: Iterable[Op], losses: Sequence[Sequence[Any]]) -> list[LostWrite]:
     """The operations of a verdict's `losses`, in the order of their acknowledgements."""
     pairs = [(tuple(write), read and tuple(read)) for write, read in losses]
     wanted = {mention for pair in pairs for mention in pair}
-    found: dict[Any, tuple[Line, Line]] = {}
+    found: dict[Any, tuple[HistoryLine, HistoryLine]] = {}
     for _, begun, ended, invoke, end in spans(history if pairs else ()):
         for op in (invoke, end) if end is not None else ():
             if end is not None and (mention := (op.process, op.f, op.time)) in wanted:
-                found[mention] = Line(begun, invoke), Line(int(ended), end)
+                found[mention] = HistoryLine(begun, invoke), HistoryLine(int(ended), end)
     lost = {
         found[write][1].position: LostWrite(
             found[write][0].op, found[write][1], found[read][0] if read in found else None
@@ -55,7 +55,7 @@ def positions(lost: Sequence[LostWrite]) -> set[int]:
 
 
 def section(
-    lost: Sequence[LostWrite], windows: Sequence[Window], results: Mapping[str, Any]
+    lost: Sequence[LostWrite], windows: Sequence[FaultWindow], results: Mapping[str, Any]
 ) -> Iterator[Element]:
     """The table of the first lost writes."""
     if not lost:
@@ -70,7 +70,7 @@ def section(
 
 
 def _cells(
-    lost: LostWrite, windows: Sequence[Window], nodes: Mapping[Any, int]
+    lost: LostWrite, windows: Sequence[FaultWindow], nodes: Mapping[Any, int]
 ) -> list[Element | str]:
     end, read = lost.end.op, lost.read
     value = lost.invoke.value if end.value is None else end.value
@@ -85,11 +85,11 @@ def _cells(
     ]
 
 
-def _link(text: str, line: Line) -> Element:
+def _link(text: str, line: HistoryLine) -> Element:
     return element("a", text, href=f"#line-{line.position}")
 
 
-def _faults(lost: LostWrite, windows: Sequence[Window]) -> str:
+def _faults(lost: LostWrite, windows: Sequence[FaultWindow]) -> str:
     """A kill or a power loss takes writes that were acknowledged before it."""
     begun, ended = lost.invoke.time, lost.end.op.time
     if active := [each for each in windows if each.begun <= ended and begun <= each.ended]:

@@ -17,14 +17,14 @@ MOMENTS_MAX: Final = 6
 _MENTION: Final = re.compile(r"\bprocess ([^\s,')]+)| at (-?\d+\.\d{6}) s\b")
 
 
-class Moment(NamedTuple):
+class HistoryMoment(NamedTuple):
     """A time as `seconds` gives it, and a process if one is named."""
 
     time: str
     process: str | None = None
 
 
-class Line(NamedTuple):
+class HistoryLine(NamedTuple):
     """An operation, and its place in the history."""
 
     position: int
@@ -36,32 +36,34 @@ def seconds(nanoseconds: int) -> str:
     return f"{nanoseconds / 1e9:.6f}"
 
 
-def of(example: Any) -> list[Moment]:
+def of(example: Any) -> list[HistoryMoment]:
     """The moments in an example."""
     found = []
     if isinstance(example, Mapping):
         for txn in example.get("transactions", {}).values():
-            found.append(Moment(seconds(txn["began"]), str(txn["process"])))
+            found.append(HistoryMoment(seconds(txn["began"]), str(txn["process"])))
     elif isinstance(example, str):
         process = None
         for name, time in _MENTION.findall(example):
             if time:
-                found.append(Moment(time, process))
+                found.append(HistoryMoment(time, process))
             process = name or None
     return list(dict.fromkeys(found))[:MOMENTS_MAX]
 
 
-def located(history: Iterable[Op], moments: Iterable[Moment]) -> dict[Moment, Line]:
+def located(
+    history: Iterable[Op], moments: Iterable[HistoryMoment]
+) -> dict[HistoryMoment, HistoryLine]:
     """The line of each moment. Of several at one time, the named process's invocation is best."""
-    wanted: dict[str, list[Moment]] = {}
+    wanted: dict[str, list[HistoryMoment]] = {}
     for moment in moments:
         wanted.setdefault(moment.time, []).append(moment)
     near = {round(float(time) * 1e6) - earlier for time in wanted for earlier in (0, 1)}
-    best: dict[Moment, tuple[tuple[bool, bool], Line]] = {}
+    best: dict[HistoryMoment, tuple[tuple[bool, bool], HistoryLine]] = {}
     for position, op in enumerate(history if wanted else ()):
         if op.time // 1000 in near and (op.process, op.f) != (NEMESIS, RUN):
             for moment in wanted.get(seconds(op.time), ()):
                 fit = str(op.process) == (moment.process or NEMESIS), op.type == INVOKE
                 if moment not in best or fit > best[moment][0]:
-                    best[moment] = fit, Line(position, op)
+                    best[moment] = fit, HistoryLine(position, op)
     return {moment: line for moment, (_, line) in best.items()}

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 from xml.etree.ElementTree import Element
 
-from jepsen.checkers.logs import Log, VersionOrders
+from jepsen.checkers.logs import ObservedLog, VersionOrders
 from jepsen.histories.operation import Op
 from jepsen.reports.charts import Scale, dots, line, ticks
 from jepsen.reports.markup import brief, element
@@ -36,7 +36,7 @@ def draw(history: Iterable[Op]) -> list[Element]:
     return [_panel(*each) for each in found[:LOGS_MAX]]
 
 
-def points(log: Log, acknowledged: set[int]) -> Points:
+def points(log: ObservedLog, acknowledged: set[int]) -> Points:
     """The points of a log. Values that were never sent have no position, and are omitted."""
     sent = {
         value: position
@@ -53,7 +53,7 @@ def points(log: Log, acknowledged: set[int]) -> Points:
     return found
 
 
-def _panel(log: Log, found: Points) -> Element:
+def _panel(log: ObservedLog, found: Points) -> Element:
     across = Scale(0, max(len(log.writer) - 1, 1), LEFT, WIDTH - 8)
     last = max((offset for offset, _ in log.order), default=1)
     up = Scale(0, max(last, 1), HEIGHT - 22, 22)

@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 
 from jepsen.histories.operation import FAIL, INFO, OK, Op, ended
 from jepsen.reports.charts import Scale, TimeChart, crosses, dots, outline, ticks
-from jepsen.reports.fault_windows import Window
+from jepsen.reports.fault_windows import FaultWindow
 from jepsen.reports.markup import brief, table
 from jepsen.reports.outcomes import COLOURS
 
@@ -27,7 +27,7 @@ LEAST_NS: Final = 1000
 ROWS_MAX: Final = 20
 
 
-class Times(NamedTuple):
+class OperationTimes(NamedTuple):
     """Times of operations in nanoseconds, in arrays with eight bytes per value."""
 
     begun: array[int]
@@ -38,12 +38,15 @@ class Performance:
     """The times of all operations in a history, by name and outcome."""
 
     def __init__(
-        self, history: Iterable[Op], windows: Sequence[Window], lost: Sequence[tuple[int, int]] = ()
+        self,
+        history: Iterable[Op],
+        windows: Sequence[FaultWindow],
+        lost: Sequence[tuple[int, int]] = (),
     ) -> None:
         """`lost` has the times of the invocation and the acknowledgement of lost writes."""
         self._windows, self._lost = windows, lost
-        self._times: defaultdict[tuple[str, str], Times] = defaultdict(
-            lambda: Times(array("q"), array("q"))
+        self._times: defaultdict[tuple[str, str], OperationTimes] = defaultdict(
+            lambda: OperationTimes(array("q"), array("q"))
         )
         self._last = 1
         for _, (invoke, end) in ended(history):

@@ -13,9 +13,9 @@ from jepsen.faults.words import described
 from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import INVOKE, NEMESIS, Op
 from jepsen.reports import anomalies, losses, moments, offsets, timeline
-from jepsen.reports.fault_windows import Window, windows
+from jepsen.reports.fault_windows import FaultWindow, windows
 from jepsen.reports.markup import brief, element, page, table
-from jepsen.reports.moments import Line, Moment
+from jepsen.reports.moments import HistoryLine, HistoryMoment
 from jepsen.reports.outcomes import COLOURS, availability, badge, legend
 from jepsen.reports.performance import LINE, LOST, Performance
 from jepsen.workloads import odd_values
@@ -143,7 +143,7 @@ def _figure(value: Any) -> str:
 
 
 def _performance(
-    history: Iterable[Op], faults: Sequence[Window], lost: Sequence[losses.LostWrite]
+    history: Iterable[Op], faults: Sequence[FaultWindow], lost: Sequence[losses.LostWrite]
 ) -> Iterator[Element]:
     times = [(each.invoke.time, each.end.op.time) for each in lost]
     performance = Performance(history, faults, times)
@@ -170,7 +170,7 @@ def _offsets(history: Iterable[Op]) -> Iterator[Element]:
 def _timeline(
     history: Iterable[Op],
     found: anomalies.Anomalies,
-    lines: Mapping[Moment, Line],
+    lines: Mapping[HistoryMoment, HistoryLine],
     linked: set[int],
 ) -> Iterator[Element]:
     yield element("h2", "Timeline")
@@ -183,18 +183,18 @@ def _timeline(
             for excerpt in filter(None, timeline.excerpts(of_key, around, 0)):
                 yield from _excerpt(excerpt, positions, f"key {match[1]}, ")
     positions = linked | {line.position for line in lines.values()}
-    numbered = starmap(Line, enumerate(history))
+    numbered = starmap(HistoryLine, enumerate(history))
     for excerpt in filter(None, timeline.excerpts(numbered, positions, timeline.FIRST)):
         yield from _excerpt(excerpt, positions, "")
 
 
-def _excerpt(lines: list[Line], at_fault: set[int], of: str) -> Iterator[Element]:
+def _excerpt(lines: list[HistoryLine], at_fault: set[int], of: str) -> Iterator[Element]:
     first, last = (moments.seconds(line.op.time) for line in (lines[0], lines[-1]))
     yield element("h3", f"{of}{first} s to {last} s")
     yield element("div", timeline.draw(lines, at_fault, targets=not of), class_="scroll")
 
 
-def _of_key(history: Iterable[Op], key: str) -> list[Line]:
+def _of_key(history: Iterable[Op], key: str) -> list[HistoryLine]:
     """The operations on one key, and the faults."""
     keys: dict[int | str, str] = {}
     found = []
@@ -202,5 +202,5 @@ def _of_key(history: Iterable[Op], key: str) -> list[Line]:
         if op.type == INVOKE and op.process != NEMESIS:
             keys[op.process] = str(op.value[0])
         if keys.get(op.process, key) == key:
-            found.append(Line(position, op))
+            found.append(HistoryLine(position, op))
     return found

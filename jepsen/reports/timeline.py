@@ -11,7 +11,7 @@ from xml.etree.ElementTree import Element
 from jepsen.histories.operation import INVOKE, NEMESIS, OK, Op
 from jepsen.reports.charts import LETTER, line
 from jepsen.reports.markup import brief, element, elided
-from jepsen.reports.moments import Line, seconds
+from jepsen.reports.moments import HistoryLine, seconds
 from jepsen.reports.outcomes import COLOURS
 
 FIRST: Final = 400
@@ -29,7 +29,9 @@ UNSEEN: Final = "#8c959f"
 """For operations that complete after the excerpt."""
 
 
-def excerpts(history: Iterable[Line], around: Iterable[int], first: int) -> Iterator[list[Line]]:
+def excerpts(
+    history: Iterable[HistoryLine], around: Iterable[int], first: int
+) -> Iterator[list[HistoryLine]]:
     """The first lines, and those around some positions."""
     lines, position = iter(history), 0
     for start, end in _joined([(0, first), *((at - AROUND, at + AROUND) for at in around)]):
@@ -48,7 +50,9 @@ def _joined(spans: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:
     return joined
 
 
-def draw(excerpt: Sequence[Line], at_fault: Collection[int], *, targets: bool = True) -> Element:
+def draw(
+    excerpt: Sequence[HistoryLine], at_fault: Collection[int], *, targets: bool = True
+) -> Element:
     """Draw an excerpt. Operations that began earlier or complete later reach its edge.
 
     Operations with a line at the places `at_fault` have a red frame. With `targets`, links can lead

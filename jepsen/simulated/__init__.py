@@ -18,8 +18,8 @@ from typing import Final
 
 from jepsen import workloads
 from jepsen.simulated.context import CLIENT_POOLS
-from jepsen.simulated.plan import Plan, default_workloads
-from jepsen.simulated.runner import Outcome, run_seed, simulate
+from jepsen.simulated.plan import SimulationPlan, default_workloads
+from jepsen.simulated.runner import RunOutcome, run_seed, simulate
 from jepsen.simulated.scenarios import SCENARIOS
 
 WORKLOADS: Final = [
@@ -27,4 +27,12 @@ WORKLOADS: Final = [
 ]
 """Workloads whose clients can run on virtual time."""
 
-__all__ = ["SCENARIOS", "WORKLOADS", "Outcome", "Plan", "run_seed", "simulate", "default_workloads"]
+__all__ = [
+    "SCENARIOS",
+    "WORKLOADS",
+    "RunOutcome",
+    "SimulationPlan",
+    "default_workloads",
+    "run_seed",
+    "simulate",
+]

@@ -11,8 +11,8 @@ from typing import Any, Final
 from jepsen.histories.operation import INVOKE, OK
 from jepsen.simulated.client import PARTITIONS, TOPIC, raise_refusal
 from jepsen.simulated.context import SimulatedContext
-from jepsen.workloads.copy import Copy
-from jepsen.workloads.queue import Queue
+from jepsen.workloads.copy import CopyWorkload
+from jepsen.workloads.queue import QueueWorkload
 from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.testing.client import SimClient
@@ -31,7 +31,9 @@ async def rest(context: SimulatedContext, random: Random) -> None:
 
 async def trim(context: SimulatedContext, random: Random) -> None:
     """Delete all records repeatedly during faults, unless the workload copies them."""
-    if not isinstance(context.workload, Queue) or isinstance(context.workload, Copy):
+    if not isinstance(context.workload, QueueWorkload) or isinstance(
+        context.workload, CopyWorkload
+    ):
         return
     client = context.cluster.client()
     while not context.healed:

@@ -12,7 +12,7 @@ from partitions.client import ClientError
 from partitions.records import Record, build_batch
 from partitions.testing.client import ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster
-from partitions.testing.consumer import Consumer
+from partitions.testing.consumer import SimConsumer
 from partitions.testing.timestamps import Timestamps
 
 TOPIC: Final = "words"
@@ -55,7 +55,7 @@ class QueueClient:
         if former is None:
             self._reader = cluster.client()
             self._reader.patience_us, self._reader.fetch_wait_ms = POLL_US, WAIT_MS
-            self._consumer = Consumer(self._reader, TOPIC, PARTITIONS)
+            self._consumer = SimConsumer(self._reader, TOPIC, PARTITIONS)
         else:
             self._reader, self._consumer = former._reader, former._consumer
         self._padding_bytes_max = padding_bytes_max

@@ -9,7 +9,7 @@ from typing import Final
 from jepsen.clients.delays import DELAY_TOPIC, TARGET, create_topics
 from jepsen.simulated.background_tasks import try_move
 from jepsen.simulated.context import SimulatedContext
-from jepsen.simulated.schedule import Step
+from jepsen.simulated.schedule import ScheduledFault
 from jepsen.workloads.delay import KEYS
 
 SETTINGS: Final = {
@@ -25,7 +25,7 @@ LOST_DISK: Final = "lost-disk"
 REPLICAS: Final = 3
 
 
-def steps(random: Random) -> Iterator[Step]:
+def steps(random: Random) -> Iterator[ScheduledFault]:
     """Leaders are deposed while clocks are wrong. A clock that drifts jumps back at the heal.
 
     Long jumps are rarer: after one, few records of a delay topic wait for their usual time.
@@ -33,11 +33,13 @@ def steps(random: Random) -> Iterator[Step]:
     for at_s in (0.3, 1.3, 2.3, 3.3):
         whom = random.choice(("room", "room", "target", "target", "transactions"))
         fault = f"{random.choice(FAULTS)} {whom}"
-        yield Step(at_s + random.uniform(0, 0.7), fault, random.uniform(0.2, 1.5))
+        yield ScheduledFault(at_s + random.uniform(0, 0.7), fault, random.uniform(0.2, 1.5))
     for at_s, how in (0.5, "drift"), (2.5, random.choice(("drift", "jump"))):
-        yield Step(at_s + random.uniform(0, 1.5), f"clock:{how} room", random.uniform(0.3, 1))
+        yield ScheduledFault(
+            at_s + random.uniform(0, 1.5), f"clock:{how} room", random.uniform(0.3, 1)
+        )
     if random.random() < 0.25:
-        yield Step(random.uniform(1, 3), f"{LOST_DISK} target", 1)
+        yield ScheduledFault(random.uniform(1, 3), f"{LOST_DISK} target", 1)
 
 
 async def prepare(context: SimulatedContext) -> None:

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from jepsen.simulated import mistakes, operator, starts, tiering
 from jepsen.simulated.faults import FAULTS
-from jepsen.simulated.schedule import Step
+from jepsen.simulated.schedule import ScheduledFault
 from metadata.cluster import feature_levels as levels
 
 NAME: Final = "swarm"
@@ -117,7 +117,7 @@ class Draw(NamedTuple):
     queue_feature: str = ""
     """That of the topic of the workload `share`."""
     activities: tuple[str, ...] = ()
-    steps: tuple[Step, ...] = ()
+    steps: tuple[ScheduledFault, ...] = ()
     lone_faults: tuple[str, ...] = ()
     brokers: int = 3
     level: int = levels.LEVEL_MAX
@@ -156,7 +156,9 @@ def draw(seed: int) -> Draw:
     if "operators" in activities and "rot" not in names and random.random() < 0.4:
         loss = random.choice(mistakes.LOSSES)
         node = brokers if loss == mistakes.COPY else random.randint(1, brokers)
-        steps.append(Step(random.uniform(0.3, STORM_S), f"{loss} {node}", random.uniform(0.7, 1.5)))
+        steps.append(
+            ScheduledFault(random.uniform(0.3, STORM_S), f"{loss} {node}", random.uniform(0.7, 1.5))
+        )
     needs = {name: feature.level for name, feature in FEATURES.items()}
     queue_feature = random.choice(("compaction", "tiering", "rolling"))
     apart = Random(f"{NAME}/{seed}/histories")
@@ -190,7 +192,7 @@ def _compatible(names: Iterable[str], random: Random) -> tuple[str, ...]:
     return tuple(sorted(kept))
 
 
-def _storm(random: Random, brokers: int, level: int) -> Iterator[Step]:
+def _storm(random: Random, brokers: int, level: int) -> Iterator[ScheduledFault]:
     """A few kinds of faults, each of them perhaps several times."""
     kinds = random.sample([name for name in STORM_FAULTS if name != "bucket"], random.randint(1, 3))
     # These are drawn more often, because no other scenario has them.
@@ -204,4 +206,4 @@ def _storm(random: Random, brokers: int, level: int) -> Iterator[Step]:
         has_one = kind in FAULTS and "one" in FAULTS[kind].variants
         variant = ":one" if has_one and random.random() < 0.6 else ""
         fault = f"{kind}{variant} {random.choice(targets)}"
-        yield Step(random.uniform(0.3, STORM_S), fault, random.uniform(0.1, 1.5))
+        yield ScheduledFault(random.uniform(0.3, STORM_S), fault, random.uniform(0.1, 1.5))

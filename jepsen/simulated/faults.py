@@ -14,7 +14,7 @@ from jepsen.faults import processes
 from jepsen.faults.evidence import Evidence, of_kill, on_nodes, states
 from jepsen.faults.schedule import Fault
 from jepsen.simulated.client import PARTITIONS, TOPIC
-from jepsen.simulated.system import Brokers
+from jepsen.simulated.system import FaultedBrokers
 from jepsen.simulated.tiering import BucketFault
 from partitions.testing.broker import SimBroker
 from partitions.testing.copies import Violation
@@ -37,7 +37,7 @@ LIVE_ONLY: Final = (
 )
 
 
-class Pause(processes.Pause):
+class Pause(processes.PauseFault):
     """A virtual pause ends by itself, so its effect is seen at its beginning."""
 
     def inject(self, system: Any, nodes: list[int]) -> None:
@@ -48,11 +48,11 @@ class Pause(processes.Pause):
         """See above."""
 
 
-class PauseKill(Pause, processes.PauseKill):
+class PauseKill(Pause, processes.PauseKillFault):
     """The same, with a kill at the end."""
 
 
-class Restart(processes.Restart):
+class Restart(processes.RestartFault):
     """A virtual shutdown takes its time after `begin`."""
 
     def begin(self, system: Any) -> int:
@@ -91,7 +91,7 @@ class BrokerFault(processes.NodeFault):
         for broker, starts in self._affected:
             self.release(broker, starts)
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         """Start the fault on one broker."""
         raise NotImplementedError
 
@@ -104,7 +104,7 @@ class Power(BrokerFault):
 
     met = "lost power while running"
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         incarnation = broker.disk.incarnation
         system.cut_power(broker.node)
         if broker.disk.incarnation > incarnation and not broker.running:
@@ -124,7 +124,7 @@ class DiskError(BrokerFault):
     def has_met(self, broker: SimBroker) -> bool:
         return "sync" in broker.disk.faults.raised[self._earlier[broker.node] :]
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         system.hold(broker.node).disk.fail_sync(self.random.randint(1, SYNCS_MAX))
 
     def release(self, broker: SimBroker, starts: int) -> None:
@@ -147,7 +147,7 @@ class DiskFull(BrokerFault):
             broker.running and broker.broker.manager.disk_nearly_full
         )
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         disk = system.hold(broker.node).disk
         disk.capacity_bytes = disk.root.used_bytes() + self.random.randrange(FREE_BYTES_MAX)
 
@@ -160,7 +160,7 @@ class DiskSlow(BrokerFault):
 
     met = "met a slow sync"
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         def latency(random: Random, background: bool) -> int:
             self._met.add(broker.node)
             return 20_000 + int(random.random() * 180_000)
@@ -179,7 +179,7 @@ class DiskHang(BrokerFault):
     def has_met(self, broker: SimBroker) -> bool:
         return broker.running and broker.broker.engine.sync_waiting_us > 0
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         if broker.running:
             broker.hang_disk()
 
@@ -198,7 +198,7 @@ class DiskCold(BrokerFault):
     changes_s = 0.05
     met = "waited for a read"
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         broker.disk.keeps_pages = self.random.random() < 0.5
         broker.disk.tells_pages = self.random.random() < 0.5
         most_us = self.random.choice((500, 5_000, 30_000))
@@ -235,7 +235,7 @@ class ClockRate(BrokerFault):
         self._ahead_us: dict[int, tuple[VirtualProcess, int]] = {}
         super().inject(system, nodes)
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         _set_rate(broker, self.random.choice((-RATE_PPM, RATE_PPM)))
         if (process := broker.process) is not None:
             self._ahead_us[broker.node] = process, process.now_us() - self._reactor.now_us()
@@ -269,7 +269,7 @@ class Transfer(BrokerFault):
         leaders = [self._cluster.leader(TOPIC, partition) for partition in range(PARTITIONS)]
         return [*leaders, self._cluster.controller()]
 
-    def hit(self, system: Brokers, broker: SimBroker) -> None:
+    def hit(self, system: FaultedBrokers, broker: SimBroker) -> None:
         if broker.running:
             broker.broker.draining.want(True)
 

@@ -15,7 +15,7 @@ from typing import Any, ClassVar, Final
 
 from jepsen.faults.evidence import Evidence
 from jepsen.faults.schedule import Fault
-from jepsen.simulated.system import Brokers, try_start
+from jepsen.simulated.system import FaultedBrokers, try_start
 from metadata.cluster.decisions.balance import has_majority
 from partitions.client import ClientError
 from partitions.replicas.directories import partition_directories
@@ -106,7 +106,7 @@ class Mistake(Fault):
     """A procedure on one broker. It may outlast its time in the schedule."""
 
     def begin(self, system: Any) -> list[int]:
-        brokers: Brokers = system
+        brokers: FaultedBrokers = system
         self._cluster, self._until_us = brokers.cluster, brokers.until_us
         self._broker = brokers.cluster.brokers[brokers.nodes[0]]
         self._lasts_us = self._until_us - self._cluster.reactor.now_us()

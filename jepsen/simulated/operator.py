@@ -20,7 +20,13 @@ from jepsen.simulated import mistakes, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import SimulatedContext
 from jepsen.simulated.mistakes import kept_down, until
-from metadata.cluster.decisions.balance import Load, Member, Share, balance, evacuate
+from metadata.cluster.decisions.balance import (
+    BalancedBroker,
+    BalancedQuantity,
+    Load,
+    balance,
+    evacuate,
+)
 from metadata.cluster.image import MetadataImage, Partition
 from metadata.cluster.records import OperationKind
 from metadata.settings.delays import DELAY_TARGET
@@ -130,7 +136,7 @@ async def prepare(context: SimulatedContext) -> None:
         changes[str(BROKERS)] = {DRAIN: "true"}
     await cluster.all_alive()
     if changes:
-        await configs.alter(cluster.client(), configs.ResourceType.BROKER, changes)
+        await configs.alter(cluster.client(), configs.ConfigOwnerType.BROKER, changes)
 
 
 async def administer(context: SimulatedContext, random: Random, count: int = OPERATORS) -> None:
@@ -282,11 +288,17 @@ class _Operators:
         """What `quorate cluster balance` would do, or `broker decommission`."""
         image = self._image
 
-        def share(node: int) -> Share:
+        def share(node: int) -> BalancedQuantity:
             is_fair = node in self._usable and not image.brokers[node].fenced
-            return Share.NOTHING if node == leaving else Share.FAIR if is_fair else Share.PRESENT
+            return (
+                BalancedQuantity.NOTHING
+                if node == leaving
+                else BalancedQuantity.FAIR
+                if is_fair
+                else BalancedQuantity.PRESENT
+            )
 
-        members = [Member(node, str(node), None, share(node)) for node in image.brokers]
+        members = [BalancedBroker(node, str(node), None, share(node)) for node in image.brokers]
         loads = {(at.topic, at.partition): Load(_nodes(p)) for at, p in _partitions(image).items()}
         if not all(node in image.brokers for load in loads.values() for node in load.replicas):
             return {}
@@ -359,7 +371,7 @@ class _Operators:
         changes = {str(self._random.choice(self._usable)): {DRAIN: value}}
         if value is None:
             changes = {str(node): {DRAIN: None} for node in self._usable}
-        await configs.alter(client, configs.ResourceType.BROKER, changes)
+        await configs.alter(client, configs.ConfigOwnerType.BROKER, changes)
         return True
 
     async def _change_voters(self, client: SimClient) -> bool:
@@ -398,7 +410,7 @@ class _Operators:
 
     async def _set(self, client: SimClient, owner: str, values: Mapping[str, str | None]) -> None:
         self._cluster.world.note(client.address, "set", owner, *values.items())
-        await configs.alter(client, configs.ResourceType.BROKER, {owner: values})
+        await configs.alter(client, configs.ConfigOwnerType.BROKER, {owner: values})
 
     async def _set_for_brokers(self, client: SimClient) -> bool:
         owner = self._random.choice(("", "", str(self._random.choice(self._usable))))
@@ -413,7 +425,7 @@ class _Operators:
         if name == TOPIC and may_be_tiered:
             values.pop("segment.bytes", None)  # A run is too short to upload a larger segment.
         self._cluster.world.note(client.address, "set", name, *values.items())
-        await configs.alter(client, configs.ResourceType.TOPIC, {name: values})
+        await configs.alter(client, configs.ConfigOwnerType.TOPIC, {name: values})
         return True
 
     # --- topics
@@ -481,7 +493,7 @@ class _Operators:
         end = await client.list_offsets(IMPORTED, 0)
         base, batch = end + random.choice((0, 5, 2**32)), bytearray(self._batch(700))
         stamp(batch, base, 0)
-        piece = imports.Piece(end, batch, base + 1, random.choice((0, end)))
+        piece = imports.ImportPiece(end, batch, base + 1, random.choice((0, end)))
         return bool(results(await imports.append(client, {partition: piece})))
 
     async def _delay(self, client: SimClient) -> bool:
@@ -498,7 +510,7 @@ class _Operators:
             await client.delete_topic(DELAY_TOPIC)
             return True
         elif random.random() < 0.3:
-            await configs.alter(client, configs.ResourceType.TOPIC, {DELAY_TOPIC: target})
+            await configs.alter(client, configs.ConfigOwnerType.TOPIC, {DELAY_TOPIC: target})
         for _ in range(2):
             await client.produce(DELAY_TOPIC, 0, self._batch(700))
         listed = (await delays.describe(client, DELAY_TOPIC, 0, 1)).records
@@ -520,9 +532,9 @@ class _Operators:
         await self._require("all brokers are registered", self._are_registered)
         own = dict.fromkeys(map(str, cluster.brokers), dict.fromkeys([*BROKER_CHOICES, DRAIN]))
         await self._set(client, "", dict.fromkeys(BROKER_CHOICES))
-        await configs.alter(client, configs.ResourceType.BROKER, own)
+        await configs.alter(client, configs.ConfigOwnerType.BROKER, own)
         any_number = {name: {"min.insync.replicas": None} for name in (TOPIC, *self._own())}
-        await configs.alter(client, configs.ResourceType.TOPIC, any_number)
+        await configs.alter(client, configs.ConfigOwnerType.TOPIC, any_number)
         due_us = cluster.reactor.now_us() + TIDY_US
         client.retry = client.retry._replace(codes=client.retry.codes.difference(GONE))
         while await self._re_replicate_rest(client) or self._moving() or self._is_re_replicating():
@@ -581,7 +593,7 @@ class _Operators:
                 )
         if self._image.topic(DELAY_TOPIC) is not None and (names := self._own()):
             await configs.alter(
-                client, configs.ResourceType.TOPIC, {DELAY_TOPIC: {DELAY_TARGET: names[0]}}
+                client, configs.ConfigOwnerType.TOPIC, {DELAY_TOPIC: {DELAY_TARGET: names[0]}}
             )
             due_us = cluster.reactor.now_us() + TIDY_US
             while (state := await delays.describe(client, DELAY_TOPIC, 0)).overdue:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from jepsen.simulated import draw as swarm
 from jepsen.simulated.scenarios import SCENARIOS, Scenario
-from jepsen.simulated.schedule import Step, rotating
+from jepsen.simulated.schedule import ScheduledFault, rotating
 
 
 def default_workloads(faults: str | tuple[str, ...], seed: int = 0) -> Sequence[str]:
@@ -19,7 +19,7 @@ def default_workloads(faults: str | tuple[str, ...], seed: int = 0) -> Sequence[
     return SCENARIOS[faults].workloads if isinstance(faults, str) else ("queue",)
 
 
-class Plan(NamedTuple):
+class SimulationPlan(NamedTuple):
     """The plan of one run."""
 
     workload: str
@@ -53,11 +53,13 @@ class Plan(NamedTuple):
         """The name of the scenario, or the faults separated by commas."""
         return self.faults if isinstance(self.faults, str) else ",".join(self.faults) or "none"
 
-    def steps(self) -> list[tuple[int, Step]]:
+    def steps(self) -> list[tuple[int, ScheduledFault]]:
         """The scheduled faults with their numbers, in order; `Scenario.cold` comes last."""
         drawn = sorted(self.scenario.steps(self.random("schedule")), key=lambda step: step.at_s)
         if self.scenario.cold and self.seed % 2:
-            drawn.append(Step(0, "disk-cold:all", max(s.at_s + s.lasts_s for s in drawn) + 1))
+            drawn.append(
+                ScheduledFault(0, "disk-cold:all", max(s.at_s + s.lasts_s for s in drawn) + 1)
+            )
         return [each for each in enumerate(drawn) if self.only is None or each[0] in self.only]
 
     @property

@@ -14,7 +14,7 @@ from jepsen.clients.protocol import new_client
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import SimulatedContext
 from partitions import wire
-from partitions.client import Client, ClientError, Coordinator
+from partitions.client import Client, ClientError, CoordinatorDestination
 from partitions.errors import ErrorCode
 from partitions.testing.copies import Violation
 
@@ -79,7 +79,7 @@ class _Member:
         """One attempt, with its own epoch unless another is given."""
         epoch = self.epoch if epoch is None else epoch
         with suppress(ClientError):
-            to, request = Coordinator(self._group), self._request(epoch)
+            to, request = CoordinatorDestination(self._group), self._request(epoch)
             self._heard(epoch, await self._client.send(to, request, version=KINDS[self._kind]))
 
     def _heard(self, epoch: int, response: Heartbeat) -> None:

@@ -20,12 +20,12 @@ from jepsen.simulated.context import CLIENT_POOLS, SimulatedContext
 from jepsen.simulated.faults import FAULTS
 from jepsen.simulated.health import HealthCheck
 from jepsen.simulated.mistakes import COPY, LOSSES, MISTAKES
-from jepsen.simulated.plan import Plan
-from jepsen.simulated.schedule import Step
-from jepsen.simulated.system import Brokers, SimSystem
-from jepsen.workers import Worker
+from jepsen.simulated.plan import SimulationPlan
+from jepsen.simulated.schedule import ScheduledFault
+from jepsen.simulated.system import FaultedBrokers, SimSystem
+from jepsen.workers import ClientWorker
 from jepsen.workloads import WORKLOADS, judging
-from jepsen.workloads.queue import Queue
+from jepsen.workloads.queue import QueueWorkload
 from partitions.testing.cluster import SimCluster
 from partitions.testing.copies import (
     check_copies,
@@ -73,10 +73,10 @@ class Parameters(NamedTuple):
         return cls(padding, segment, random.choice(wires), random.choice((0, 20, 1 << 20, 1 << 20)))
 
 
-class Run:
+class SimulatedRun:
     """The run of one plan."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: SimulationPlan) -> None:
         workload = WORKLOADS[plan.workload]()
         pool, is_tiered = CLIENT_POOLS[workload.client], plan.is_tiered
         settings = {**pool.settings, **plan.scenario.settings}
@@ -140,7 +140,7 @@ class Run:
             await self.tiers.check_objects()
         for each in (context, *context.beside):
             # One reader of a queue is enough, as it needs thousands of round trips.
-            readers = 1 if isinstance(each.workload, Queue) else len(cluster.brokers)
+            readers = 1 if isinstance(each.workload, QueueWorkload) else len(cluster.brokers)
             for reading in [spawn(self._read_all(each, number)) for number in range(readers)]:
                 await reading
         await self._after_reads()
@@ -194,8 +194,8 @@ class Run:
         async with aclosing(self._worker(context, context.pool.size + number)) as worker:
             await worker.read_all()
 
-    def _worker(self, context: SimulatedContext, number: int) -> Worker:
-        return Worker(context, number, Random(f"user/{self.cluster.seed}/{number}"))
+    def _worker(self, context: SimulatedContext, number: int) -> ClientWorker:
+        return ClientWorker(context, number, Random(f"user/{self.cluster.seed}/{number}"))
 
     async def _disturb(self) -> None:
         """Inject all faults, and wait until all brokers are up."""
@@ -208,12 +208,12 @@ class Run:
         if self.context.resting:
             await settle(self.cluster, TOPIC, PARTITIONS)  # without help from writes
 
-    async def _fault(self, number: int, step: Step) -> None:
+    async def _fault(self, number: int, step: ScheduledFault) -> None:
         context, random = self.context, self._plan.random(f"fault {number}")
         await context.pause(step.at_s)
         name, _, whom = step.fault.partition(" ")
         until_us = context.now_us() + int(step.lasts_s * US)
-        brokers = Brokers(self._system, whom, random, until_us)
+        brokers = FaultedBrokers(self._system, whom, random, until_us)
         system: Any = brokers  # it has the members of `System` that faults use
         fault = new_fault(name, random, FAULTS | MISTAKES | starts.FAULTS)
         kind, began_ns, targets = name.partition(":")[0], context.now_ns(), fault.begin(system)

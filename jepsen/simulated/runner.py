@@ -12,8 +12,8 @@ from jepsen.checkers.coverage import TIERING, doubt_tiering
 from jepsen.checkers.verdict import Verdict, merged
 from jepsen.faults import evidence
 from jepsen.histories.operation import INVOKE, NEMESIS, Op, named
-from jepsen.simulated.plan import Plan
-from jepsen.simulated.run import Run
+from jepsen.simulated.plan import SimulationPlan
+from jepsen.simulated.run import SimulatedRun
 from jepsen.simulated.swarm.run import SwarmRun
 from partitions.testing.copies import (
     anomaly_of,
@@ -23,10 +23,10 @@ from raftlog.boundary import watching
 
 
 @dataclass(frozen=True, slots=True)
-class Outcome:
+class RunOutcome:
     """The result of one run."""
 
-    plan: Plan
+    plan: SimulationPlan
     verdict: Verdict
     history: Sequence[Op]
     digest: str
@@ -37,14 +37,16 @@ class Outcome:
     """All events, and the traceback of an exception, if any."""
 
 
-def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> Outcome:
+def run_seed(workload: str, faults: str | Sequence[str], seed: int) -> RunOutcome:
     """Simulate one seed of a scenario, or of random faults, and check the history."""
-    return simulate(Plan(workload, faults if isinstance(faults, str) else tuple(faults), seed))
+    return simulate(
+        SimulationPlan(workload, faults if isinstance(faults, str) else tuple(faults), seed)
+    )
 
 
-def simulate(plan: Plan) -> Outcome:
+def simulate(plan: SimulationPlan) -> RunOutcome:
     """Run until the end, or until the first exception, which is reported as an anomaly."""
-    run = Run(plan) if (draw := plan.draw) is None else SwarmRun(plan, draw)
+    run = SimulatedRun(plan) if (draw := plan.draw) is None else SwarmRun(plan, draw)
     inside, found = Verdict(valid=True), ""
     with quiet_logs(), watching():  # also an exception that could be contained ends the run
         try:
@@ -60,7 +62,7 @@ def simulate(plan: Plan) -> Outcome:
     verdict = merged([run.verdict(), inside])
     doubt_tiering(verdict)
     trace = "".join(line + "\n" for line in cluster.trace.lines())
-    return Outcome(
+    return RunOutcome(
         plan,
         verdict,
         history,

@@ -20,7 +20,7 @@ from jepsen.simulated import (
 )
 from jepsen.simulated.background_tasks import BackgroundTask
 from jepsen.simulated.context import SimulatedContext
-from jepsen.simulated.schedule import CALM_S, Step, in_turn, overlapping
+from jepsen.simulated.schedule import CALM_S, ScheduledFault, in_turn, overlapping
 
 NODES: Final = ("1", "2", "3")
 ENDS: Final = ("power:one", "kill:one")
@@ -38,7 +38,7 @@ STORM: Final = (*ENDS, "partition:one", "partition:unheard", "partition:link", "
 class Scenario(NamedTuple):
     """A schedule, a background task, and the default workloads."""
 
-    steps: Callable[[Random], Iterable[Step]]
+    steps: Callable[[Random], Iterable[ScheduledFault]]
     background_task: BackgroundTask | None = None
     workloads: Sequence[str] = ("queue",)
     """The default workloads."""
@@ -65,60 +65,68 @@ def _to_each(faults: Sequence[str], random: Random) -> list[str]:
     return [f"{random.choice(faults)} {node}" for node in random.sample(NODES, len(NODES))]
 
 
-def _power(random: Random) -> Iterator[Step]:
+def _power(random: Random) -> Iterator[ScheduledFault]:
     """All brokers lose power simultaneously, three times, and restart one by one.
 
     Their disks are slow before the power loss, so that there is a lot of unsynced data.
     """
     for at_s in (0.5, 4.0, 7.5):
-        yield Step(at_s, f"disk-slow:{random.choice(('majority', 'all'))}", 1)
+        yield ScheduledFault(at_s, f"disk-slow:{random.choice(('majority', 'all'))}", 1)
         end_s = at_s + random.uniform(0.3, 0.9)
-        yield from (Step(end_s, f"power:one {node}", random.uniform(0, 2)) for node in NODES)
+        yield from (
+            ScheduledFault(end_s, f"power:one {node}", random.uniform(0, 2)) for node in NODES
+        )
 
 
-def _behind(random: Random) -> Iterator[Step]:
+def _behind(random: Random) -> Iterator[ScheduledFault]:
     """Records are deleted while a broker is down that never had them, so it needs snapshots.
 
     Meanwhile, other brokers lose power.
     """
     for at_s in (0.0, 4.0):
-        yield Step(at_s, f"power:one {random.choice(NODES)}", 1.5)
-        yield Step(at_s + 1.5 + random.uniform(0, 1), "power", random.uniform(0, 1))
+        yield ScheduledFault(at_s, f"power:one {random.choice(NODES)}", 1.5)
+        yield ScheduledFault(at_s + 1.5 + random.uniform(0, 1), "power", random.uniform(0, 1))
 
 
-def _rot(random: Random) -> Iterator[Step]:
+def _rot(random: Random) -> Iterator[ScheduledFault]:
     """Bits flip on disks while brokers are down or lagging."""
     for number in range(4):
         at_s = 2.5 * number + random.uniform(1, 2)
-        yield Step(at_s, f"{random.choice(ENDS)} {random.choice(NODES)}", 1)
-        yield Step(at_s + random.uniform(0, 1), "rot", 0)
+        yield ScheduledFault(at_s, f"{random.choice(ENDS)} {random.choice(NODES)}", 1)
+        yield ScheduledFault(at_s + random.uniform(0, 1), "rot", 0)
 
 
-def _tiered(random: Random) -> Iterator[Step]:
+def _tiered(random: Random) -> Iterator[ScheduledFault]:
     """Leaders are deposed while the store fails. The run is short, and has all of it at once."""
     for at_s in (0.3, 1.2):
-        yield Step(at_s + random.uniform(0, 0.3), "bucket", random.uniform(0.4, 0.9))
+        yield ScheduledFault(at_s + random.uniform(0, 0.3), "bucket", random.uniform(0.4, 0.9))
     for at_s in (0.5, 1.1):
         fault = random.choice((*SUPERSEDED, "transfer:one"))
         whom = random.choice(("leader", "leader", "controller"))
-        yield Step(at_s + random.uniform(0, 0.4), f"{fault} {whom}", random.uniform(0.2, 1))
+        yield ScheduledFault(
+            at_s + random.uniform(0, 0.4), f"{fault} {whom}", random.uniform(0.2, 1)
+        )
 
 
-def _operator(random: Random) -> Iterator[Step]:
+def _operator(random: Random) -> Iterator[ScheduledFault]:
     """A few of the usual faults, and in most runs one mistake."""
     for at_s in (0.2, 1.0, 1.8):
         fault = random.choice((*SUPERSEDED, "disk-slow:one"))
         whom = random.choice(("leader", "controller", str(random.randint(1, operator.BROKERS))))
-        yield Step(at_s + random.uniform(0, 1), f"{fault} {whom}", random.uniform(0.2, 1.5))
+        yield ScheduledFault(
+            at_s + random.uniform(0, 1), f"{fault} {whom}", random.uniform(0.2, 1.5)
+        )
     mistake = random.choice((*mistakes.NAMES, "", ""))
     if mistake:
         node = operator.BROKERS if mistake == mistakes.COPY else random.randint(1, operator.BROKERS)
-        yield Step(random.uniform(0.3, 1.2), f"{mistake} {node}", random.uniform(0.7, 1.5))
+        yield ScheduledFault(
+            random.uniform(0.3, 1.2), f"{mistake} {node}", random.uniform(0.7, 1.5)
+        )
 
 
 def _turns(
     faults: Sequence[str], lasts_s: Span, calm_s: Span = CALM_S
-) -> Callable[[Random], Iterator[Step]]:
+) -> Callable[[Random], Iterator[ScheduledFault]]:
     return lambda random: in_turn(faults, random, lasts_s, calm_s)
 
 
@@ -157,7 +165,7 @@ SCENARIOS: Final[dict[str, Scenario]] = {
     "slow-disk": Scenario(_turns(["disk-slow:one"] * 2, (2, 2))),
     "cold": Scenario(
         lambda random: [
-            Step(0, "disk-cold:all", 10),
+            ScheduledFault(0, "disk-cold:all", 10),
             *in_turn(["partition:one", "transfer:majority"] * 2, random, (1, 2), (0.2, 1)),
         ]
     ),
@@ -250,7 +258,7 @@ SCENARIOS: Final[dict[str, Scenario]] = {
     ),
     **SCRIPTED,
     "tiered": Scenario(_tiered, workloads=["queue", "txn"]),
-    draw.NAME: Scenario(lambda _: (), calm_s=0.5, light=True),  # See `Plan.draw`.
+    draw.NAME: Scenario(lambda _: (), calm_s=0.5, light=True),  # See `SimulationPlan.draw`.
     "storm": Scenario(
         lambda random: overlapping([_to_each(STORM, random)[0] for _ in range(8)], random)
     ),

@@ -17,7 +17,7 @@ PACE: Final = 0.4
 CALM_S: Final = (0.5, 2.0)
 
 
-class Step(NamedTuple):
+class ScheduledFault(NamedTuple):
     """A scheduled fault."""
 
     at_s: float
@@ -26,7 +26,7 @@ class Step(NamedTuple):
     lasts_s: float
 
 
-def rotating(names: Sequence[str], random: Random) -> Iterator[Step]:
+def rotating(names: Sequence[str], random: Random) -> Iterator[ScheduledFault]:
     """Random subsets of the faults, as in live runs."""
     now_s = 0.0
     for fault_set in fault_sets(names, random):
@@ -34,25 +34,25 @@ def rotating(names: Sequence[str], random: Random) -> Iterator[Step]:
         if now_s >= TIME_LIMIT_S:
             return
         lasts_s = min(fault_set.lasts_s * PACE, TIME_LIMIT_S - now_s)
-        yield from (Step(now_s, name, lasts_s) for name in fault_set.faults)
+        yield from (ScheduledFault(now_s, name, lasts_s) for name in fault_set.faults)
         now_s += lasts_s
 
 
 def in_turn(
     faults: Iterable[str], random: Random, lasts_s: Span, calm_s: Span = CALM_S
-) -> Iterator[Step]:
+) -> Iterator[ScheduledFault]:
     """Each fault starts after the end of the previous one."""
     now_s = 0.0
     for fault in faults:
         now_s += random.uniform(*calm_s)
-        step = Step(now_s, fault, random.uniform(*lasts_s))
+        step = ScheduledFault(now_s, fault, random.uniform(*lasts_s))
         yield step
         now_s += step.lasts_s
 
 
-def overlapping(faults: Iterable[str], random: Random) -> Iterator[Step]:
+def overlapping(faults: Iterable[str], random: Random) -> Iterator[ScheduledFault]:
     """Each fault starts soon after the start of the previous one."""
     now_s = 0.0
     for fault in faults:
         now_s += random.uniform(0, 1)
-        yield Step(now_s, fault, random.uniform(0, 3))
+        yield ScheduledFault(now_s, fault, random.uniform(0, 3))

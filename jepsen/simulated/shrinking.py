@@ -6,10 +6,10 @@
 from __future__ import annotations
 
 from jepsen.histories.operation import HEAL, NEMESIS
-from jepsen.simulated.runner import Outcome, simulate
+from jepsen.simulated.runner import RunOutcome, simulate
 
 
-def shrink(outcome: Outcome) -> Outcome:
+def shrink(outcome: RunOutcome) -> RunOutcome:
     """Reproduce an anomaly with few or no faults. Takes at most one run per fault, and one more."""
     anomalies = outcome.verdict.anomalies.keys()
     needed = tuple(number for number, _ in outcome.plan.steps())
@@ -23,7 +23,7 @@ def shrink(outcome: Outcome) -> Outcome:
     return outcome
 
 
-def describe_faults(outcome: Outcome) -> list[str]:
+def describe_faults(outcome: RunOutcome) -> list[str]:
     """Describe each fault with the affected nodes."""
     begun = [op for op in outcome.history if op.process == NEMESIS and op.f != HEAL]
     met = [op.value for op in begun if op.value is not None]

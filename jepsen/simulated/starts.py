@@ -13,7 +13,7 @@ from jepsen.faults.schedule import Fault
 from jepsen.simulated.mistakes import Mistake, kept_down
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.testing.disk import PowerCut
-from raftlog.testing.disk_nodes import Directory, Inode
+from raftlog.testing.disk_nodes import Inode, SimDirectory
 
 CALLS_MAX: Final = 300
 """A start seldom makes more calls that change the disk."""
@@ -69,7 +69,7 @@ class LateMount(StartCrash):
                 return
             mounted = root.entries[name]
             is_link = self.random.random() < 0.5  # A link to a missing disk fails like a file.
-            stand_in = Inode(broker.disk.page_bytes) if is_link else Directory()
+            stand_in = Inode(broker.disk.page_bytes) if is_link else SimDirectory()
             root.entries[name] = root.durable[name] = stand_in
             try:
                 broker.start()

@@ -9,10 +9,10 @@ from typing import Any, Final
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 from jepsen.simulated.background_tasks import change_voters
 from jepsen.simulated.context import SimulatedContext
-from jepsen.workloads.register import KEYS, Register
+from jepsen.workloads.register import KEYS, RegisterWorkload
 from metadata.store import values
 from metadata.store.errors import NoSpace, StoreError
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.operations import Txn
 from metadata.store.state.rows import VALUE
 from partitions.testing.cluster import SimCluster
@@ -73,7 +73,7 @@ class _Clients:
     """Every operation is a process of its own, on any broker that serves the store."""
 
     def __init__(self, cluster: SimCluster, random: Random) -> None:
-        self.workload = Register()
+        self.workload = RegisterWorkload()
         self.history: list[Op] = []
         self._cluster = cluster
         self._random = random
@@ -102,7 +102,7 @@ class _Clients:
         return kind == OK
 
 
-def _read(member: Member, value: Any, ended: Promise[tuple[str, Any]]) -> Callable[[], object]:
+def _read(member: StoreMember, value: Any, ended: Promise[tuple[str, Any]]) -> Callable[[], object]:
     def current() -> None:
         row = member.machine.keys.get(b"%d" % value[0])
         ended.resolve((OK, [value[0], None if row is None else int(row[VALUE])]))
@@ -112,7 +112,7 @@ def _read(member: Member, value: Any, ended: Promise[tuple[str, Any]]) -> Callab
 
 
 def _write(
-    member: Member, f: str, value: Any, ended: Promise[tuple[str, Any]]
+    member: StoreMember, f: str, value: Any, ended: Promise[tuple[str, Any]]
 ) -> Callable[[], object]:
     def done(result: Any, error: StoreError | None) -> None:
         ended.resolve((INFO if error else OK if result[1][0] else FAIL, value))

@@ -9,12 +9,12 @@ from typing import Final
 
 from jepsen import runs
 from jepsen.histories import files
-from jepsen.simulated.runner import Outcome
+from jepsen.simulated.runner import RunOutcome
 
 TRACE: Final = "trace.txt"
 
 
-def save(store: Path, outcome: Outcome) -> Path:
+def save(store: Path, outcome: RunOutcome) -> Path:
     """Write the history, verdict, report and trace of a run. Returns its directory."""
     plan = outcome.plan
     directory = runs.directory_in(store, f"simulated-{plan.workload}")

@@ -14,15 +14,15 @@ from queue import SimpleQueue
 from typing import Final
 
 from jepsen.mutants.table import MUTANTS
-from jepsen.simulated.plan import Plan
-from jepsen.simulated.runner import Outcome, simulate
+from jepsen.simulated.plan import SimulationPlan
+from jepsen.simulated.runner import RunOutcome, simulate
 from raftlog import launcher
 
 RUNS_MAX: Final = 50
 """The number of runs per process, because each one leaves fragmented memory behind."""
 
 
-def sweep(plans: Sequence[Plan], processes: int) -> Iterator[Outcome]:
+def sweep(plans: Sequence[SimulationPlan], processes: int) -> Iterator[RunOutcome]:
     """Simulate the plans, and return the results in any order.
 
     With several plans, valid results have neither history nor trace. All plans have the same
@@ -37,7 +37,9 @@ def sweep(plans: Sequence[Plan], processes: int) -> Iterator[Outcome]:
         yield from pool.imap_unordered(_brief, plans)
 
 
-def sweep_for(plans: Iterator[Plan], processes: int, seconds: float) -> Iterator[Outcome]:
+def sweep_for(
+    plans: Iterator[SimulationPlan], processes: int, seconds: float
+) -> Iterator[RunOutcome]:
     """The same for endless plans. After `seconds` no run begins, except the first one.
 
     With one process they run in this one, where a profiler or coverage.py sees them.
@@ -48,7 +50,7 @@ def sweep_for(plans: Iterator[Plan], processes: int, seconds: float) -> Iterator
     if processes == 1:
         yield from map(_brief, in_time)
         return
-    ended, running = SimpleQueue[Outcome | BaseException](), 0
+    ended, running = SimpleQueue[RunOutcome | BaseException](), 0
     with launcher.pool(processes, partial(_begin, first.mutants), RUNS_MAX) as pool:
         while True:
             for plan in islice(in_time, processes - running):
@@ -72,7 +74,7 @@ def _apply(mutants: Sequence[str]) -> None:
         MUTANTS[name].patch(builtins)
 
 
-def _brief(plan: Plan) -> Outcome:
+def _brief(plan: SimulationPlan) -> RunOutcome:
     gc.collect()  # automatic collections are too rare: they count objects, and some here are large
     outcome = simulate(plan)
     return replace(outcome, history=(), trace="") if outcome.verdict.valid else outcome

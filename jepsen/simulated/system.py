@@ -1,4 +1,4 @@
-"""Applies faults to simulated brokers. `Brokers` has the role of a `System` in live runs."""
+"""Applies faults to simulated brokers. `FaultedBrokers` has the role of a `System` in live runs."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any, Final
 from jepsen.clients.client import AsyncClient
 from jepsen.clients.delays import DELAY_TOPIC, TARGET, DelayClient
 from jepsen.clients.groups import GroupClient, static_name
-from jepsen.clients.members import Group
+from jepsen.clients.members import TestedGroup
 from jepsen.clients.share_groups import DEAD_LETTER_TOPIC, ShareClient
 from jepsen.clients.tables import TableClient
 from jepsen.clients.topics import TopicsClient
@@ -18,7 +18,7 @@ from jepsen.hosts.process_tree import State
 from jepsen.links.links import CLIENT, SLOW_S, Effect, Link, Links
 from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, TOPIC, QueueClient
 from jepsen.simulated.member import MemberClient
-from jepsen.simulated.transactions import TransactionClient
+from jepsen.simulated.transactions import SimTransactionClient
 from jepsen.workloads import delay
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from partitions.testing.broker import SETTINGS, SimBroker
@@ -119,13 +119,13 @@ class SimSystem:
         if kind == "delay":
             return DelayClient(network, brokers, len(nodes), f"delay-{number}")
         partitions = self.share_partitions if kind == "share" else PARTITION_OF_KEY
-        group = Group(f"jepsen-{kind}", network, brokers, partitions)
+        group = TestedGroup(f"jepsen-{kind}", network, brokers, partitions)
         if kind == "share":
             return ShareClient(group, f"member-{network.address}", compacted=self.compacted)
         if kind == "group":
             return self._queue(number, partial(MemberClient, group))
         if kind == "txn":
-            return self._queue(number, partial(TransactionClient, group))
+            return self._queue(number, partial(SimTransactionClient, group))
         return GroupClient(group, static_name(node, nodes))
 
     def _queue(self, number: int, client: Callable[..., QueueClient]) -> QueueClient:
@@ -136,7 +136,7 @@ class SimSystem:
         return made
 
 
-class Brokers:
+class FaultedBrokers:
     """The brokers as seen by one fault. `heal` ends its effects."""
 
     def __init__(self, system: SimSystem, whom: str, random: Random, until_us: int) -> None:

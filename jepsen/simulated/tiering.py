@@ -18,8 +18,8 @@ from jepsen.histories.operation import INVOKE, OK
 from jepsen.simulated.background_tasks import try_move
 from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.context import SimulatedContext
-from jepsen.workloads.copy import Copy
-from jepsen.workloads.queue import Queue
+from jepsen.workloads.copy import CopyWorkload
+from jepsen.workloads.queue import QueueWorkload
 from partitions.client import ClientError
 from partitions.object_stores.seam import ObjectStoreDenied, ObjectStoreUnavailable
 from partitions.records import Record, build_batch
@@ -160,7 +160,9 @@ class Tiers:
         self._weather = cluster.world.bucket.fate = Weather(cluster, self._watch)
         cluster.world.bucket.page_objects = random.choice(PAGE_OBJECTS)
         workload = context.workload
-        self._has_offsets = isinstance(workload, Queue) and not isinstance(workload, Copy)
+        self._has_offsets = isinstance(workload, QueueWorkload) and not isinstance(
+            workload, CopyWorkload
+        )
         """The workload's checker understands replays and trims."""
 
     async def use(self) -> None:

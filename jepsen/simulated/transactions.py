@@ -9,13 +9,13 @@ from random import Random
 from typing import Any, Final, NamedTuple
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.members import Group, Member
+from jepsen.clients.members import TestedGroup, TestedMember
 from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, SEND_US, raise_refusal
 from jepsen.simulated.member import MemberClient
 from partitions.client import ClientError
 from partitions.errors import ErrorCode
 from partitions.testing.tasks import within
-from partitions.testing.transactions import Committer, TransactionalProducer
+from partitions.testing.transactions import SimCommitter, TransactionalProducer
 
 TIMEOUT_MS: Final = 3_000
 """After this time, the coordinator aborts an abandoned transaction."""
@@ -53,11 +53,11 @@ commit that arrives just after a time-out or the client's successor has aborted 
 class _Offsets(NamedTuple):
     """What a transaction has read as a member of a group."""
 
-    who: Committer
+    who: SimCommitter
     ends: Mapping[tuple[str, int], int]
 
 
-class TransactionClient(MemberClient):
+class SimTransactionClient(MemberClient):
     """See `AsyncClient`. `send`, `copy` and `txn` are transactions, and polls see committed ones.
 
     Some clients are killed before the end of a transaction, and some paused, possibly until another
@@ -67,7 +67,7 @@ class TransactionClient(MemberClient):
 
     _producer: TransactionalProducer
 
-    def __init__(self, group: Group, *how: Any) -> None:
+    def __init__(self, group: TestedGroup, *how: Any) -> None:
         """`how`: the arguments of `QueueClient`."""
         super().__init__(group, *how)
         self._idempotent, self._producer.patience_us = True, SEND_US
@@ -157,11 +157,11 @@ class TransactionClient(MemberClient):
             return [-1] * len(values)
         return offsets
 
-    async def _commit(self, member: Member, ends: Mapping[int, int]) -> None:
-        who = Committer(self._group.name, *member.identity)
+    async def _commit(self, member: TestedMember, ends: Mapping[int, int]) -> None:
+        who = SimCommitter(self._group.name, *member.identity)
         self._offsets = _Offsets(who, {PARTITION_OF_KEY[key]: end for key, end in ends.items()})
 
-    async def _committed(self, member: Member, keys: list[int]) -> dict[int, int]:
+    async def _committed(self, member: TestedMember, keys: list[int]) -> dict[int, int]:
         """Wait until the transactions of former owners are decided."""
         for _ in range(STABLE_TIMES_MAX):
             try:

@@ -8,28 +8,28 @@ from __future__ import annotations
 
 from typing import Final
 
-from jepsen.plugins import Registry
+from jepsen.plugins import PluginTable
 from jepsen.systems.etcd import Etcd
-from jepsen.systems.kafka import Kafka, KafkaAcksOne
+from jepsen.systems.kafka import KafkaAcksOne, KafkaSystem
 from jepsen.systems.kafka_compatible import KafkaCompatible
 from jepsen.systems.postgres import Postgres
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.redis import Redis
 from jepsen.systems.registry import SchemaRegistry
-from jepsen.systems.store import Store, StoreAsEtcd
+from jepsen.systems.store import StoreAsEtcd, StoreSystem
 from jepsen.systems.store_locks import StoreLocks
-from jepsen.systems.syncobj import PySyncObj, SyncObj
+from jepsen.systems.syncobj import PySyncObj, SyncObjSystem
 from jepsen.systems.system import System
 
-SYSTEMS: Final[dict[str, type[System]]] = Registry(
+SYSTEMS: Final[dict[str, type[System]]] = PluginTable(
     {
         "quorate": Quorate,
-        "store": Store,
+        "store": StoreSystem,
         "store-as-etcd": StoreAsEtcd,
         "store-locks": StoreLocks,
-        "syncobj": SyncObj,
+        "syncobj": SyncObjSystem,
         "etcd": Etcd,
-        "kafka": Kafka,
+        "kafka": KafkaSystem,
         "kafka-acks-1": KafkaAcksOne,
         "kafka-compatible": KafkaCompatible,
         "pysyncobj": PySyncObj,

@@ -32,7 +32,7 @@ class ClientSecurity(NamedTuple):
     """The same for our own client."""
 
 
-class Brokers(Processes):
+class BrokerSystem(Processes):
     kinds: ClassVar[frozenset[str]] = frozenset(
         ["queue", "group", "txn", "offsets", "admin", "share"]
     )

@@ -17,7 +17,7 @@ from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.kafka import ONCE
 from jepsen.links.links import Links
 from jepsen.systems import kafka_jars as jars
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from jepsen.workloads import share
 from raftlog.addresses import join
 
@@ -36,7 +36,7 @@ rootLogger.appenderRef.console.ref = console
 """
 
 
-class Kafka(Brokers):
+class KafkaSystem(BrokerSystem):
     """Kafka with its default settings, short locks of share groups, and replicas on all brokers.
 
     The transaction log has fewer partitions: 50 take long to move on a small machine.
@@ -85,7 +85,7 @@ class Kafka(Brokers):
     def begin(self) -> None:
         try:
             jars.install()
-        except jars.Missing as error:
+        except jars.MissingTool as error:
             raise Unsuitable(str(error)) from error
         (self.directory / "log4j2.properties").write_text(LOGGING)
         cluster = jars.run("kafka.tools.StorageTool", ["random-uuid"]).output.split()[-1]
@@ -137,7 +137,7 @@ class Kafka(Brokers):
             ask_any(others, partial(reassignments.prefer_others, node=node))
 
 
-class KafkaAcksOne(Kafka):
+class KafkaAcksOne(KafkaSystem):
     """Clients use acks=1, so leaders acknowledge records before any follower has them."""
 
     def client(self, kind: str, node: int) -> Client:

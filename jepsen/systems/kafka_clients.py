@@ -10,10 +10,10 @@ from dataclasses import dataclass, field
 from typing import Any, ClassVar
 
 from jepsen.clients import kafka, tables
-from jepsen.clients.blocking import Blocking, sockets
+from jepsen.clients.blocking import BlockingClientAdapter, sockets
 from jepsen.clients.client import Client
 from jepsen.clients.groups import GroupClient
-from jepsen.clients.members import Group
+from jepsen.clients.members import TestedGroup
 from jepsen.clients.share_groups import ShareClient
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.clients.topics import TopicsClient
@@ -69,19 +69,21 @@ class KafkaClients:
         addresses, network = [Address(*each) for each in brokers], sockets(self.security)
         if kind in ("offsets", "share"):
             partitions = {key: kafka.place(key, self.name) for key in KEYS}
-            group = Group(f"{self.name}-{kind}", network, addresses, partitions)
+            group = TestedGroup(f"{self.name}-{kind}", network, addresses, partitions)
             if kind == "share":
-                return Blocking(
+                return BlockingClientAdapter(
                     ShareClient(
                         group, secrets.token_hex(8), dead_letter_topic=self._dead_letter_topic
                     )
                 )
-            return Blocking(GroupClient(group, instance))
+            return BlockingClientAdapter(GroupClient(group, instance))
         if kind == "admin":
-            return Blocking(TopicsClient(network, addresses[0], self.replicas, f"{self.name}-"))
+            return BlockingClientAdapter(
+                TopicsClient(network, addresses[0], self.replicas, f"{self.name}-")
+            )
         if kind == "table":
             topic, settings = f"{self.name}-table", self.table_settings
-            return Blocking(
+            return BlockingClientAdapter(
                 tables.TableClient(network, addresses[0], self.replicas, topic, settings)
             )
         if kind == "txn":

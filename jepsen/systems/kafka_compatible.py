@@ -19,12 +19,12 @@ from jepsen.hosts.host import RUN_S
 from jepsen.hosts.process_tree import State
 from jepsen.links.links import Links
 from jepsen.options import Option
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import POLL_S
 from jepsen.systems.system import NODES
 from jepsen.workloads import share
-from partitions.client import Address, ClientError, Failure, configs
+from partitions.client import Address, ClientError, FailureStage, configs
 from partitions.client.sockets import run
 from raftlog.addresses import InvalidAddress, split
 
@@ -45,7 +45,7 @@ OF_CLIENTS: Final = ("kill-clients", "pause-clients")
 """These faults touch only the suite's own processes."""
 
 
-class KafkaCompatible(Brokers):
+class KafkaCompatible(BrokerSystem):
     """See docs/jepsen/brokers.md. Without `stop`, the command `start` stays in the foreground, and
     its node is treated like a built-in one. With `stop`, nodes get only the user's commands."""
 
@@ -177,7 +177,7 @@ class KafkaCompatible(Brokers):
             try:
                 broker = run(ask.metadata([])).brokers[0]
                 name, at = str(broker.node_id), Address(broker.host, broker.port)
-                kind = configs.ResourceType.BROKER
+                kind = configs.ConfigOwnerType.BROKER
                 found = run(configs.describe(ask, kind, [name], list(share.SETTINGS), at))[name]
             except ClientError as error:
                 return f"settings that can be read: {error.reason}"
@@ -203,7 +203,7 @@ class KafkaCompatible(Brokers):
             try:
                 self._brokers = len(run(client.metadata([])).brokers)
             except ClientError as error:
-                is_refused = any(e.failure is Failure.SETTINGS for e in (error, *error.causes))
+                is_refused = any(e.failure is FailureStage.SETTINGS for e in (error, *error.causes))
                 if node in self._found_running or (is_refused and self.servers):
                     raise Unsuitable(f"node {node} at {self.address(node)}: {error}") from error
                 return False

@@ -18,7 +18,7 @@ SHORT_LIVED = ("-Xmx192m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xsha
 """Options for short programs."""
 
 
-class Missing(Exception):
+class MissingTool(Exception):
     """A missing program or file; the message says which."""
 
 
@@ -31,10 +31,10 @@ class Ended(NamedTuple):
 
 
 def install(pom: Path = POM, jars: Path = JARS) -> None:
-    """Fetch the jars that `pom` names, unless they are there. Raises Missing."""
+    """Fetch the jars that `pom` names, unless they are there. Raises MissingTool."""
     for program in ("java", "mvn"):
         if shutil.which(program) is None:
-            raise Missing(f"{program} is not installed")
+            raise MissingTool(f"{program} is not installed")
     complete = jars / COMPLETE
     if complete.exists() and complete.read_text() == pom.read_text():
         return
@@ -44,7 +44,7 @@ def install(pom: Path = POM, jars: Path = JARS) -> None:
     options = ["-DincludeScope=runtime", f"-DoutputDirectory={jars}"]
     done = subprocess.run(command + options, capture_output=True, text=True, check=False)
     if done.returncode:
-        raise Missing(f"Maven could not fetch Kafka's jars: {done.stdout.strip()[:500]}")
+        raise MissingTool(f"Maven could not fetch Kafka's jars: {done.stdout.strip()[:500]}")
     complete.write_text(pom.read_text())
 
 

@@ -14,7 +14,7 @@ from typing import ClassVar, Final
 from jepsen.clients.client import Failed, Unknown, Unsuitable
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.disks.disks import Disks
-from jepsen.hosts.host import Host, LocalHost, Process
+from jepsen.hosts.host import Host, LocalHost, NodeProcess
 from jepsen.hosts.process_reaper import Reaper
 from jepsen.hosts.process_tree import State
 from jepsen.links.links import Links
@@ -68,7 +68,7 @@ class Processes:
         self.directory = directory.resolve()
         self.links = links or Links()
         self.nodes = nodes
-        self._running: dict[int, Process] = {}
+        self._running: dict[int, NodeProcess] = {}
         self._stopped: set[int] = set()
         self._lost: set[int] = set()
         """Nodes whose replacement is not complete."""

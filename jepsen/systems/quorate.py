@@ -16,13 +16,13 @@ from random import Random
 from typing import Final
 
 from jepsen.clients import reassignments, tables
-from jepsen.clients.blocking import Blocking, ask, ask_any, sockets
+from jepsen.clients.blocking import BlockingClientAdapter, ask, ask_any, sockets
 from jepsen.clients.client import Client, Failed, Unsuitable
 from jepsen.clients.delays import DelayClient
 from jepsen.clients.kafka import REPLICAS_MAX
 from jepsen.links.links import Links
 from jepsen.options import Option
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.kafka_clients import KafkaClients
 from jepsen.systems.processes import READY_S
 from jepsen.systems.quorate_nodes import QUORATE, QuorateNodes
@@ -36,11 +36,11 @@ TIERED: Final = {"remote.storage.enable": "true", "local.retention.ms": "2000"}
 READ_BYTES: Final = "kafka_server_brokertopicmetrics_remotefetchbytes_total"
 
 
-class Quorate(QuorateNodes, Brokers):
+class Quorate(QuorateNodes, BrokerSystem):
     """Default settings, except that groups start without the initial rebalance delay, that
     compaction and retention are checked every second, and that locks of share groups are short."""
 
-    kinds = Brokers.kinds | {"table", "delay"}
+    kinds = BrokerSystem.kinds | {"table", "delay"}
     no_transfers = no_replacements = ""
     tiered = Option(False, "topics keep 2 s on the disks, and the rest in a folder as object store")
 
@@ -128,7 +128,7 @@ class Quorate(QuorateNodes, Brokers):
         if kind != "delay":
             return super().client(kind, node)
         replicas, name = min(len(self.nodes), REPLICAS_MAX), f"delay-{secrets.token_hex(8)}"
-        return Blocking(DelayClient(sockets(), self.addresses(node), replicas, name))
+        return BlockingClientAdapter(DelayClient(sockets(), self.addresses(node), replicas, name))
 
     def hand_over(self, node: int | None) -> None:
         ask_any(

@@ -10,7 +10,7 @@ from typing import ClassVar, Final
 
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.schemas import SchemasClient
-from jepsen.hosts.host import Process
+from jepsen.hosts.host import NodeProcess
 from jepsen.links.links import Links
 from jepsen.systems.quorate import Quorate
 from jepsen.systems.quorate_nodes import QUORATE
@@ -28,7 +28,7 @@ class SchemaRegistry(Quorate):
         self, directory: Path, links: Links | None = None, nodes: Sequence[int] = (1, 2, 3)
     ) -> None:
         super().__init__(directory, links, nodes)
-        self._instances: dict[int, Process] = {}
+        self._instances: dict[int, NodeProcess] = {}
 
     @cached_property
     def _http(self) -> dict[int, int]:

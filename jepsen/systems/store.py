@@ -20,7 +20,7 @@ CHANGE_S: Final = 5.0
 """Time limit for a change of the members."""
 
 
-class Store(QuorateNodes):
+class StoreSystem(QuorateNodes):
     kinds: ClassVar[frozenset[str]] = frozenset([*CLIENTS, "lock", "watch"])
     no_replacements = ""
 
@@ -84,7 +84,7 @@ class Store(QuorateNodes):
         return CLIENTS[kind](StoreKeys(self.for_clients(node)))
 
 
-class StoreAsEtcd(Store):
+class StoreAsEtcd(StoreSystem):
     """The same store, used over etcd's API."""
 
     @cached_property

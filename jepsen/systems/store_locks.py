@@ -11,13 +11,13 @@ from typing import Any, ClassVar, Final
 from jepsen.clients.client import Client, Failed, Unknown, Unsuitable
 from jepsen.clients.lock_holders import APIS, EMBEDDABLE, TTL_S, HolderClient, connected
 from jepsen.options import Option
-from jepsen.systems.store import Store
+from jepsen.systems.store import StoreSystem
 from raftlog import launcher
 
 TIMEOUT_S: Final = 15.0
 
 
-class StoreLocks(Store):
+class StoreLocks(StoreSystem):
     """The holders are clients of the members, or run in their processes."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(["lock"])

@@ -13,7 +13,7 @@ from raftlog import launcher
 TIMEOUT_S: Final = 5.0
 
 
-class SyncObj(Processes):
+class SyncObjSystem(Processes):
     """The program on `metadata.syncobj`."""
 
     kinds: ClassVar[frozenset[str]] = frozenset(["register"])
@@ -42,7 +42,7 @@ class SyncObj(Processes):
         return Registers(self.links.address(node), self.clients[node])
 
 
-class PySyncObj(SyncObj):
+class PySyncObj(SyncObjSystem):
     """The program on PySyncObj."""
 
     engine = "pysyncobj"

@@ -14,49 +14,49 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from jepsen.plugins import Registry
+from jepsen.plugins import PluginTable
 from jepsen.workloads.admin import Admin
-from jepsen.workloads.append import Append
-from jepsen.workloads.bank import Bank
-from jepsen.workloads.copy import Copy, CopyOnce
-from jepsen.workloads.counters import Counter, UniqueIds
-from jepsen.workloads.delay import Delay
-from jepsen.workloads.lock import Lock
-from jepsen.workloads.offsets import Offsets
-from jepsen.workloads.queue import Queue, Subscribe, Transactions
-from jepsen.workloads.register import Register
+from jepsen.workloads.append import AppendWorkload
+from jepsen.workloads.bank import BankWorkload
+from jepsen.workloads.copy import CopyOnce, CopyWorkload
+from jepsen.workloads.counters import CounterWorkload, UniqueIds
+from jepsen.workloads.delay import DelayWorkload
+from jepsen.workloads.lock import LockWorkload
+from jepsen.workloads.offsets import OffsetsWorkload
+from jepsen.workloads.queue import QueueWorkload, Subscribe, TransactionsWorkload
+from jepsen.workloads.register import RegisterWorkload
 from jepsen.workloads.registers import LongFork, RwRegister
-from jepsen.workloads.schemas import Schemas
-from jepsen.workloads.set import Set
-from jepsen.workloads.share import Share
-from jepsen.workloads.table import Table
+from jepsen.workloads.schemas import SchemasWorkload
+from jepsen.workloads.set import SetWorkload
+from jepsen.workloads.share import ShareWorkload
+from jepsen.workloads.table import TableWorkload
 from jepsen.workloads.total_queue import TotalQueue
-from jepsen.workloads.watch import Watch
+from jepsen.workloads.watch import WatchWorkload
 from jepsen.workloads.workload import Workload
 
-WORKLOADS: Final[dict[str, Callable[[], Workload]]] = Registry(
+WORKLOADS: Final[dict[str, Callable[[], Workload]]] = PluginTable(
     {
-        "queue": Queue,
+        "queue": QueueWorkload,
         "subscribe": Subscribe,
-        "offsets": Offsets,
+        "offsets": OffsetsWorkload,
         "admin": Admin,
-        "copy": Copy,
+        "copy": CopyWorkload,
         "copy-once": CopyOnce,
-        "txn": Transactions,
-        "table": Table,
-        "share": Share,
-        "delay": Delay,
-        "register": Register,
-        "append": Append,
-        "bank": Bank,
-        "set": Set,
-        "lock": Lock,
-        "watch": Watch,
+        "txn": TransactionsWorkload,
+        "table": TableWorkload,
+        "share": ShareWorkload,
+        "delay": DelayWorkload,
+        "register": RegisterWorkload,
+        "append": AppendWorkload,
+        "bank": BankWorkload,
+        "set": SetWorkload,
+        "lock": LockWorkload,
+        "watch": WatchWorkload,
         "rw-register": RwRegister,
         "long-fork": LongFork,
-        "counter": Counter,
+        "counter": CounterWorkload,
         "unique-ids": UniqueIds,
-        "schemas": Schemas,
+        "schemas": SchemasWorkload,
         "total-queue": TotalQueue,
     }
 )

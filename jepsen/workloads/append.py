@@ -15,7 +15,7 @@ APPENDS: Final = 50
 """Appends to a key before a new one replaces it, because reads return the whole list."""
 
 
-class Append(KeyTransactions):
+class AppendWorkload(KeyTransactions):
     """See `Workload`. The values appended to a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "append"

@@ -17,7 +17,7 @@ BALANCE: Final = 10
 """The initial balance of each account."""
 
 
-class Bank:
+class BankWorkload:
     """See `Workload`."""
 
     client: ClassVar[str] = "bank"

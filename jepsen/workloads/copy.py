@@ -13,14 +13,14 @@ from jepsen.checkers.expectations import Expects
 from jepsen.checkers.logs import polled
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import OK, Op
-from jepsen.workloads.queue import IDLE_POLLS_MAX, MOVED, Queue
+from jepsen.workloads.queue import IDLE_POLLS_MAX, MOVED, QueueWorkload
 from jepsen.workloads.workload import Invocation
 
 SOURCES: Final = (0, 1)
 """The keys of the source topic. Copies go to the keys of the next topic."""
 
 
-class Copy(Queue):
+class CopyWorkload(QueueWorkload):
     """See `Workload`. Processes both send and copy. They commit after copying."""
 
     client = "group"
@@ -90,7 +90,7 @@ class Copy(Queue):
         return copies.judge(history, len(SOURCES), once=self.once)
 
 
-class CopyOnce(Copy):
+class CopyOnce(CopyWorkload):
     """The same with transactions, which must not create duplicates."""
 
     client = "txn"

@@ -16,7 +16,7 @@ from jepsen.workloads.workload import Invocation
 ADDED_MAX: Final = 5
 
 
-class Counter(OneLastRead):
+class CounterWorkload(OneLastRead):
     """See `Workload`."""
 
     client: ClassVar[str] = "counter"

@@ -28,7 +28,7 @@ NEAR_MS: Final = 2 * DELAY_MS_MAX
 CANCELS_MAX: Final = 100
 
 
-class Delay:
+class DelayWorkload:
     """See `Workload`, and `jepsen.checkers.delays` for the operations. Values are 1, 2, 3...
 
     `trim` deletes what has been read of the target. Retention would do the same to the brokers, but

@@ -18,7 +18,7 @@ LEASE_S_MIN: Final = 0.5
 """Every system's leases are taken to last at least this long."""
 
 
-class Lock:
+class LockWorkload:
     """See `Workload`. The lock has leases, so a paused holder loses it."""
 
     client: ClassVar[str] = "lock"

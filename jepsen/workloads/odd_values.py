@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from jepsen.checkers.answers import shown
 from jepsen.histories.operation import INVOKE, NEMESIS, OK, Op, named
-from jepsen.workloads.results import Result
+from jepsen.workloads.results import ResultShape
 
 ERRORS: Final = (
     TypeError,
@@ -22,7 +22,7 @@ UNREADABLE: Final = "the checker cannot read the history"
 
 
 def explanation(
-    history: Iterable[Op], results: Mapping[str, Result], error: Exception
+    history: Iterable[Op], results: Mapping[str, ResultShape], error: Exception
 ) -> str | None:
     """A sentence on the first odd value. None if most operations are not those of the workload, or
     if no value is odd and the checker has said itself what is wrong, with a ValueError."""
@@ -42,7 +42,7 @@ def explanation(
     return f"{UNREADABLE}: {said}".replace("; ", ", ")
 
 
-def _has_shape(result: Result, op: Op) -> bool:
+def _has_shape(result: ResultShape, op: Op) -> bool:
     is_left_out = op.value is None and result.request == result.example
     try:
         return is_left_out or result.has_shape(op.value) or result.has_shape(_numbered(op.value))

@@ -21,7 +21,7 @@ LEFT: Final = 0.004
 """The probability that a member leaves. Others disappear together with their process."""
 
 
-class Offsets:
+class OffsetsWorkload:
     """See `Workload`. The offsets of a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "offsets"

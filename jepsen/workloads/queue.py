@@ -32,7 +32,7 @@ IDLE_POLLS_MAX: Final = queue.IDLE_POLLS_MAX
 """The maximum number of empty polls. Records that have not arrived after them are lost."""
 
 
-class Queue:
+class QueueWorkload:
     """See `Workload`. Keys are partitions. The values of a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "queue"
@@ -106,7 +106,7 @@ class Queue:
         return queue.judge(history)
 
 
-class Subscribe(Queue):
+class Subscribe(QueueWorkload):
     """The same with a consumer group, which processes join and leave."""
 
     client = "group"
@@ -155,7 +155,7 @@ class Subscribe(Queue):
         return queue.judge(history, subscribed=True)
 
 
-class Transactions(Queue):
+class TransactionsWorkload(QueueWorkload):
     """The same with transactions of several sends and polls."""
 
     client = "txn"

@@ -22,7 +22,7 @@ TURNS: Final = 0.05
 would not notice stale reads from a deposed leader."""
 
 
-class Register:
+class RegisterWorkload:
     """See `Workload`."""
 
     client: ClassVar[str] = "register"

@@ -32,7 +32,7 @@ from jepsen.workloads.shapes import (
 )
 
 
-class Result(NamedTuple):
+class ResultShape(NamedTuple):
     """What one operation returns, with an example."""
 
     request: Any
@@ -98,12 +98,12 @@ def _same_poll(request: Any, result: Any) -> bool:
     return all(_equal(request[name], result[name]) for name in ("key", "done"))
 
 
-def _ignored(request: Any) -> Result:
-    return Result(request, request, remark="any result will do")
+def _ignored(request: Any) -> ResultShape:
+    return ResultShape(request, request, remark="any result will do")
 
 
-def _echo(request: Any, shape: Shape, remark: str = "") -> Result:
-    return Result(request, request, shape, _equal, remark)
+def _echo(request: Any, shape: Shape, remark: str = "") -> ResultShape:
+    return ResultShape(request, request, shape, _equal, remark)
 
 
 _PAIR: Final = row(whole, whole)
@@ -115,7 +115,7 @@ _PARTS: Final = many(
         row(word("rebalance"), many(whole)),
     )
 )
-_SEND: Final = Result(
+_SEND: Final = ResultShape(
     [["send", 0, 7]],
     [["send", 0, [41, 7]]],
     many(_SENT),
@@ -125,7 +125,7 @@ _SEND: Final = Result(
 _QUEUE: Final = {
     "assign": _ignored([0, 1]),
     "send": _SEND,
-    "poll": Result(
+    "poll": ResultShape(
         [["poll"]],
         [["poll", {0: [[41, 7]]}]],
         _PARTS,
@@ -136,7 +136,7 @@ _QUEUE: Final = {
 _GROUP: Final = {
     **_QUEUE,
     "subscribe": _ignored([0, 1]),
-    "copy": Result(
+    "copy": ResultShape(
         2,
         [["rebalance", [0]], ["poll", {0: [[41, 7]]}], ["send", 2, [3, 7]]],
         _PARTS,
@@ -145,18 +145,18 @@ _GROUP: Final = {
 }
 _TOPIC: Final = row(text, optional(_PAIR))
 _DONE: Final = many(_PAIR)
-_TOKEN: Final = Result(None, 12, optional(number), remark="the token of the holder, or None")
+_TOKEN: Final = ResultShape(None, 12, optional(number), remark="the token of the holder, or None")
 
-RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
+RESULTS: Final[Mapping[str, Mapping[str, ResultShape]]] = {
     "register": {
-        "read": Result(
+        "read": ResultShape(
             [0, None], [0, 3], row(plain, optional(plain)), _same_key, "None if it has no value"
         ),
         "write": _echo([0, 3], row(plain, plain)),
         "cas": _echo([0, [3, 4]], row(plain, row(plain, plain)), "`Failed` if the value is not 3"),
     },
     "append": {
-        "txn": Result(
+        "txn": ResultShape(
             [["append", 0, 2], ["r", 0, None]],
             [["append", 0, 2], ["r", 0, [1, 2]]],
             many(
@@ -169,7 +169,7 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
         )
     },
     "rw-register": {
-        "txn": Result(
+        "txn": ResultShape(
             [["w", 0, 2], ["r", 1, None]],
             [["w", 0, 2], ["r", 1, 5]],
             many(either(row(word("w"), plain, plain), row(word("r"), plain, optional(plain)))),
@@ -180,22 +180,22 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
     "bank": {
         "open": _ignored({"0": 10, "1": 10}),
         "transfer": _ignored({"from": 0, "to": 1, "amount": 3}),
-        "read": Result([0, 1], {"0": 7, "1": 13}, mapping(plain, optional(number))),
+        "read": ResultShape([0, 1], {"0": 7, "1": 13}, mapping(plain, optional(number))),
     },
     "set": {
         "add": _echo(7, optional(plain)),
-        "read": Result(None, [3, 7], many(plain)),
+        "read": ResultShape(None, [3, 7], many(plain)),
     },
-    "counter": {"add": _ignored(3), "read": Result(None, 12, optional(number))},
-    "unique-ids": {"generate": Result(None, 12, lambda value: value is not None)},
+    "counter": {"add": _ignored(3), "read": ResultShape(None, 12, optional(number))},
+    "unique-ids": {"generate": ResultShape(None, 12, lambda value: value is not None)},
     "lock": {
-        "acquire": Result(None, 12, number, remark="the fencing token"),
+        "acquire": ResultShape(None, 12, number, remark="the fencing token"),
         "use": _TOKEN,
         "release": _TOKEN,
     },
     "watch": {
-        "change": Result({"0": 7, "3": 7}, {"revision": 12}, fields(revision=whole)),
-        "watch": Result(
+        "change": ResultShape({"0": 7, "3": 7}, {"revision": 12}, fields(revision=whole)),
+        "watch": ResultShape(
             11,
             {"revision": 12, "events": [[12, "0", 7], [12, "3", 7]]},
             fields(revision=whole, events=many(row(whole, text, plain))),
@@ -204,7 +204,7 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
     },
     "total-queue": {
         "enqueue": _echo(7, optional(whole)),
-        "dequeue": Result(
+        "dequeue": ResultShape(
             None,
             7,
             optional(whole),
@@ -216,7 +216,7 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
     "group": _GROUP,
     "txn": {
         **_GROUP,
-        "txn": Result(
+        "txn": ResultShape(
             [["send", 0, 7], ["poll"]],
             [["send", 0, [41, 7]], ["poll", {1: [[5, 2]]}]],
             _PARTS,
@@ -224,7 +224,7 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
         ),
     },
     "offsets": {
-        "join": Result(
+        "join": ResultShape(
             None,
             {"generation": 3, "member": "a", "keys": [0, 2]},
             fields(generation=whole, member=text, keys=many(whole)),
@@ -232,31 +232,31 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
         "leave": _ignored(None),
         "commit": _echo([0, 41], _PAIR, "key and offset"),
         "late": _echo([0, 41], _PAIR, "the same, as the member before the last join"),
-        "fetch": Result([0, 1], {0: 41, 1: -1}, mapping(plain, whole), _same_keys),
+        "fetch": ResultShape([0, 1], {0: 41, 1: -1}, mapping(plain, whole), _same_keys),
     },
     "admin": {
         "create": _echo(["admin-0-0", [2, 1000]], _TOPIC, "partitions and retention.ms"),
         "grow": _echo(["admin-0-0", [3, 1000]], _TOPIC),
         "set": _echo(["admin-0-0", [3, 2000]], _TOPIC),
         "delete": _echo(["admin-0-0", None], _TOPIC),
-        "look": Result(None, {"admin-0-0": [3, 2000]}, mapping(text, _PAIR)),
+        "look": ResultShape(None, {"admin-0-0": [3, 2000]}, mapping(text, _PAIR)),
     },
     "table": {
-        "write": Result(
+        "write": ResultShape(
             [5, 7],
             [5, [41, 7]],
             row(whole, row(whole, optional(whole))),
             _same_write,
             "the value None deletes the key",
         ),
-        "read": Result(
+        "read": ResultShape(
             None, [[41, 5, 7]], many(row(whole, whole, optional(whole))), None, "offset, key, value"
         ),
     },
     "share": {
         "subscribe": _ignored([0, 1]),
         "send": _SEND,
-        "poll": Result(
+        "poll": ResultShape(
             {"key": 0, "count": 5, "done": []},
             {"key": 0, "done": [], "refused": False, "node": 1, "records": [[41, 7, 1]]},
             fields(key=whole, done=_DONE, node=anything, records=many(row(whole, whole, whole))),
@@ -268,24 +268,26 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
             fields(key=whole, done=_DONE),
             "offsets, with Kafka's types of acknowledgement",
         )._replace(answers=_same_poll),
-        "letters": Result(None, [[0, 41]], _DONE, remark="keys and offsets of new dead letters"),
+        "letters": ResultShape(
+            None, [[0, 41]], _DONE, remark="keys and offsets of new dead letters"
+        ),
     },
     "delay": {
-        "write": Result(
+        "write": ResultShape(
             [0, "plain", [[7, "after", 900]]],
             [0, "plain", [[7, "after", 900]], 41, 5000, 5002],
             row(whole, text, many(row(whole, text, whole)), whole, whole, whole),
             _begins_with,
             "adds the first offset, the client's time in ms before the write, and the leader's",
         ),
-        "cancel": Result(
+        "cancel": ResultShape(
             [0, [41, 42]],
             [0, [41, 42], [42]],
             row(whole, many(whole), many(whole)),
             lambda request, result: _begins_with(request, result) and {*result[2]} <= {*request[1]},
             "adds the offsets that were cancelled; for the others it was too late",
         ),
-        "read": Result(
+        "read": ResultShape(
             [0, 12],
             [0, 12, 5910, [[12, 7, 5903, True]]],
             row(whole, whole, whole, many(row(whole, whole, whole, anything))),
@@ -296,7 +298,7 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
         "trim": _ignored([0, 12]),
     },
     "schemas": {
-        "register": Result(
+        "register": ResultShape(
             ["s", 7],
             ["s", 7, 12, 2],
             row(text, whole, whole, whole),
@@ -304,20 +306,22 @@ RESULTS: Final[Mapping[str, Mapping[str, Result]]] = {
             "subject, schema, id, version",
         ),
         "delete": _echo("s", optional(text)),
-        "read": Result(
+        "read": ResultShape(
             ["s", None],
             ["s", [[2, 12, 7]]],
             row(text, many(row(whole, whole, whole))),
             _same_key,
             "version, id, schema",
         ),
-        "look": Result([12, None], [12, 7], row(whole, optional(whole)), _same_key, "id, schema"),
+        "look": ResultShape(
+            [12, None], [12, 7], row(whole, optional(whole)), _same_key, "id, schema"
+        ),
     },
 }
 """By the kind of client, and the name of an operation."""
 
 
-def results_of(workload: object) -> Mapping[str, Result]:
+def results_of(workload: object) -> Mapping[str, ResultShape]:
     """The operations of a built-in workload. One of a user's may give them other values."""
     is_ours = type(workload).__module__.startswith(f"{__package__}.")
     return RESULTS.get(getattr(workload, "client", ""), {}) if is_ours else {}
@@ -326,7 +330,7 @@ def results_of(workload: object) -> Mapping[str, Result]:
 def table() -> str:
     """The results as Markdown. An operation that an earlier kind has is not repeated."""
     lines = ["| `client` | Operation | Its value | Its result | |", "|---|---|---|---|---|"]
-    listed: list[tuple[str, Result]] = []
+    listed: list[tuple[str, ResultShape]] = []
     for kind, results in RESULTS.items():
         first = f"`{kind}`"
         for f, result in results.items():

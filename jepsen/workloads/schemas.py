@@ -26,7 +26,7 @@ REPEATED: Final = 3
 """A registration may repeat one of so many recent schemas."""
 
 
-class Schemas:
+class SchemasWorkload:
     """See `Workload`. A schema is a number, and all are compatible."""
 
     client: ClassVar[str] = "schemas"

@@ -14,7 +14,7 @@ from jepsen.workloads.bases import OneLastRead
 from jepsen.workloads.workload import Invocation
 
 
-class Set(OneLastRead):
+class SetWorkload(OneLastRead):
     """See `Workload`. Elements are 1, 2, 3..."""
 
     client: ClassVar[str] = "set"

@@ -43,7 +43,7 @@ _Held = tuple[int, dict[int, int]]
 """A key, and values by offset."""
 
 
-class Share:
+class ShareWorkload:
     """See `Workload`. The values of a key are 1, 2, 3..."""
 
     client: ClassVar[str] = "share"

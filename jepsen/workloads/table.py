@@ -20,7 +20,7 @@ DELETED: Final = 0.2
 """The probabilities of these operations."""
 
 
-class Table(OneLastRead):
+class TableWorkload(OneLastRead):
     """See `Workload`. Values are 1, 2, 3..."""
 
     client: ClassVar[str] = "table"

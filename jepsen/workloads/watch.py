@@ -21,7 +21,7 @@ PLACES: Final = 20
 """The number of recent revisions to continue from."""
 
 
-class Watch:
+class WatchWorkload:
     """See `Workload`. Transactions write their number: 1, 2, 3..."""
 
     client: ClassVar[str] = "watch"

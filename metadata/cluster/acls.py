@@ -21,7 +21,7 @@ _HOST: Final = re.compile(r"(?:([0-9.]+)|\[?([0-9A-Fa-f:.]+)(?:%[\w.-]+)?\]?)(/[
 Network = IPv4Network | IPv6Network
 
 
-class ResourceType(IntEnum):
+class AclResourceType(IntEnum):
     """What ACLs protect. quorate has no delegation tokens, and no permissions on users."""
 
     TOPIC = 2
@@ -32,7 +32,7 @@ class ResourceType(IntEnum):
     USER = 7
 
 
-class Operation(IntEnum):
+class AclOperation(IntEnum):
     """What ACLs allow or deny."""
 
     ALL = 2
@@ -58,7 +58,7 @@ class PatternType(IntEnum):
     PREFIXED = 4
 
 
-class Permission(IntEnum):
+class AclPermission(IntEnum):
     """What an ACL does."""
 
     DENY = 2
@@ -80,10 +80,10 @@ class AclFilter(NamedTuple):
     def fault(self) -> str | None:
         """What is wrong with the filter."""
         for name, value, allowed in (
-            ("resource_type", self.resource_type, (ANY, *ResourceType)),
+            ("resource_type", self.resource_type, (ANY, *AclResourceType)),
             ("pattern_type", self.pattern_type, (ANY, MATCH, *PatternType)),
-            ("operation", self.operation, (ANY, *Operation)),
-            ("permission", self.permission, (ANY, *Permission)),
+            ("operation", self.operation, (ANY, *AclOperation)),
+            ("permission", self.permission, (ANY, *AclPermission)),
         ):
             if value not in allowed:
                 return f"{name} {value} is unknown"
@@ -147,10 +147,10 @@ def acl_text(acl: Acl | AclFilter) -> str:
     if acl.pattern_type == PatternType.PREFIXED:
         name = f"{name} (prefix)"
     words = (
-        _word(Permission, acl.permission).lower(),
+        _word(AclPermission, acl.permission).lower(),
         acl.principal or "anybody",
-        _word(Operation, acl.operation),
-        f"{_word(ResourceType, acl.resource_type).lower()}:{name}",
+        _word(AclOperation, acl.operation),
+        f"{_word(AclResourceType, acl.resource_type).lower()}:{name}",
     )
     return f"acl:{' '.join(words)} from {acl.host or 'any'}"
 

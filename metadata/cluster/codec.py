@@ -22,10 +22,10 @@ from metadata.cluster.errors import RecordError, UnknownRecord
 from raftlog.cbor_schema import (
     BOOL,
     Bytes,
+    CborSchema,
     Id,
     Int,
     Items,
-    Kind,
     Maybe,
     OneOf,
     SchemaError,
@@ -64,7 +64,7 @@ LEVEL = Int(0, 65_535)
 
 
 LISTENER = Struct(
-    r.Listener,
+    r.AdvertisedListener,
     (
         ("name", Text(64, low=1)),
         ("host", HOST),
@@ -111,18 +111,18 @@ class Row(NamedTuple):
     code: int
     version: int
     type: type[Any]
-    fields: tuple[tuple[str, Kind], ...]
+    fields: tuple[tuple[str, CborSchema], ...]
     make: Callable[..., r.Record] | None = None
     """Builds the record from an old version's fields; None: the type itself."""
 
 
 _FENCING = (("node", NODE), ("epoch", EPOCH))
-OPERATION_FIELDS: tuple[tuple[str, Kind], ...] = (
+OPERATION_FIELDS: tuple[tuple[str, CborSchema], ...] = (
     ("kind", OneOf(r.OperationKind)),
     ("subject", EPOCH),
     ("nodes", Maybe(Items(NODE, REPLICAS_MAX))),
 )
-OWNER_TOKEN_FIELDS: tuple[tuple[str, Kind], ...] = (
+OWNER_TOKEN_FIELDS: tuple[tuple[str, CborSchema], ...] = (
     ("generation", EPOCH),
     ("number", EPOCH),
     ("token", UUID),
@@ -174,7 +174,7 @@ ROWS: tuple[Row, ...] = (
         1,
         r.ConfigSet,
         (
-            ("resource_type", OneOf(r.ResourceType)),
+            ("resource_type", OneOf(r.ConfigResourceType)),
             ("resource_name", Text(249)),
             ("key", NAME),
             ("value", Maybe(Text(CONFIG_VALUE_CHARACTERS_MAX))),

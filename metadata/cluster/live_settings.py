@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from metadata.cluster.image import ImageDelta, MetadataImage
-from metadata.cluster.records import ConfigResource, ResourceType
+from metadata.cluster.records import ConfigResource, ConfigResourceType
 from metadata.settings import BrokerLayers, broker_value
 
-ALL_BROKERS = ConfigResource(ResourceType.BROKER, "")
+ALL_BROKERS = ConfigResource(ConfigResourceType.BROKER, "")
 """The resource with the default settings of all brokers."""
 
 
@@ -23,7 +23,7 @@ class LiveSettings:
     ) -> None:
         """`static` is `BrokerSettings.static` of broker `node`."""
         self._static = static
-        self._own = ConfigResource(ResourceType.BROKER, str(node))
+        self._own = ConfigResource(ConfigResourceType.BROKER, str(node))
         self._image = image
 
     def layers(self) -> BrokerLayers:

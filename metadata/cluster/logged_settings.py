@@ -13,7 +13,7 @@ from collections.abc import Mapping, Sequence
 from metadata.cluster.codec import settings_in
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import ConfigResource, ResourceType, TopicCreated
+from metadata.cluster.records import ConfigResource, ConfigResourceType, TopicCreated
 from metadata.settings import TopicConfig, topic_config
 from raftlog.types import Entry, EntryKind
 
@@ -38,7 +38,7 @@ class LoggedSettings:
             for record in settings_in(entry.payload) if entry.kind is EntryKind.DATA else ():
                 self._topics.clear()
                 if isinstance(record, TopicCreated):  # a deleted topic may have had this name
-                    self._configs.pop(ConfigResource(ResourceType.TOPIC, record.name), None)
+                    self._configs.pop(ConfigResource(ConfigResourceType.TOPIC, record.name), None)
                     continue
                 resource = ConfigResource(record.resource_type, record.resource_name)
                 values = self._configs[resource] = dict(self._image.config(resource))

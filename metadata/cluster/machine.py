@@ -24,7 +24,7 @@ from raftlog.types import LogPosition
 Watcher = Callable[[MetadataImage, ImageDelta], None]
 
 
-class MetadataMachine:
+class MetadataStateMachine:
     """Holds the newest committed image, and notifies watchers of changes."""
 
     __slots__ = ("_image", "_watchers", "before_level")

@@ -17,7 +17,7 @@ from typing import NamedTuple
 from raftlog.types import ReplicaId
 
 
-class Listener(NamedTuple):
+class AdvertisedListener(NamedTuple):
     """One advertised address of a broker, as clients of that listener are told."""
 
     name: str
@@ -35,7 +35,7 @@ class FeatureRange(NamedTuple):
     high: int
 
 
-class ResourceType(IntEnum):
+class ConfigResourceType(IntEnum):
     """The kind of a configuration's owner; the numbers are Kafka's (ConfigResource.Type)."""
 
     TOPIC = 2
@@ -47,7 +47,7 @@ class ConfigResource(NamedTuple):
     """The owner of a configuration: a topic's name, a node id in decimal, "" for all brokers, or a
     group's id."""
 
-    type: ResourceType
+    type: ConfigResourceType
     name: str
 
 
@@ -75,7 +75,7 @@ class BrokerRegistered:
     """16 bytes: the data directory's id, half of the node's ReplicaId."""
     incarnation: bytes
     """16 random bytes, new with every start of the process."""
-    listeners: tuple[Listener, ...]
+    listeners: tuple[AdvertisedListener, ...]
     peer_host: str
     peer_port: int
     rack: str | None
@@ -264,7 +264,7 @@ class WishSet:
 class ConfigSet:
     """A dynamic configuration was set, or deleted when `value` is None."""
 
-    resource_type: ResourceType
+    resource_type: ConfigResourceType
     resource_name: str
     key: str
     value: str | None

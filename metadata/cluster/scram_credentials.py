@@ -18,7 +18,7 @@ SALT_BYTES: Final = 24
 SALT_BYTES_MAX: Final = 256
 
 
-class Mechanism(IntEnum):
+class ScramMechanism(IntEnum):
     """The variants of SCRAM, with Kafka's numbers."""
 
     SCRAM_SHA_256 = 1
@@ -35,25 +35,25 @@ class Mechanism(IntEnum):
         return self.title.removeprefix("SCRAM-").replace("-", "").lower()
 
 
-NUMBERS: Final = frozenset(Mechanism)
-BY_TITLE: Final = {mechanism.title: mechanism for mechanism in Mechanism}
+NUMBERS: Final = frozenset(ScramMechanism)
+BY_TITLE: Final = {mechanism.title: mechanism for mechanism in ScramMechanism}
 NOBODY: Final = ("*", 0)
 """The key of a credential that belongs to no user. From its secret, brokers derive the salts that
 unknown users get: the same ones on every broker. It is made with the first user."""
 
 
-def digest_bytes(mechanism: Mechanism) -> int:
+def digest_bytes(mechanism: ScramMechanism) -> int:
     """The length of salted passwords and keys."""
     return hashlib.new(mechanism.hash).digest_size
 
 
-def salted(mechanism: Mechanism, password: str, salt: bytes, iterations: int) -> bytes:
+def salted(mechanism: ScramMechanism, password: str, salt: bytes, iterations: int) -> bytes:
     """What clients send instead of a new password; takes milliseconds."""
     return hashlib.pbkdf2_hmac(mechanism.hash, password.encode(), salt, iterations)
 
 
 def credential(
-    mechanism: Mechanism, salted_password: bytes, salt: bytes, iterations: int
+    mechanism: ScramMechanism, salted_password: bytes, salt: bytes, iterations: int
 ) -> ScramCredential:
     """The keys that belong to a salted password."""
     client_key = hmac.digest(salted_password, b"Client Key", mechanism.hash)

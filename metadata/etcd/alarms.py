@@ -10,10 +10,10 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from metadata.etcd.ask_members import ask_members
-from metadata.etcd.call import Status
+from metadata.etcd.call import GrpcStatus
 from metadata.etcd.errors import CORRUPT, NO_SPACE
-from metadata.rpc import Answer, OnAnswer
-from metadata.store.member import Member, grows
+from metadata.rpc import OnAnswer, RpcAnswer
+from metadata.store.member import StoreMember, grows
 from metadata.store.operations import Compact, Delete, Grant, Operation, Put, Revoke, Txn
 from raftlog.cbor_schema import Int, Items, tuple_of
 from raftlog.types import ReplicaId
@@ -36,13 +36,13 @@ Alarm = tuple[int, int]
 class Alarms:
     """The alarms that one member knows."""
 
-    def __init__(self, member: Member, own_id: int) -> None:
+    def __init__(self, member: StoreMember, own_id: int) -> None:
         self._member = member
         self._own_id = own_id
         self._raised: dict[Alarm, None] = {}
         member.rpc.serve(OPERATION, _REQUEST, self._serve)
 
-    def refusal(self, write: Operation) -> Status | None:
+    def refusal(self, write: Operation) -> GrpcStatus | None:
         """Why a write is refused, if it is. The store itself refuses some when it is full."""
         if not self._raised or not isinstance(write, Put | Delete | Txn | Compact | Grant | Revoke):
             return None
@@ -65,7 +65,7 @@ class Alarms:
 
     def _serve(self, sender: ReplicaId, request: Any, on_answer: OnAnswer) -> None:
         action, *alarm = request
-        on_answer(Answer(list(map(list, self._carry_out(action, tuple(alarm))))))
+        on_answer(RpcAnswer(list(map(list, self._carry_out(action, tuple(alarm))))))
 
     def _carry_out(self, action: int, alarm: Alarm) -> list[Alarm]:
         """The alarms that were listed, raised or disarmed."""

@@ -6,18 +6,18 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from metadata.rpc import Answer
-from metadata.store.member import Member
-from raftlog.cbor_schema import Kind
+from metadata.rpc import RpcAnswer
+from metadata.store.member import StoreMember
+from raftlog.cbor_schema import CborSchema
 
 TIMEOUT_US: Final = 1_000_000
 
 
 def ask_members(
-    member: Member,
+    member: StoreMember,
     operation: str,
     arguments: Any,
-    answer: Kind,
+    answer: CborSchema,
     then: Callable[[dict[int, Any]], None],
 ) -> None:
     """Call `then` with the answers by node id, this member's included, when all have answered or
@@ -26,7 +26,7 @@ def ask_members(
     nodes = [each.node for each in member.membership.status() if each.reachable]
     waiting = set(nodes)
 
-    def answered(node: int, given: Answer) -> None:
+    def answered(node: int, given: RpcAnswer) -> None:
         waiting.discard(node)
         if given.error is None:
             found[node] = given.value

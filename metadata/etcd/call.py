@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple
 
 from metadata.etcd.pieces import Large, as_protobuf
-from metadata.store.auth.changes import User
-from metadata.store.auth.permissions import Need
+from metadata.store.auth.changes import RequestUser
+from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.metrics.calls import CallCounters
 from raftlog.types import Buffer
 
@@ -20,24 +20,24 @@ REQUEST_BYTES_MAX: Final = 2 * 1024 * 1024
 """Maximum size of a received message. Writes have a lower limit, with an error of their own."""
 
 
-class Status(NamedTuple):
+class GrpcStatus(NamedTuple):
     """The result of a call, in gRPC's terms."""
 
     code: int
     text: str = ""
 
 
-OK: Final = Status(0)
+OK: Final = GrpcStatus(0)
 CANCELED, UNKNOWN, INVALID_ARGUMENT, NOT_FOUND = 1, 2, 3, 5
 PERMISSION_DENIED, UNAUTHENTICATED = 7, 16
 RESOURCE_EXHAUSTED, FAILED_PRECONDITION, OUT_OF_RANGE = 8, 9, 11
 UNIMPLEMENTED, INTERNAL, UNAVAILABLE, DATA_LOSS = 12, 13, 14, 15
 
 
-FAILED: Final = Status(
+FAILED: Final = GrpcStatus(
     INTERNAL, "etcdserver: internal error, see the member's log; a write may have been applied"
 )
-_ROOT: Final = Need.ROOT
+_ROOT: Final = RequiredAccess.ROOT
 
 
 def _nothing() -> None:
@@ -48,7 +48,7 @@ def _raise(error: Exception) -> bool:
     raise error
 
 
-class Call(ABC):
+class EtcdCall(ABC):
     """One call of a client. Transports implement the abstract methods."""
 
     __slots__ = (
@@ -82,7 +82,7 @@ class Call(ABC):
         self.token = b""
         self.common_name = ""
         """That of the client's certificate."""
-        self.user: User | None = None
+        self.user: RequestUser | None = None
         """The user of one of these, once it was needed."""
         self.need = _ROOT
         """What the method needs of the user."""
@@ -94,7 +94,7 @@ class Call(ABC):
         """Send a response message."""
 
     @abstractmethod
-    def end(self, status: Status = OK) -> None:
+    def end(self, status: GrpcStatus = OK) -> None:
         """End the call, after the responses sent before."""
 
     @property
@@ -135,7 +135,7 @@ class Call(ABC):
                 self.contain(further)
 
 
-Serve = Callable[[Call, Any], None]
+Serve = Callable[[EtcdCall, Any], None]
 
 
 class Method(NamedTuple):

@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from metadata.etcd.ask_members import ask_members
-from metadata.rpc import Answer, OnAnswer
-from metadata.store.member import Member
+from metadata.rpc import OnAnswer, RpcAnswer
+from metadata.store.member import StoreMember
 from raftlog.addresses import URL_CHARACTERS_MAX
 from raftlog.cbor_schema import ANYTHING, Text
 from raftlog.types import ReplicaId
@@ -23,14 +23,14 @@ URL: Final = Text(URL_CHARACTERS_MAX)
 class ClientUrls:
     """The members' URLs, as far as one member knows them."""
 
-    def __init__(self, member: Member, own: str) -> None:
+    def __init__(self, member: StoreMember, own: str) -> None:
         self._member = member
         self._own = own
         self._known: dict[int, str] = {}
         member.rpc.serve(OPERATION, ANYTHING, self._serve)
 
     def _serve(self, sender: ReplicaId, arguments: object, on_answer: OnAnswer) -> None:
-        on_answer(Answer(self._own))
+        on_answer(RpcAnswer(self._own))
 
     def of(self, node: int) -> str:
         """The last known URL of a member, or ""."""

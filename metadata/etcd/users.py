@@ -10,7 +10,7 @@ from google.protobuf.message import DecodeError
 from metadata.etcd.bbolt.pages import Pair
 from metadata.etcd.messages import Permission, Role, User, UserAddOptions
 from metadata.store.auth.changes import NAME, READ, READ_WRITE, PasswordHash
-from metadata.store.auth.table import Account, Auth, Grant
+from metadata.store.auth.table import Auth, RangeGrant, StoreAccount
 from metadata.store.errors import TooLarge
 
 AUTH: Final = b"auth"
@@ -70,13 +70,13 @@ def read_auth(bucket: Callable[[bytes], Iterable[Pair]], auth: Auth) -> None:
 
 def _add_user(auth: Auth, name: str, user: Any) -> None:
     password = None if user.options.no_password else PasswordHash().unpack(user.password)
-    auth.set_user(name, Account(password, 1, tuple(sorted({*user.roles}))))
+    auth.set_user(name, StoreAccount(password, 1, tuple(sorted({*user.roles}))))
 
 
 def _add_role(auth: Auth, name: str, role: Any) -> None:
     ends = {b"": None, b"\0": b""}
     grants = [
-        Grant(each.key, ends.get(each.range_end, each.range_end), each.permType)
+        RangeGrant(each.key, ends.get(each.range_end, each.range_end), each.permType)
         for each in role.keyPermission
         if READ <= each.permType <= READ_WRITE  # others allow nothing
     ]

@@ -13,7 +13,7 @@ from metadata.store import arguments
 from metadata.store.auth import changes, passwords, permissions
 from metadata.store.auth.changes import ACCESSES, ChangeAuth
 from metadata.store.errors import InvalidRequest
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.operations import Operation
 from metadata.store.values import Key, Permission, span
 
@@ -157,7 +157,7 @@ async def _hashed(password: str) -> bytes:
     return await trio.to_thread.run_sync(passwords.hash_password, given, abandon_on_cancel=True)
 
 
-def hash_in_threads(member: Member) -> None:
+def hash_in_threads(member: StoreMember) -> None:
     """Let the member compute hashes in threads that the disk does not need."""
     loop = trio.lowlevel.current_trio_token()
 

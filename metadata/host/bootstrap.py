@@ -14,14 +14,14 @@ from metadata.host.background import background
 from metadata.host.client_connections import (
     HELLO_S,
     STRANGERS_MAX,
-    Connections,
-    Guests,
+    StoreConnections,
+    StoreGuests,
     ask_once,
     serve_connections,
 )
 from metadata.host.peers import usable_addresses
 from metadata.host.protection import Protection
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from metadata.store.auth.guests import Guest
 from metadata.store.bootstrap import (
     INTRODUCE,
@@ -133,8 +133,8 @@ class _NewMember:
         self._news = trio.Event()
         self._members: dict[int, Guest] = {}
         """The other sides of accepted connections, which all have to be members."""
-        self._connections: Connections
-        self._guests: Guests
+        self._connections: StoreConnections
+        self._guests: StoreGuests
 
     async def meet(self) -> Bootstrapped:
         """Exchange introductions with the others until there is a store."""
@@ -144,12 +144,12 @@ class _NewMember:
                 reactor = TrioReactor()
                 await nursery.start(reactor.run)
                 nursery.start_soon(self._protection.follow_files)
-                self._connections = Connections(reactor.run_pass, self._protection)
+                self._connections = StoreConnections(reactor.run_pass, self._protection)
                 rpc = Rpc(reactor, ReplicaId(0, b""), self._connections.send)
                 rpc.serve(INTRODUCE, INTRODUCTION, self._introduce)
                 self._connections.rpc = rpc
                 complaints = Complaints(reactor)
-                self._guests = Guests(
+                self._guests = StoreGuests(
                     self._connections,
                     "",
                     self._ended,
@@ -184,7 +184,7 @@ class _NewMember:
             if len(self._heard) < STRANGERS_MAX:
                 self._heard.add(theirs.directory)
                 self._news.set()
-        on_answer(Answer(INTRODUCTION.pack(self._me)))
+        on_answer(RpcAnswer(INTRODUCTION.pack(self._me)))
 
     # --- asking
 

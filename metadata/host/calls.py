@@ -10,7 +10,7 @@ from metadata.store.errors import Closed
 from raftlog.seams import Reactor
 
 
-class Call:
+class AwaitedCall:
     """A callback that resumes the task that waits for it."""
 
     __slots__ = ("ended", "error", "task", "told", "value")
@@ -39,19 +39,19 @@ class Call:
         return Abort.SUCCEEDED
 
 
-class Calls:
+class AwaitedCalls:
     """The pending calls of one store: each ends with its answer or after the time-out."""
 
     def __init__(self, reactor: Reactor, timeout_us: int) -> None:
         self._reactor = reactor
         self._timeout_us = timeout_us
-        self._open: dict[Call, int] = {}
+        self._open: dict[AwaitedCall, int] = {}
         """With their deadlines. These are in order, so only the first needs a timer."""
         self._has_timer = False
         self._error: Closed | None = None
         """The error of all further calls, once the store is closed."""
 
-    async def wait(self, call: Call) -> bool:
+    async def wait(self, call: AwaitedCall) -> bool:
         """Wait for a call. True when it was answered; False after the time-out."""
         if call.told:
             await checkpoint()

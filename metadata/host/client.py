@@ -17,18 +17,18 @@ import trio
 from metadata.host.auth import checked_name, password_bytes
 from metadata.host.background import background
 from metadata.host.blocks import async_block, require_trio
-from metadata.host.calls import Call, Calls
-from metadata.host.client_connections import Connections
+from metadata.host.calls import AwaitedCall, AwaitedCalls
+from metadata.host.client_connections import StoreConnections
 from metadata.host.dialling import Dialling
 from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
-from metadata.rpc import INVALID_REQUEST, OPEN_CALLS_MAX, UNSUPPORTED, Answer, Rpc
+from metadata.rpc import INVALID_REQUEST, OPEN_CALLS_MAX, UNSUPPORTED, Rpc, RpcAnswer
 from metadata.store import errors
 from metadata.store.arguments import checked_timeout, text
 from metadata.store.auth.client import ClientAuthentication
 from metadata.store.auth.guests import REFUSED
-from metadata.store.client_session import Session
+from metadata.store.client_session import StoreSession
 from metadata.store.errors import OutcomeUnknown, StoreError, Unavailable
 from metadata.store.large_answers import Assembly
 from metadata.store.operations import Operation, Range
@@ -62,7 +62,7 @@ READS_MAX: Final = 3
 
 
 class _Sender:
-    """Sends the writes of a `Session` over the current connection."""
+    """Sends the writes of a `StoreSession` over the current connection."""
 
     def __init__(self, store: RemoteStore) -> None:
         self._store = store
@@ -78,7 +78,7 @@ class _Sender:
     def _send(
         self, key: tuple[int, int], write: bytes, on_answer: Callable[[Written, bool], None]
     ) -> None:
-        def answered(reply: Answer) -> None:
+        def answered(reply: RpcAnswer) -> None:
             sent = self._open.get(key)
             if sent is None:
                 return
@@ -118,11 +118,11 @@ class RemoteStore(Store):
         self._addresses = list(addresses)
         self._timeout_s = timeout_s
         self._reactor = reactor
-        self._connections = Connections(reactor.run_pass, protection)
+        self._connections = StoreConnections(reactor.run_pass, protection)
         self._rpc = Rpc(reactor, ReplicaId(0, b""), self._connections.send)
         self._connections.rpc = self._rpc
-        self._calls = Calls(reactor, int(timeout_s * 1e6))
-        self._session = Session(_Sender(self), reactor.random)
+        self._calls = AwaitedCalls(reactor, int(timeout_s * 1e6))
+        self._session = StoreSession(_Sender(self), reactor.random)
         self.connection = 0
         """Number of the current connection; 0: there is none."""
         self.cluster_id: object = None
@@ -217,7 +217,7 @@ class RemoteStore(Store):
         if not len(self._rpc):
             self._silence.succeeded()
             return ""  # no pending requests
-        call = Call()
+        call = AwaitedCall()
         self._send("status", None, call)  # which does not wait for authentication
         limit_s = SILENT_S * self._silence.factor
         haste = self._haste() if len(self._addresses) > 1 else 1
@@ -249,29 +249,29 @@ class RemoteStore(Store):
         else:
             self._waiting.append(callback)
 
-    def call(self, operation: str, arguments: Any, on_answer: Callable[[Answer], None]) -> bool:
+    def call(self, operation: str, arguments: Any, on_answer: Callable[[RpcAnswer], None]) -> bool:
         """Send a request to the member; False without a connection, which `on_answer` gets as an
         error."""
         connected = bool(self.connection)
         self._request(operation, arguments, on_answer)
         return connected
 
-    def _send(self, operation: str, arguments: Any, on_answer: Callable[[Answer], None]) -> None:
+    def _send(self, operation: str, arguments: Any, on_answer: Callable[[RpcAnswer], None]) -> None:
         if self.connection:
             self._rpc.call(self.connection, operation, arguments, on_answer, REPLY_US)
         else:
-            on_answer(Answer(error="UNREACHABLE", message=self.problem))
+            on_answer(RpcAnswer(error="UNREACHABLE", message=self.problem))
 
     async def ask(self, operation: str, arguments: Any) -> Any:
         """Send an idempotent request, with retries until there is an answer."""
         return await self.answer(self.question(operation, arguments))
 
-    def question(self, operation: str, arguments: Any, *, once: bool = False) -> Call:
+    def question(self, operation: str, arguments: Any, *, once: bool = False) -> AwaitedCall:
         """Send a request, and unless `once` again on every new connection, while the caller waits
         for the `answer`."""
-        call = Call()
+        call = AwaitedCall()
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is None:
                 call(answer.value)
             elif answer.error == REFUSED:
@@ -288,7 +288,7 @@ class RemoteStore(Store):
         self.call(operation, arguments, answered)
         return call
 
-    async def answer(self, call: Call) -> Any:
+    async def answer(self, call: AwaitedCall) -> Any:
         """Wait for the answer to a `question`. After a cancellation or a time-out it can be awaited
         again."""
         if not await self._calls.wait(call):
@@ -296,7 +296,11 @@ class RemoteStore(Store):
         return call.value
 
     def _again(
-        self, call: Call, operation: str, arguments: Any, answered: Callable[[Answer], None]
+        self,
+        call: AwaitedCall,
+        operation: str,
+        arguments: Any,
+        answered: Callable[[RpcAnswer], None],
     ) -> None:
         if not call.ended:
             self.call(operation, arguments, answered)
@@ -350,11 +354,11 @@ class RemoteStore(Store):
             assembly.add(part)
         return assembly.whole(result["result"])
 
-    def _submit(self, operation: Operation, call: Call) -> None:
+    def _submit(self, operation: Operation, call: AwaitedCall) -> None:
         refuse_invalid(operation)
         self._session.write(operation, call, None)
 
-    def _give_up(self, call: Call) -> bool:
+    def _give_up(self, call: AwaitedCall) -> bool:
         return self._session.give_up(call)
 
     def _late(self, what: str) -> str:
@@ -412,7 +416,7 @@ class _Watch:
         self._range = (key, end)
         self._connection = 0
         self._seen = 0
-        self._asked: Call | None = None
+        self._asked: AwaitedCall | None = None
         """The pending poll for changes. The member sends each change once, so the answer is kept
         for the next caller."""
         self._parts: list[Changes] = []

@@ -19,15 +19,15 @@ import trio
 
 from metadata.host.auth import hash_in_threads
 from metadata.host.protection import Protection
-from metadata.rpc import FRAME_BYTES_MAX, UNREACHABLE, Answer, Rpc
+from metadata.rpc import FRAME_BYTES_MAX, UNREACHABLE, Rpc, RpcAnswer
 from metadata.store.auth.guests import Guest
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.service import StoreService
 from metadata.store.snapshots import is_successor
 from raftlog import system
 from raftlog.addresses import join, split
 from raftlog.boundary import Boundary
-from raftlog.cbor_schema import ANYTHING, Kind
+from raftlog.cbor_schema import ANYTHING, CborSchema
 from raftlog.engine.network.handshake import other_secret
 from raftlog.errors import PeerFault, WrongSecret
 from raftlog.framing import PREFIX, FrameTaker
@@ -139,7 +139,7 @@ def _problem(error: Exception, sock: socket.socket, tls: bool) -> str:
     return f"it has closed the connection: does it {'have' if tls else 'need'} TLS?"
 
 
-class Connections:
+class StoreConnections:
     """Streams by number. Their `Rpc` uses the number as the node id."""
 
     def __init__(self, run_pass: RunPass, protection: Protection) -> None:
@@ -201,14 +201,14 @@ def _bad_frame(stream: Stream, error: PeerFault) -> None:
 
 
 async def ask_once(
-    connections: Connections,
+    connections: StoreConnections,
     address: str,
     operation: str,
     arguments: Any,
-    answer: Kind = ANYTHING,
-) -> Answer:
+    answer: CborSchema = ANYTHING,
+) -> RpcAnswer:
     """Connect to a member for a single request. UNREACHABLE has the reason as its message."""
-    answers = list[Answer]()
+    answers = list[RpcAnswer]()
     patience, began = connections.patience[address], trio.current_time()
     try:
         host, port = split(address)
@@ -217,11 +217,11 @@ async def ask_once(
         )
     except PeerFault as error:
         patience.failed(trio.current_time() - began)
-        return Answer(error=UNREACHABLE, message=str(error))
+        return RpcAnswer(error=UNREACHABLE, message=str(error))
     limit_s = ANSWER_S * patience.factor
     with sock, trio.move_on_after(limit_s) as scope:
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             answers.append(answer)
             scope.cancel()
 
@@ -234,18 +234,18 @@ async def ask_once(
     patience.failed(trio.current_time() - began)
     if hello.get("cluster"):
         problem = f"{address} has a store, but no majority of its members responds"
-        return Answer(error=UNREACHABLE, message=problem)
-    return Answer(error=UNREACHABLE, message=f"{address} does not respond")
+        return RpcAnswer(error=UNREACHABLE, message=problem)
+    return RpcAnswer(error=UNREACHABLE, message=f"{address} does not respond")
 
 
-class Guests:
+class StoreGuests:
     """The server side of clients' connections; implements `raftlog.host.mesh.Guests`."""
 
     magic = MAGIC
 
     def __init__(
         self,
-        connections: Connections,
+        connections: StoreConnections,
         cluster_id: str,
         ended: Callable[[int], None],
         complaints: Complaints,
@@ -340,18 +340,18 @@ def guests_max(most: int = GUESTS_MAX) -> int:
 
 
 def guests_of(
-    member: Member,
+    member: StoreMember,
     cluster_id: str,
     run_pass: RunPass,
     complaints: Complaints,
     protection: Protection,
-) -> Guests:
+) -> StoreGuests:
     """Create the server for clients of `member`, with all its operations."""
-    connections = Connections(run_pass, protection)
+    connections = StoreConnections(run_pass, protection)
     rpc = connections.rpc = Rpc(member.reactor, ReplicaId(0, b""), connections.send)
     hash_in_threads(member)
     service = StoreService(member.reactor, rpc, member, cluster_id, connections.close)
-    return Guests(
+    return StoreGuests(
         connections,
         cluster_id,
         service.disconnected,
@@ -361,7 +361,9 @@ def guests_of(
     )
 
 
-async def serve_guests(listener: socket.socket, guests: Guests, connections_max: int) -> NoReturn:
+async def serve_guests(
+    listener: socket.socket, guests: StoreGuests, connections_max: int
+) -> NoReturn:
     """Serve clients on a separate port, until cancelled."""
     most = min(connections_max, guests_max() + STRANGERS_MAX)
     await serve_connections(listener, guests.meet, most, guests.complaints)

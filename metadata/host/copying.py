@@ -15,7 +15,7 @@ from metadata.host.store import Store
 from metadata.store import snapshots, values
 from metadata.store.auth import changes
 from metadata.store.auth.changes import ChangeAuth
-from metadata.store.auth.table import Account, Auth
+from metadata.store.auth.table import Auth, StoreAccount
 from metadata.store.errors import LeaseNotFound, Refused
 from metadata.store.operations import Grant, Range
 from metadata.store.state.machine import StoreMachine
@@ -134,12 +134,12 @@ async def enable_auth(store: Store, saved: StoreMachine, differs: Callable[[str]
             differs("the key-value store's authentication stays disabled")
 
 
-async def _accounts(store: Store) -> Mapping[str, Account]:
+async def _accounts(store: Store) -> Mapping[str, StoreAccount]:
     """Only a snapshot has the hashes of passwords."""
     return snapshots.read(await snapshot_of(store)).auth.users if await store.users() else {}
 
 
-def _is_copy(present: Account, saved: Account) -> bool:
+def _is_copy(present: StoreAccount, saved: StoreAccount) -> bool:
     """A hash has a random salt, so nobody else has the same. A user without one is whoever has the
     certificate with that name."""
     return present.password == saved.password and {*present.roles} <= {*saved.roles}

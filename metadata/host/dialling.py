@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import trio
 
-from metadata.host.client_connections import Connections, dial
+from metadata.host.client_connections import StoreConnections, dial
 from raftlog.addresses import join
 from raftlog.errors import PeerFault, WrongSecret
 
@@ -28,7 +28,7 @@ class Dialling:
     """One attempt at each address, in their order. Its `with` statement closes the connection."""
 
     def __init__(
-        self, connections: Connections, addresses: Sequence[Address], patience: int
+        self, connections: StoreConnections, addresses: Sequence[Address], patience: int
     ) -> None:
         self._connections = connections
         self._patience = patience

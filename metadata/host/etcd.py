@@ -13,9 +13,9 @@ import trio
 
 from metadata.etcd.call import Method
 from metadata.etcd.client_urls import ClientUrls
-from metadata.etcd.gateway.connection import GatewayConnection, Page, Probe, routes_of
+from metadata.etcd.gateway.connection import GatewayConnection, HttpPage, Probe, routes_of
 from metadata.etcd.grpc.connection import GrpcConnection
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.health import probes_of
 from metadata.etcd.services.pages import pages_of
 from metadata.etcd.services.table import methods_of
@@ -31,7 +31,7 @@ from metadata.host.client_connections import (
 )
 from metadata.host.protection import Protection, common_name, etcd_context
 from metadata.store.arguments import text_option, wrong_type
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.tls import Tls
 from raftlog import system
 from raftlog.addresses import client_url, is_address, is_loopback, is_name, join, split
@@ -63,7 +63,7 @@ IDLE_S: Final = 30
 """The kernel checks whether a client still exists after this much silence."""
 
 
-class Connection(Protocol):
+class TransportConnection(Protocol):
     """A transport's side of a connection."""
 
     common_name: str
@@ -86,17 +86,17 @@ class Connection(Protocol):
         """The connection is gone."""
 
 
-class Api(NamedTuple):
+class ServedEtcdApi(NamedTuple):
     """What is served on the port."""
 
     paths: Mapping[str, Method]
     routes: Mapping[str, Method]
-    pages: Mapping[str, Callable[[], Page]]
+    pages: Mapping[str, Callable[[], HttpPage]]
     probes: Mapping[str, Probe]
     watches: WatchService | None = None
 
 
-def api_of(member: Member, cluster_id: str, url: str) -> Api:
+def api_of(member: StoreMember, cluster_id: str, url: str) -> ServedEtcdApi:
     """The API of one member, which its clients reach at `url`."""
     monitoring = monitoring_of(member, cluster_id)
     watches = WatchService(member.backend)
@@ -105,14 +105,14 @@ def api_of(member: Member, cluster_id: str, url: str) -> Api:
     return monitoring._replace(paths=paths, routes=routes_of(methods), watches=watches)
 
 
-def monitoring_of(member: Member, cluster_id: str) -> Api:
+def monitoring_of(member: StoreMember, cluster_id: str) -> ServedEtcdApi:
     """Only the metrics and probes."""
-    member.backend = member.backend or Backend(member, cluster_id)
-    return Api({}, {}, pages_of(member.backend), probes_of(member.backend))
+    member.backend = member.backend or EtcdBackend(member, cluster_id)
+    return ServedEtcdApi({}, {}, pages_of(member.backend), probes_of(member.backend))
 
 
 async def start_metrics(
-    nursery: trio.Nursery, member: Member, host: RaftHost, address: str | int
+    nursery: trio.Nursery, member: StoreMember, host: RaftHost, address: str | int
 ) -> str:
     """Serve them in the background, as `Store.serve_metrics`; returns the URL."""
     name, number = _to_bind(address)
@@ -131,7 +131,7 @@ async def start_metrics(
 
 async def start(
     nursery: trio.Nursery,
-    member: Member,
+    member: StoreMember,
     host: RaftHost,
     address: str | int,
     protection: Protection,
@@ -176,7 +176,7 @@ def _to_bind(address: str | int) -> tuple[str, int]:
     return split(f":{address}" if isinstance(address, int) else address, to_bind=True)
 
 
-def url_of(listener: socket.socket, member: Member, name: str, tls: TlsContext | None) -> str:
+def url_of(listener: socket.socket, member: StoreMember, name: str, tls: TlsContext | None) -> str:
     """The URL for clients. It keeps the `name` that was bound, because certificates have names. A
     listener on all interfaces is reached where the member is."""
     host, port, *_ = listener.getsockname()
@@ -191,7 +191,7 @@ def url_of(listener: socket.socket, member: Member, name: str, tls: TlsContext |
 
 async def serve_etcd(
     listener: socket.socket,
-    member: Member,
+    member: StoreMember,
     cluster_id: str,
     url: str,
     run_pass: RunPass,
@@ -211,8 +211,8 @@ class EtcdPort:
 
     def __init__(
         self,
-        api: Api,
-        member: Member,
+        api: ServedEtcdApi,
+        member: StoreMember,
         run_pass: RunPass,
         complaints: Complaints,
         tls: TlsContext | None,
@@ -296,7 +296,7 @@ class EtcdPort:
             del self._clients[client]
             client.lost()
 
-    def connection(self, client: _Client, first: bytes) -> Connection:
+    def connection(self, client: _Client, first: bytes) -> TransportConnection:
         """The transport for a client that begins with these bytes."""
         api, soon = self._api, partial(self._soon, client)
         if first == HTTP2:
@@ -330,7 +330,7 @@ class _Client:
         self.stream = Stream(sock, max_pending_bytes=PENDING_BYTES_MAX, on_sent=self._sent)
         self._port = port
         self._common_name = common_name(sock)
-        self._connection: Connection | None = None
+        self._connection: TransportConnection | None = None
         self._unsent = 0
         self._finishing = False
 

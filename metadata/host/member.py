@@ -10,13 +10,13 @@ from typing import Any, Final
 
 import trio
 
-from metadata.host.calls import Call, Calls
+from metadata.host.calls import AwaitedCall, AwaitedCalls
 from metadata.host.events import Events
 from metadata.host.protection import Protection
 from metadata.host.store import Store
 from metadata.store.auth.changes import MEMBER
 from metadata.store.errors import Unavailable
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.operations import Operation, Range
 from metadata.store.stale_snapshots import parts_of_replica
 from metadata.store.state.ranges import select
@@ -49,7 +49,7 @@ class LocalStore(Store):
 
     def __init__(
         self,
-        member: Member,
+        member: StoreMember,
         reactor: Reactor,
         nursery: trio.Nursery,
         timeout_s: float,
@@ -62,7 +62,7 @@ class LocalStore(Store):
         self._protection = protection or Protection()
         self.nursery = nursery
         self._timeout_s = timeout_s
-        self._calls = Calls(reactor, int(timeout_s * 1e6))
+        self._calls = AwaitedCalls(reactor, int(timeout_s * 1e6))
 
     async def members(self) -> list[MemberStatus]:
         await self._checkpoint()
@@ -122,7 +122,7 @@ class LocalStore(Store):
 
     async def _current(self) -> None:
         self._calls.check_open()
-        call = Call()
+        call = AwaitedCall()
         self.member.reads.confirm(call)
         told = False
         try:
@@ -133,10 +133,10 @@ class LocalStore(Store):
         if not told:
             raise Unavailable(self._late("the read was not confirmed"))
 
-    def _submit(self, operation: Operation, call: Call) -> None:
+    def _submit(self, operation: Operation, call: AwaitedCall) -> None:
         self.member.write(operation, call)
 
-    def _give_up(self, call: Call) -> bool:
+    def _give_up(self, call: AwaitedCall) -> bool:
         return self.member.session.give_up(call)
 
     def _late(self, what: str) -> str:
@@ -175,12 +175,12 @@ class LocalStore(Store):
         ask = partial(self.member.lessor.keep_alive, lease)
         return int(await self._ask_leader(ask, f"lease {lease} was not kept alive"))
 
-    async def _ask_leader(self, ask: Callable[[Call], None], failure: str) -> Any:
+    async def _ask_leader(self, ask: Callable[[AwaitedCall], None], failure: str) -> Any:
         """Repeat a request to the lessor through an election, as a client does."""
         with trio.move_on_after(self._timeout_s):
             while True:
                 self._calls.check_open()
-                ask(call := Call())
+                ask(call := AwaitedCall())
                 if await self._calls.wait(call) and call.value is not None:
                     return call.value
                 await trio.sleep(RETRY_S)

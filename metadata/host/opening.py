@@ -13,17 +13,17 @@ import trio
 from metadata.host.background import background
 from metadata.host.blocks import async_block, require_trio
 from metadata.host.bootstrap import ensure_bootstrapped
-from metadata.host.client_connections import Connections, guests_of
+from metadata.host.client_connections import StoreConnections, guests_of
 from metadata.host.member import LocalStore
-from metadata.host.peers import Peers, checked_moves
+from metadata.host.peers import StorePeers, checked_moves
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
 from metadata.store import arguments
-from metadata.store.level_marker import LevelMarker
-from metadata.store.member import Member, StoreLimits, checked_limits, member_of
+from metadata.store.level_marker import StoreLevelMarker
+from metadata.store.member import StoreLimits, StoreMember, checked_limits, member_of
 from metadata.store.membership import check_address
-from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, Objects, StoreMachine
-from metadata.store.state.members import Listed
+from metadata.store.state.machine import ENTRY_BYTES_MAX, GROUP, ReplicatedObjects, StoreMachine
+from metadata.store.state.members import ListedMember
 from metadata.store.tls import Tls
 from raftlog.addresses import is_loopback, split
 from raftlog.boundary import PeriodicTask
@@ -49,10 +49,10 @@ class _Opened:
     def __init__(
         self,
         host: RaftHost,
-        peers: Peers,
+        peers: StorePeers,
         limits: StoreLimits,
         protection: Protection,
-        objects: Objects | None,
+        objects: ReplicatedObjects | None,
         is_local: bool,
     ) -> None:
         """`is_local`: the port is on loopback."""
@@ -64,10 +64,10 @@ class _Opened:
         machine = StoreMachine(objects)
         machine.on_allocated = Heap().tidy
         self._replica = MachineReplica(machine, command_bytes_max=ENTRY_BYTES_MAX)
-        self._marker = LevelMarker(peers.fs, self._replica)
+        self._marker = StoreLevelMarker(peers.fs, self._replica)
         host.add_replica(GROUP, self._replica)
-        self.member: Member
-        self.connections: Connections
+        self.member: StoreMember
+        self.connections: StoreConnections
         host.on_engine = self._begin
 
     def _begin(self, engine: Engine) -> None:
@@ -92,7 +92,7 @@ class _Opened:
             self.member.open_port = OPEN_PORT
             self.member.machine.auth.on_changed.append(self._warn_if_enabled)
 
-    def _use_addresses(self, members: tuple[Listed, ...], last: int) -> None:
+    def _use_addresses(self, members: tuple[ListedMember, ...], last: int) -> None:
         self._present = members, last
         self._addresses.run()
 
@@ -123,7 +123,7 @@ async def open_store(
     secret: str = "",
     listen: str = "",
     sync: bool = True,
-    objects: Objects | None = None,
+    objects: ReplicatedObjects | None = None,
     tls: Tls | None = None,
     peer_secret: str = "",
     moved: Mapping[str, str] | None = None,
@@ -169,7 +169,7 @@ async def open_store(
         tls=peer_tls,
         alternate_secret=protection.alternate_peer_secret,
     )
-    others = Peers(host.fs, host, address, moved)
+    others = StorePeers(host.fs, host, address, moved)
     opened = _Opened(host, others, limits, protection, objects, is_loopback(where[0]))
 
     async def begin(nursery: trio.Nursery) -> None:

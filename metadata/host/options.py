@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import TypedDict
 
 from metadata.store.member import StoreLimits
-from metadata.store.state.machine import Objects
+from metadata.store.state.machine import ReplicatedObjects
 from metadata.store.tls import Tls
 from metadata.store.values import Key
 
@@ -19,7 +19,7 @@ class OpenOptions(TypedDict, total=False):
     secret: str
     listen: str
     sync: bool
-    objects: Objects | None
+    objects: ReplicatedObjects | None
     tls: Tls | None
     peer_secret: str
     moved: Mapping[str, str] | None

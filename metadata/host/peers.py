@@ -7,15 +7,15 @@ from typing import Final
 
 import trio
 
-from metadata.host.client_connections import Connections, ask_once
+from metadata.host.client_connections import StoreConnections, ask_once
 from metadata.input.text import hint
 from metadata.store.arguments import InvalidOption, wrong_type
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Bootstrapped, New
 from metadata.store.errors import Removed, StoreError
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.membership import check_address
 from metadata.store.operations import Operation, UpdateMember
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from raftlog.addresses import is_address, normal, split
 from raftlog.disk.peer_addresses import read_addresses, update_addresses
 from raftlog.disk.properties import Properties, Voter
@@ -34,7 +34,7 @@ RECORD_RETRY_S: Final = 5.0
 Write = Callable[[Operation], Awaitable[object]]
 
 
-def usable_addresses(members: Iterable[Listed], known: Mapping[int, str]) -> dict[int, str]:
+def usable_addresses(members: Iterable[ListedMember], known: Mapping[int, str]) -> dict[int, str]:
     """The addresses by node id. Earlier releases could list a text that is no address: such a
     member is looked for where it was `known` before, if anywhere."""
     found = {}
@@ -65,7 +65,7 @@ def checked_moves(given: object) -> dict[str, str]:
     return moves
 
 
-class Peers:
+class StorePeers:
     """The other members, as one member knows them."""
 
     def __init__(
@@ -87,7 +87,7 @@ class Peers:
         self._addresses = {node: self._moved.get(each, each) for node, each in addresses.items()}
         self._host.set_peers({node: split(each) for node, each in self._addresses.items()})
 
-    def changed(self, members: tuple[Listed, ...], last: int) -> None:
+    def changed(self, members: tuple[ListedMember, ...], last: int) -> None:
         """Update the members up to node id `last`. While this member catches up, later ones are
         kept."""
         later = {node: address for node, address in self._addresses.items() if node > last}
@@ -120,7 +120,7 @@ class Peers:
     async def check_address(
         self,
         peers: Sequence[str],
-        connections: Connections,
+        connections: StoreConnections,
         write: Write,
     ) -> None:
         """Raises Misconfigured if this member was opened where the others do not look for it. The
@@ -145,23 +145,23 @@ class Peers:
                 "To only bind another address, use `listen`"
             )
 
-    async def _ask_whether_moved(self, other: str, connections: Connections) -> None:
+    async def _ask_whether_moved(self, other: str, connections: StoreConnections) -> None:
         """Its address may have been changed while this member was stopped."""
         me = self._host.me
         mine = INTRODUCTION.pack(New("", me.directory, ()))  # with an address, it might join there
         store = (await ask_once(connections, other, INTRODUCE, mine, INTRODUCTION)).value
-        if type(store) is Bootstrapped and Listed(*me, self._address) in store.members:
+        if type(store) is Bootstrapped and ListedMember(*me, self._address) in store.members:
             self._was_listed_at = self._address
             self.changed(store.members, max(member.node for member in store.members))
 
-    async def record_move(self, member: Member, write: Write) -> None:
+    async def record_move(self, member: StoreMember, write: Write) -> None:
         """Give the store this member's address of `moved`, as soon as there is a majority."""
         former = [old for old, new in self._moved.items() if new == self._address]
         while former:
             current = trio.Event()
             member.reads.confirm(current.set)
             await current.wait()
-            if Listed(*member.me, former[0]) not in member.membership.listed:
+            if ListedMember(*member.me, former[0]) not in member.membership.listed:
                 return
             try:
                 await write(UpdateMember(member.me.node, self._address))
@@ -171,7 +171,7 @@ class Peers:
             else:
                 log.info("this member has moved", was=former[0], now=self._address)
 
-    async def warn_if_moved(self, member: Member) -> None:
+    async def warn_if_moved(self, member: StoreMember) -> None:
         """Log whenever the store lists this member at another address than the one it has."""
         while True:
             await self._changed.wait()
@@ -183,7 +183,7 @@ class Peers:
                 text = "this member's address was changed: restart it at the new one"
                 log.warning(text, runs_at=self._address, new=self._listed_at)
 
-    async def until_removed(self, member: Member, connections: Connections) -> None:
+    async def until_removed(self, member: StoreMember, connections: StoreConnections) -> None:
         """Check for a removal while this member was offline, by asking the others. Raises
         Removed."""
         woken, membership = Wake(), member.membership
@@ -198,7 +198,7 @@ class Peers:
                     "`add_member` at another member, and start this one with an empty directory"
                 )
 
-    async def _is_needed(self, member: Member, connections: Connections) -> bool:
+    async def _is_needed(self, member: StoreMember, connections: StoreConnections) -> bool:
         """False once another member answers that this one was removed."""
         for node, address in list(self._addresses.items()):
             if node != member.me.node:

@@ -15,7 +15,7 @@ from uuid import uuid4
 import trio
 
 from metadata.etcd.bbolt.reader import is_database
-from metadata.input.files import MIB, InvalidFile, Kind, read_bytes
+from metadata.input.files import MIB, FileKind, InvalidFile, read_bytes
 from metadata.store import arguments, level_marker
 from metadata.store.membership import check_address
 from metadata.store.snapshots import MAGIC, RESTORED, read, sealed, successor
@@ -46,7 +46,7 @@ from raftlog.wal.witness import MARKER_SUFFIX
 
 log = get_logger()
 
-SNAPSHOT = Kind("a snapshot", 32 * 1024 * MIB)
+SNAPSHOT = FileKind("a snapshot", 32 * 1024 * MIB)
 """Four times the largest quota that etcd suggests."""
 DRAFT = ".restoring"
 NO_DATA = ("lost+found", LOCK_NAME, DRAFT)

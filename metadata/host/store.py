@@ -19,7 +19,7 @@ import trio
 
 from metadata.host.auth import AuthMethods
 from metadata.host.blocks import async_block
-from metadata.host.calls import Call, Calls
+from metadata.host.calls import AwaitedCall, AwaitedCalls
 from metadata.host.events import Events
 from metadata.host.leases import Lease, keep, new_id
 from metadata.host.locks import Held, Leadership, elect, lock
@@ -387,7 +387,7 @@ class Store(AuthMethods):
     async def _write(self, operation: Operation) -> tuple[int, Any]:
         """Apply a write; returns the revision, and the operation's answer."""
         self._calls.check_open()
-        call = Call()
+        call = AwaitedCall()
         self._submit(operation, call)
         maybe = True
         try:
@@ -426,15 +426,15 @@ class Store(AuthMethods):
 
     failure: Closed | None = None
     """What has ended the store, other than the end of its block."""
-    _calls: Calls
+    _calls: AwaitedCalls
 
     @abstractmethod
-    def _submit(self, operation: Operation, call: Call) -> None:
+    def _submit(self, operation: Operation, call: AwaitedCall) -> None:
         """Apply a write exactly once, and answer `call` with the revision and the result. Raises
         Refused for one that is invalid."""
 
     @abstractmethod
-    def _give_up(self, call: Call) -> bool:
+    def _give_up(self, call: AwaitedCall) -> bool:
         """Stop waiting for a write. Returns True if it may have been applied, or may still be."""
 
     @abstractmethod

@@ -30,7 +30,7 @@ LEAVE_S: Final = 1.0
 """A holder that has lost its lease gets so long to leave its block before the lease is revoked."""
 
 
-class Work(Future[T]):
+class ThreadWork(Future[T]):
     """The result of a task in the store's loop, which `StoreThread.abandon` cancels."""
 
     def __init__(self) -> None:
@@ -114,21 +114,21 @@ class StoreThread:
         method: Callable[Concatenate[Store, P], Awaitable[T]],
         *arguments: P.args,
         **options: P.kwargs,
-    ) -> Work[T]:
+    ) -> ThreadWork[T]:
         """Call a method of `Store` by its name."""
         own: Callable[P, Awaitable[T]] = getattr(self.store, method.__name__)
         return self.start(lambda: own(*arguments, **options))
 
     def start(
         self, work: Callable[[], Awaitable[T]], nursery: trio.Nursery | None = None
-    ) -> Work[T]:
+    ) -> ThreadWork[T]:
         """Run `work` in the store's loop, until the nursery or the store is closed.
 
         Raises Closed, and so does the future.
         """
         if self.forked:
             raise Closed("this process was forked from the one that opened the store: open it here")
-        future: Work[T] = Work()
+        future: ThreadWork[T] = ThreadWork()
         caller = _task_or_thread()
 
         async def run() -> None:
@@ -158,7 +158,7 @@ class StoreThread:
             raise self.closed("the store was closed")
         return future
 
-    def abandon(self, work: Work[Any]) -> None:
+    def abandon(self, work: ThreadWork[Any]) -> None:
         """The caller no longer waits. As on trio, a write that was not sent yet never will be."""
         if not work.done():
             self.soon(work.scope.cancel)

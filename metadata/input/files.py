@@ -2,8 +2,8 @@
 
 Text is UTF-8, or UTF-16 or UTF-32 with a byte order mark, and its lines end with LF, CRLF or CR.
 Callers get it without the mark, and with LF. The functions `read_*` return a whole file, which is
-limited by its `Kind`. `lines`, `text_lines` and `blocks` stream, and the limit is for each line.
-All raise InvalidFile, whose message never shows content: it may be a secret.
+limited by its `FileKind`. `lines`, `text_lines` and `blocks` stream, and the limit is for each
+line. All raise InvalidFile, whose message never shows content: it may be a secret.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ CHUNK_BYTES: Final = 128 * KIB
 """Small enough that what is parsed from it fits in the processor's cache."""
 
 
-class Kind(NamedTuple):
+class FileKind(NamedTuple):
     """A kind of file. docs/reference/limits.md lists them."""
 
     name: str
@@ -42,15 +42,15 @@ class Kind(NamedTuple):
     """Of the file if it is read whole, and of each line if it is streamed."""
 
 
-SETTINGS: Final = Kind("a settings file", MIB)
-CLIENT_SETTINGS: Final = Kind("a client's settings", MIB)
-PASSWORDS: Final = Kind("a password", 64 * KIB)
-CERTIFICATES: Final = Kind("certificates or keys", 16 * MIB)
-REPORT: Final = Kind("a report", 64 * MIB)
-TRANSACTION: Final = Kind("a transaction", 8 * MIB)
-PLAN: Final = Kind("a list of partitions", 64 * MIB)
-RECORDS: Final = Kind("a record", 64 * MIB)
-HISTORY: Final = Kind("a history", 64 * MIB)
+SETTINGS: Final = FileKind("a settings file", MIB)
+CLIENT_SETTINGS: Final = FileKind("a client's settings", MIB)
+PASSWORDS: Final = FileKind("a password", 64 * KIB)
+CERTIFICATES: Final = FileKind("certificates or keys", 16 * MIB)
+REPORT: Final = FileKind("a report", 64 * MIB)
+TRANSACTION: Final = FileKind("a transaction", 8 * MIB)
+PLAN: Final = FileKind("a list of partitions", 64 * MIB)
+RECORDS: Final = FileKind("a record", 64 * MIB)
+HISTORY: Final = FileKind("a history", 64 * MIB)
 
 _WIDE_MARKS: Final = {  # that of UTF-32-LE begins with that of UTF-16-LE
     codecs.BOM_UTF32_LE: "UTF-32-LE",
@@ -101,7 +101,9 @@ def name_of(source: Source) -> str:
     return name if isinstance(name, str) else "the input"
 
 
-def read_bytes(source: Source, kind: Kind, is_one: Callable[[bytes], bool] | None = None) -> bytes:
+def read_bytes(
+    source: Source, kind: FileKind, is_one: Callable[[bytes], bool] | None = None
+) -> bytes:
     """The whole file, byte for byte. `is_one` tells by the beginning of a long file whether it is
     of this kind, so that a wrong one is not read to the limit."""
     data = io.BytesIO()
@@ -115,7 +117,7 @@ def read_bytes(source: Source, kind: Kind, is_one: Callable[[bytes], bool] | Non
     return data.getvalue()
 
 
-def read_text(source: Source, kind: Kind, *, latin1: bool = False) -> str:
+def read_text(source: Source, kind: FileKind, *, latin1: bool = False) -> str:
     """The whole text. `latin1`: the format's own encoding is ISO 8859-1, so what is not UTF-8 is
     read as that."""
     with _opened(source) as file:
@@ -129,12 +131,12 @@ def read_text(source: Source, kind: Kind, *, latin1: bool = False) -> str:
         raise
 
 
-def read_json(source: Source, kind: Kind) -> Any:
+def read_json(source: Source, kind: FileKind) -> Any:
     """The value of a JSON file."""
     return parse_json(read_text(source, kind), source)
 
 
-def blocks(source: Source, kind: Kind, *, binary: bool = False) -> Iterator[bytes]:
+def blocks(source: Source, kind: FileKind, *, binary: bool = False) -> Iterator[bytes]:
     """Whole lines, many at a time, as soon as they arrive. Each ends with LF, except perhaps the
     last. UTF-16 and UTF-32 are converted to UTF-8; other bytes are not checked to be UTF-8.
 
@@ -145,13 +147,13 @@ def blocks(source: Source, kind: Kind, *, binary: bool = False) -> Iterator[byte
         yield from _blocks(_chunks(file, source), source, kind, binary=binary)
 
 
-def lines(source: Source, kind: Kind, *, binary: bool = False) -> Iterator[bytes]:
+def lines(source: Source, kind: FileKind, *, binary: bool = False) -> Iterator[bytes]:
     """The lines of `blocks`, without their ends."""
     for block in blocks(source, kind, binary=binary):
         yield from block.removesuffix(b"\n").split(b"\n")
 
 
-def text_lines(source: Source, kind: Kind) -> Iterator[str]:
+def text_lines(source: Source, kind: FileKind) -> Iterator[str]:
     """The lines as text, without their ends."""
     for number, line in enumerate(lines(source, kind), 1):
         yield decoded(line, source, number)
@@ -252,7 +254,7 @@ def _chunks(file: IO[bytes], source: Source) -> Iterator[bytes]:
         raise InvalidFile(source, _reason(error)) from error
 
 
-def _whole(file: IO[bytes], source: Source, kind: Kind) -> Iterator[bytes]:
+def _whole(file: IO[bytes], source: Source, kind: FileKind) -> Iterator[bytes]:
     """The chunks of a file within the limit. Only a regular file knows its size beforehand."""
     cause = f"larger than {_size(kind.bytes_max)}, the limit for {kind.name}; is it the right file?"
     size = 0
@@ -268,7 +270,7 @@ def _whole(file: IO[bytes], source: Source, kind: Kind) -> Iterator[bytes]:
 
 
 def _blocks(
-    chunks: Iterator[bytes], source: Source, kind: Kind, *, binary: bool
+    chunks: Iterator[bytes], source: Source, kind: FileKind, *, binary: bool
 ) -> Iterator[bytes]:
     chunks = _as_utf8(chunks, binary=binary)
     chunks = _binary_line_ends(chunks, kind) if binary else _line_ends(_without_nul(chunks))
@@ -284,13 +286,13 @@ def _blocks(
         raise InvalidFile(source, str(error), number) from None
 
 
-def _too_long(kind: Kind) -> _Unreadable:
+def _too_long(kind: FileKind) -> _Unreadable:
     return _Unreadable(
         f"the line is longer than {_size(kind.bytes_max)}, the limit for {kind.name}"
     )
 
 
-def _whole_lines(chunks: Iterable[bytes], kind: Kind, *, binary: bool) -> Iterator[bytes]:
+def _whole_lines(chunks: Iterable[bytes], kind: FileKind, *, binary: bool) -> Iterator[bytes]:
     begun = bytearray()
     for chunk in chunks:
         end = chunk.rfind(b"\n") + 1
@@ -305,7 +307,7 @@ def _whole_lines(chunks: Iterable[bytes], kind: Kind, *, binary: bool) -> Iterat
         yield bytes(begun[:-1] + b"\n" if begun.endswith(b"\r") else begun)
 
 
-def _within_limit(found: Iterable[bytes], kind: Kind) -> Iterator[bytes]:
+def _within_limit(found: Iterable[bytes], kind: FileKind) -> Iterator[bytes]:
     for block in found:
         start = 0
         while len(block) - start > kind.bytes_max:
@@ -388,7 +390,7 @@ def _line_ends(chunks: Iterable[bytes]) -> Iterator[bytes]:
         yield rest.replace(b"\r\n", b"\n").replace(b"\r", b"\n") if b"\r" in rest else rest
 
 
-def _binary_line_ends(chunks: Iterator[bytes], kind: Kind) -> Iterator[bytes]:
+def _binary_line_ends(chunks: Iterator[bytes], kind: FileKind) -> Iterator[bytes]:
     """Convert CR only if what would be the first line is text, and no LF ends it."""
     head: list[bytes] = []
     size = 0

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from metadata.cluster.feature_levels import FEATURES
-from metadata.cluster.records import FeatureRange, Listener
+from metadata.cluster.records import AdvertisedListener, FeatureRange
 from metadata.quorum.controller_operations import (
     EPOCH,
     HEARTBEAT,
@@ -16,9 +16,9 @@ from metadata.quorum.controller_operations import (
 )
 from metadata.quorum.fetch import FETCH, SNAPSHOT
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import TEXT, UNREACHABLE, UNREADABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
+from metadata.rpc import TEXT, UNREACHABLE, UNREADABLE, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from raftlog.boundary import boundary_of
-from raftlog.cbor_schema import ANYTHING, BOOL, Int, Kind, tuple_of
+from raftlog.cbor_schema import ANYTHING, BOOL, CborSchema, Int, tuple_of
 from raftlog.errors import PeerFault
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
@@ -51,7 +51,7 @@ class Registration:
     """The broker's fields in its registration."""
 
     incarnation: bytes
-    listeners: tuple[Listener, ...]
+    listeners: tuple[AdvertisedListener, ...]
     peer_host: str
     peer_port: int
     rack: str | None
@@ -64,7 +64,7 @@ class _Attempt(NamedTuple):
     arguments: Any
     on_answer: OnAnswer
     deadline_us: int
-    answer: Kind
+    answer: CborSchema
 
 
 class ControllerClient:
@@ -116,7 +116,7 @@ class ControllerClient:
         on_answer: OnAnswer,
         *,
         timeout_us: int,
-        answer: Kind = ANYTHING,
+        answer: CborSchema = ANYTHING,
     ) -> None:
         """Send `operation` to the controller; `on_answer` is called once, within `timeout_us`.
         `answer` is the schema of its value."""
@@ -143,7 +143,7 @@ class ControllerClient:
         left_us = attempt.deadline_us - self._reactor.now_us()
         if left_us <= 0:
             message = "no controller could be reached: has the quorum lost its majority?"
-            attempt.on_answer(Answer(error=NOT_CONTROLLER, message=message))
+            attempt.on_answer(RpcAnswer(error=NOT_CONTROLLER, message=message))
         elif node is None or not self.reachable():
             self._detour(attempt, left_us)
         else:
@@ -171,7 +171,7 @@ class ControllerClient:
         self._search_us = now + PASS_ON_AGAIN_US
         node = self._reactor.random.choice(others) if known is None else known
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             lost = answer.error == NOT_CONTROLLER
             self._through = None if lost or answer.error == UNREACHABLE else node
             if lost:
@@ -189,7 +189,7 @@ class ControllerClient:
         node = self.controller()
         if node is None or not self.reachable():
             on_answer(
-                Answer(error=NOT_CONTROLLER, message="no controller is connected here either")
+                RpcAnswer(error=NOT_CONTROLLER, message="no controller is connected here either")
             )
         else:
             timeout_us = max(1, min(timeout_us, PASS_ON_US_MAX))
@@ -223,7 +223,7 @@ class ControllerClient:
         for attempt in waiting:
             self._try(attempt)
 
-    def _answered(self, attempt: _Attempt, answer: Answer) -> None:
+    def _answered(self, attempt: _Attempt, answer: RpcAnswer) -> None:
         """A broker that was removed from the group is not told of later controllers. So when the
         one that it knows keeps denying, it asks through another broker."""
         if answer.error != NOT_CONTROLLER:
@@ -333,12 +333,12 @@ class BrokerLifecycle:
         else:
             self._ask(REGISTER, self._fields(), self._registered, EPOCH)
 
-    def _ask(self, operation: str, arguments: Any, on_answer: OnAnswer, kind: Kind) -> None:
+    def _ask(self, operation: str, arguments: Any, on_answer: OnAnswer, kind: CborSchema) -> None:
         self._asking, self._asked = True, self._client.controller()
         self._questions += 1
         question = self._questions
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if question == self._questions:
                 self._step(on_answer, answer)
 
@@ -356,7 +356,7 @@ class BrokerLifecycle:
             mine.rack,
         ]
 
-    def _registered(self, answer: Answer) -> None:
+    def _registered(self, answer: RpcAnswer) -> None:
         self._asking = False
         if answer.error == UNSUPPORTED and self._names_features:
             self._names_features = False
@@ -381,7 +381,7 @@ class BrokerLifecycle:
             log.error("registration refused", error=answer.error, reason=answer.message)
             self._on_fatal(f"the controller refuses this broker: {answer.message}")
 
-    def _heartbeat_answered(self, answer: Answer) -> None:
+    def _heartbeat_answered(self, answer: RpcAnswer) -> None:
         self._asking = False
         if answer.error in ("STALE_BROKER_EPOCH", "BROKER_ID_NOT_REGISTERED"):
             self._epoch = None

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any, NamedTuple, TypeVar
 
 from metadata.cluster import decisions as decide
-from metadata.cluster.decisions import Capacity, Sessions, TopicDefaults
+from metadata.cluster.decisions import BrokerSessions, Capacity, TopicDefaults
 from metadata.cluster.decisions.lost_partitions import recreate_lost
 from metadata.cluster.decisions.object_store_owner import set_owner_token
 from metadata.cluster.decisions.space import Sizes
@@ -60,7 +60,7 @@ from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.stop_reservations import StopReservations
 from metadata.quorum.targets_first import TargetsFirst
-from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc, contain_call
+from metadata.rpc import UNREACHABLE, OnAnswer, Rpc, RpcAnswer, contain_call
 from metadata.settings import BrokerLayers
 from metadata.settings.tiering import URL
 from metadata.settings.tiering.url import plain_url
@@ -76,7 +76,7 @@ Result = TypeVar("Result")
 
 STARTING_US = 2_000_000
 """How long a new topic waits for a broker that is starting."""
-_NOT_ACTIVE = Answer(error=NOT_CONTROLLER, message="this broker is not the controller")
+_NOT_ACTIVE = RpcAnswer(error=NOT_CONTROLLER, message="this broker is not the controller")
 MOVES_PER_ENTRY = threshold(1_000, tiny=(1, 3))
 """Reassignments in one entry, which has a limited size."""
 ITEMS_AT_ONCE = threshold(20, tiny=(1,))
@@ -122,7 +122,7 @@ class Controller:
         self.disks = KnownDisks(rpc)
         """The reconciler keeps these up to date."""
         self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
-        self._sessions = Sessions(settings.session_timeout_us)
+        self._sessions = BrokerSessions(settings.session_timeout_us)
         self._active = False
         self._items: deque[Callable[[], None]] = deque()
         """Items of requests that wait, in order."""
@@ -249,17 +249,17 @@ class Controller:
         now = self._reactor.now_us()
         self._deciding.decide(
             lambda image: decide.register_broker(image, request, self._sessions, now),
-            lambda registered: on_answer(Answer(registered.epoch)),
+            lambda registered: on_answer(RpcAnswer(registered.epoch)),
             on_answer,
         )
 
     def _heartbeat(self, arguments: Any, on_answer: OnAnswer) -> None:
         node, epoch, caught_up = arguments
-        request = decide.Heartbeat(node, epoch, caught_up)
+        request = decide.BrokerHeartbeat(node, epoch, caught_up)
         now = self._reactor.now_us()
         self._deciding.decide(
             lambda image: decide.heartbeat(image, request, self._sessions, now),
-            lambda reply: on_answer(Answer(not reply.fenced)),
+            lambda reply: on_answer(RpcAnswer(not reply.fenced)),
             on_answer,
             at_once=True,
         )
@@ -275,7 +275,7 @@ class Controller:
         def create(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
             if not self._active:
                 order.ended(item["name"])
-                gather.failed(Answer(error=NOT_CONTROLLER, message="the controller has changed"))
+                gather.failed(RpcAnswer(error=NOT_CONTROLLER, message="the controller has changed"))
                 return
             request = decide.NewTopic(
                 item["name"],
@@ -307,7 +307,7 @@ class Controller:
                     }
                 )
 
-            def refused(answer: Answer) -> None:
+            def refused(answer: RpcAnswer) -> None:
                 order.ended(request.name)
                 gather.failed(answer)
 
@@ -351,14 +351,14 @@ class Controller:
     def _forget_remote_topic(self, arguments: Any, on_answer: OnAnswer) -> None:
         self._deciding.decide(
             lambda image: decide.forget_remote_topic(image, *arguments),
-            lambda result: on_answer(Answer(None)),
+            lambda result: on_answer(RpcAnswer(None)),
             on_answer,
         )
 
     def _set_owner_token(self, arguments: Any, on_answer: OnAnswer) -> None:
         self._deciding.decide(
             lambda image: set_owner_token(image, *arguments),
-            lambda is_set: on_answer(Answer(is_set)),
+            lambda is_set: on_answer(RpcAnswer(is_set)),
             on_answer,
         )
 
@@ -435,7 +435,7 @@ class Controller:
         validate_only = arguments["validate_only"]
 
         def update(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
-            def told(answer: Answer) -> None:
+            def told(answer: RpcAnswer) -> None:
                 if answer.error is not None:
                     gather.failed(answer)
                     return
@@ -450,7 +450,7 @@ class Controller:
     def _settle(self, arguments: Any, on_answer: OnAnswer) -> None:
         self._deciding.decide(
             lambda image: decide.settle(image, *arguments),
-            lambda result: on_answer(Answer(None)),
+            lambda result: on_answer(RpcAnswer(None)),
             on_answer,
         )
 
@@ -488,11 +488,11 @@ class Controller:
         """Settings that name the object store, or turn tiering on, are tried first. Then the
         brokers prove that they share the store, and then the decision is taken."""
 
-        def proven(answer: Answer) -> None:
+        def proven(answer: RpcAnswer) -> None:
             if answer.error is not None:
                 on_error(answer)
             elif not self._active:
-                on_error(Answer(error=NOT_CONTROLLER, message="the controller has changed"))
+                on_error(RpcAnswer(error=NOT_CONTROLLER, message="the controller has changed"))
             else:
                 take()
 
@@ -594,7 +594,7 @@ class Controller:
         node, epoch = arguments
         self._deciding.decide(
             lambda image: decide.allot_producer_ids(image, node, epoch, self._reactor.wall_ms()),
-            lambda block: on_answer(Answer([block.first, block.count])),
+            lambda block: on_answer(RpcAnswer([block.first, block.count])),
             on_answer,
         )
 
@@ -627,9 +627,9 @@ class _Outcomes:
         """
         errors = {error: message for error, message, _ in self._outcomes}
         if NOT_CONTROLLER in errors and not {None, UNREACHABLE} & errors.keys():
-            self._on_answer(Answer(error=NOT_CONTROLLER, message=errors[NOT_CONTROLLER]))
+            self._on_answer(RpcAnswer(error=NOT_CONTROLLER, message=errors[NOT_CONTROLLER]))
         else:
-            self._on_answer(Answer([self._app.applied, self._outcomes]))
+            self._on_answer(RpcAnswer([self._app.applied, self._outcomes]))
 
 
 class _ItemOutcome:
@@ -643,7 +643,7 @@ class _ItemOutcome:
         """Record the success of the item, with its result."""
         self._outcomes.put(self._at, [None, None, values])
 
-    def failed(self, answer: Answer) -> None:
+    def failed(self, answer: RpcAnswer) -> None:
         """Record the error of the item."""
         self._outcomes.put(self._at, [answer.error, answer.message, {}])
 
@@ -669,10 +669,10 @@ def _tell_errors(outcomes: _Outcomes, start: int, errors: Sequence[MetadataError
         outcomes.put(at, [error and error.code.value, error and error.message, {}])
 
 
-def _fail_all(outcomes: _Outcomes, start: int, count: int, answer: Answer) -> None:
+def _fail_all(outcomes: _Outcomes, start: int, count: int, answer: RpcAnswer) -> None:
     for at in range(start, start + count):
         outcomes.put(at, [answer.error, answer.message, {}])
 
 
-def _log_failure(answer: Answer) -> None:
+def _log_failure(answer: RpcAnswer) -> None:
     log.warning("controller decision failed", error=answer.error, reason=answer.message)

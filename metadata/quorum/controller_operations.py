@@ -14,25 +14,25 @@ from metadata.cluster.codec import FEATURE, OWNER_TOKEN_FIELDS, STOPPING_MAX
 from metadata.cluster.decisions import ConfigOperation
 from metadata.cluster.records import (
     Acl,
-    Listener,
+    AdvertisedListener,
+    ConfigResourceType,
     OperationKind,
     OwnerTokenSet,
     QuotaEntity,
-    ResourceType,
     ScramCredential,
 )
 from metadata.rpc import TEXT
 from raftlog.cbor_schema import (
     BOOL,
     Bytes,
+    CborSchema,
+    CborTable,
     Int,
     Items,
-    Kind,
     Map,
     Maybe,
     OneOf,
     Struct,
-    Table,
     tuple_of,
 )
 
@@ -89,13 +89,14 @@ SETTLE: Final = "settle_partition"
 """A leader has completed a reassignment. -> null"""
 
 
-def _items(validate_only: bool = True, **fields: Kind) -> Table:
-    items = Items(Table(fields), ITEMS_MAX)
-    return Table({"items": items, "validate_only": BOOL} if validate_only else {"items": items})
+def _items(validate_only: bool = True, **fields: CborSchema) -> CborTable:
+    items = Items(CborTable(fields), ITEMS_MAX)
+    return CborTable({"items": items, "validate_only": BOOL} if validate_only else {"items": items})
 
 
 _LISTENER: Final = Struct(
-    Listener, (("name", TEXT), ("host", TEXT), ("port", _INT), ("security_protocol", TEXT))
+    AdvertisedListener,
+    (("name", TEXT), ("host", TEXT), ("port", _INT), ("security_protocol", TEXT)),
 )
 _CREDENTIAL: Final = Struct(
     ScramCredential,
@@ -107,7 +108,7 @@ _ACL: Final = Struct(Acl, tuple([(f, _INT if f in _NUMBERS else TEXT) for f in A
 _ACL_FILTER: Final = Struct(
     AclFilter, tuple([(f, _INT if f in _NUMBERS else Maybe(TEXT)) for f in AclFilter._fields])
 )
-_BROKER: Final[dict[str, Kind]] = {
+_BROKER: Final[dict[str, CborSchema]] = {
     "node": _INT,
     "directory": _ID,
     "incarnation": _ID,
@@ -116,7 +117,7 @@ _BROKER: Final[dict[str, Kind]] = {
     "peer_port": _INT,
     "rack": Maybe(TEXT),
 }
-ARGUMENTS: Final[dict[str, Kind]] = {
+ARGUMENTS: Final[dict[str, CborSchema]] = {
     REGISTER: tuple_of(**_BROKER),
     REGISTER_FEATURES: tuple_of(**_BROKER, features=Items(FEATURE, high=64)),
     HEARTBEAT: tuple_of(node=_INT, epoch=_INT, caught_up=BOOL),
@@ -167,7 +168,7 @@ ARGUMENTS: Final[dict[str, Kind]] = {
         changes=Items(tuple_of(mechanism=_INT, credential=Maybe(_CREDENTIAL)), ITEMS_MAX),
     ),
     ALTER_CONFIGS: _items(
-        type=OneOf(ResourceType),
+        type=OneOf(ConfigResourceType),
         name=TEXT,
         changes=Items(
             tuple_of(operation=OneOf(ConfigOperation), name=TEXT, value=Maybe(TEXT)), ITEMS_MAX

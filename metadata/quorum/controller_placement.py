@@ -14,7 +14,7 @@ from functools import partial
 from typing import Any
 
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import ANYTHING, Int, Items
 from raftlog.core.membership import MAX_MEMBERS, members_of
@@ -55,7 +55,7 @@ class ControllerPlacement:
         return {v.node for v in members_of(self._app.group.node.configuration) if is_up(v)}
 
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        on_answer(Answer(sorted(self._heard())))
+        on_answer(RpcAnswer(sorted(self._heard())))
 
     def _look(self) -> None:
         self.start()
@@ -72,7 +72,7 @@ class ControllerPlacement:
                     self._rpc.call(voter.node, HEARD, [], answered, LOOK_US, _NODES)
         self._missed = missed
 
-    def _answered(self, voter: ReplicaId, term: int, answer: Answer) -> None:
+    def _answered(self, voter: ReplicaId, term: int, answer: RpcAnswer) -> None:
         """Transfer the leadership to `voter` if it is connected to all brokers that this one is,
         and to more."""
         group = self._app.group

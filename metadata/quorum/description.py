@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from metadata.quorum.client import NOT_CONTROLLER
 from metadata.quorum.fetch import MetadataSource
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.cbor_schema import ANYTHING, Id, Int, Items, Struct
 from raftlog.core import members_of
 from raftlog.core.membership import voters_of
@@ -93,11 +93,11 @@ class QuorumDescriber:
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         node = self._app.group.node
         if node.role is not Role.LEADER or not node.confirmed:
-            on_answer(Answer(error=NOT_CONTROLLER, message="this broker is not the controller"))
+            on_answer(RpcAnswer(error=NOT_CONTROLLER, message="this broker is not the controller"))
             return
         members = [list(self._member(replica)) for replica in voters_of(node.configuration)]
         observers = [list(each) for each in self._observers()]
-        on_answer(Answer([node.me.node, node.term, node.commit, members, observers]))
+        on_answer(RpcAnswer([node.me.node, node.term, node.commit, members, observers]))
 
     def _member(self, replica: ReplicaId) -> QuorumMember:
         node = self._app.group.node

@@ -1,6 +1,6 @@
 """The controller asks the brokers for their disks, and before a plan for their replicas too.
 
-    disk_report  null or an index of the metadata log  ->  `Report`
+    disk_report  null or an index of the metadata log  ->  `BrokerReport`
 
 With an index, a broker lists its replicas, once its image has that entry.
 """
@@ -12,8 +12,8 @@ from functools import partial
 from typing import Final
 
 from metadata.cluster.decisions.space import Sizes
-from metadata.cluster.reconciling.situation import Disk, LedPartition, Report
-from metadata.rpc import UNSUPPORTED, Answer, Rpc
+from metadata.cluster.reconciling.situation import BrokerReport, DiskState, LedPartition
+from metadata.rpc import UNSUPPORTED, Rpc, RpcAnswer
 from raftlog.cbor_schema import BOOL, Int, Items, Maybe, Struct, tuple_of
 
 DISK_REPORT: Final = "disk_report"
@@ -23,7 +23,8 @@ LISTED_MAX: Final = 30_000
 _NUMBER: Final = Int(0)
 _NODES: Final = Items(_NUMBER, 256)
 _DISK: Final = Struct(
-    Disk, tuple([(name, BOOL if name.startswith("is_") else _NUMBER) for name in Disk._fields])
+    DiskState,
+    tuple([(name, BOOL if name.startswith("is_") else _NUMBER) for name in DiskState._fields]),
 )
 _LED: Final = Struct(
     LedPartition,
@@ -31,7 +32,7 @@ _LED: Final = Struct(
 )
 QUESTION: Final = Maybe(_NUMBER)
 REPORT: Final = Struct(
-    Report,
+    BrokerReport,
     (
         ("disk", _DISK),
         ("led", Items(_LED, LISTED_MAX)),
@@ -45,13 +46,13 @@ def collect(
     rpc: Rpc,
     nodes: Sequence[int],
     index: int | None,
-    done: Callable[[dict[int, Report], frozenset[int]], None],
+    done: Callable[[dict[int, BrokerReport], frozenset[int]], None],
 ) -> None:
     """Call back with the reports of those of these brokers that answer in time, and with the
     brokers that run an earlier release."""
-    answers: dict[int, Answer] = {}
+    answers: dict[int, RpcAnswer] = {}
 
-    def answered(node: int, answer: Answer) -> None:
+    def answered(node: int, answer: RpcAnswer) -> None:
         answers[node] = answer
         if len(answers) == len(nodes):
             reports = {each: answers[each].value for each in nodes if answers[each].error is None}
@@ -68,11 +69,11 @@ class KnownDisks:
 
     def __init__(self, rpc: Rpc) -> None:
         self._rpc = rpc
-        self._answering: Mapping[int, Disk] = {}
+        self._answering: Mapping[int, DiskState] = {}
         self.full = frozenset[int]()
         """These get no new replicas. One that falls silent stays among them."""
 
-    def update(self, disks: Mapping[int, Disk]) -> None:
+    def update(self, disks: Mapping[int, DiskState]) -> None:
         """These brokers have answered the latest question."""
         self._answering = disks
         self.full = self.full.difference(disks) | {node for node in disks if disks[node].is_full}
@@ -86,7 +87,7 @@ class KnownDisks:
     ) -> None:
         """Ask for the partitions' sizes, unless each destination could hold all disks' contents."""
 
-        def reported(reports: Mapping[int, Report], earlier: frozenset[int]) -> None:
+        def reported(reports: Mapping[int, BrokerReport], earlier: frozenset[int]) -> None:
             available = {
                 node: report.disk.available_bytes() + sum(size for _, size in report.arriving)
                 for node, report in reports.items()

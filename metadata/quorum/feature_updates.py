@@ -11,7 +11,7 @@ from metadata.cluster.decisions.features import supports
 from metadata.cluster.feature_levels import FEATURES
 from metadata.cluster.records import FeatureRange
 from metadata.quorum.proposals import Proposals
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.cbor_schema import ANYTHING, Items
 from raftlog.types import ReplicaId
 
@@ -25,7 +25,7 @@ def serve_features(rpc: Rpc, features: tuple[FeatureRange, ...] = FEATURES) -> N
     """Answer the controller, on every broker."""
 
     def answer(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        on_answer(Answer(_FEATURES.pack(features)))
+        on_answer(RpcAnswer(_FEATURES.pack(features)))
 
     rpc.serve(SUPPORTED_FEATURES, Items(ANYTHING, high=0), answer)
 
@@ -50,7 +50,7 @@ class FeatureUpdate:
         if not asked:
             self._decide()
 
-    def _told(self, node: int, epoch: int, answer: Answer) -> None:
+    def _told(self, node: int, epoch: int, answer: RpcAnswer) -> None:
         if answer.error is None and supports(answer.value, self._level):
             self._confirmed[node] = epoch
         self._missing -= 1
@@ -62,6 +62,6 @@ class FeatureUpdate:
             lambda image: raise_feature_level(
                 image, self._level, self._confirmed, validate_only=self._validate_only
             ),
-            lambda level: self._on_answer(Answer(level)),
+            lambda level: self._on_answer(RpcAnswer(level)),
             self._on_answer,
         )

@@ -21,7 +21,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.cbor_schema import Int, tuple_of
 from raftlog.seams import Reactor, Timer
 from raftlog.types import ReplicaId
@@ -85,7 +85,7 @@ class MetadataSource:
         self._answer(sender.node)
         self._note(sender, next_index)
         if self._app.applied >= next_index:
-            on_answer(Answer(self._news(next_index, max_bytes)))
+            on_answer(RpcAnswer(self._news(next_index, max_bytes)))
             return
         due = self._reactor.now_us() + POLL_US
         timer = self._reactor.call_at(due, lambda: self._answer(sender.node))
@@ -132,7 +132,7 @@ class MetadataSource:
         poll = self._polls.pop(node, None)
         if poll is not None:
             poll.timer.cancel()
-            poll.on_answer(Answer(self._news(poll.next_index, poll.max_bytes)))
+            poll.on_answer(RpcAnswer(self._news(poll.next_index, poll.max_bytes)))
 
     # --- snapshots
 
@@ -143,7 +143,7 @@ class MetadataSource:
             cursor = 0
         part = kept.data[cursor : cursor + min(max_bytes, CHUNK_BYTES_MAX)]
         done = cursor + len(part) >= len(kept.data)
-        on_answer(Answer([kept.index, cursor, part, done]))
+        on_answer(RpcAnswer([kept.index, cursor, part, done]))
 
     def _keep(self, wanted: int) -> _EncodedImage:
         """The encoded image that is being read, or a new one of the current state."""

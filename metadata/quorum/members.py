@@ -17,7 +17,7 @@ from metadata.cluster.decisions import Decision
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import UNREACHABLE, Answer, OnAnswer
+from metadata.rpc import UNREACHABLE, OnAnswer, RpcAnswer
 from raftlog.engine.reconfiguration import Reconfiguration
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
@@ -74,7 +74,7 @@ class QuorumMembers:
         some."""
         voters = self._replica.group.node.configuration.voters
         decision = partial(decide.bootstrap_store, voters=voters)
-        self._proposals.decide(decision, lambda result: on_answer(Answer()), on_answer)
+        self._proposals.decide(decision, lambda result: on_answer(RpcAnswer()), on_answer)
 
     @property
     def voters(self) -> tuple[int, ...]:
@@ -122,7 +122,7 @@ class QuorumMembers:
         if wait in self._waiting:
             self._waiting.remove(wait)
             text = "the voters are still being changed: `quorate cluster quorum` shows them"
-            failed(Answer(error=UNREACHABLE, message=text))
+            failed(RpcAnswer(error=UNREACHABLE, message=text))
 
     def _applied(self) -> None:
         """The configuration may have changed."""

@@ -1,7 +1,7 @@
 """Before tiering is turned on, every live broker proves that it sees what another has written.
 
-The controller asks all of them to take one `Step` after the other. A broker that is down, or joins
-later, uploads nothing until it sees the marker that the last step has left.
+The controller asks all of them to take one `ProofStep` after the other. A broker that is down, or
+joins later, uploads nothing until it sees the marker that the last step has left.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from typing import Final
 
 from metadata.cluster.errors import ErrorCode
 from metadata.cluster.image import MetadataImage
-from metadata.rpc import TEXT, Answer, OnAnswer, Rpc
+from metadata.rpc import TEXT, OnAnswer, Rpc, RpcAnswer
 from raftlog.cbor_schema import Bytes, Int, OneOf, tuple_of
 from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
 
-class Step(Enum):
+class ProofStep(Enum):
     """What a broker does."""
 
     WRITE = "write"
@@ -34,7 +34,7 @@ class Step(Enum):
 
 PROVE_STORE: Final = "prove_object_store"
 """-> null"""
-ARGUMENTS: Final = tuple_of(step=OneOf(Step), url=TEXT, token=Bytes(16), other=Int(0))
+ARGUMENTS: Final = tuple_of(step=OneOf(ProofStep), url=TEXT, token=Bytes(16), other=Int(0))
 STEP_US: Final = 6_000_000
 """A broker answers within this time. All steps fit into the 30 s that clients usually wait."""
 _SLACK_US: Final = 1_000_000
@@ -65,14 +65,16 @@ class ObjectStoreProofs:
         if len(waiting) == 1:
             live = [each for each in self._image().unfenced() if self._hears(each.replica)]
             nodes = [broker.node for broker in live]
-            steps = [step for step in Step if marks or step is not Step.MARKER]
+            steps = [step for step in ProofStep if marks or step is not ProofStep.MARKER]
             token = self._reactor.random.randbytes(16)
             _Proof(self._rpc, url, token, nodes, steps, partial(self._ended, url, marks)).go_on()
 
     def _ended(self, url: str, marks: bool, problem: str) -> None:
-        refusal = Answer(None, ErrorCode.INVALID_CONFIG.value, f"{url} cannot be used: {problem}")
+        refusal = RpcAnswer(
+            None, ErrorCode.INVALID_CONFIG.value, f"{url} cannot be used: {problem}"
+        )
         for on_answer in self._waiting.pop((url, marks)):
-            on_answer(refusal if problem else Answer())
+            on_answer(refusal if problem else RpcAnswer())
 
 
 class _Proof:
@@ -82,7 +84,7 @@ class _Proof:
         url: str,
         token: bytes,
         nodes: list[int],
-        steps: list[Step],
+        steps: list[ProofStep],
         done: Callable[[str], None],
     ) -> None:
         self._rpc = rpc
@@ -97,8 +99,8 @@ class _Proof:
         if not self._nodes:
             self._done("no broker is live")
         elif self._problems:
-            if Step.REMOVE in self._steps:
-                self._ask(Step.REMOVE, lambda node, answer: None)
+            if ProofStep.REMOVE in self._steps:
+                self._ask(ProofStep.REMOVE, lambda node, answer: None)
             node = min(self._problems)
             self._done(f"broker {node} {self._problems[node]}")
         elif self._steps:
@@ -106,14 +108,14 @@ class _Proof:
         else:
             self._done("")
 
-    def _ask(self, step: Step, told: Callable[[int, Answer], None]) -> None:
-        nodes = self._nodes[:1] if step is Step.MARKER else self._nodes
+    def _ask(self, step: ProofStep, told: Callable[[int, RpcAnswer], None]) -> None:
+        nodes = self._nodes[:1] if step is ProofStep.MARKER else self._nodes
         self._asked = set(nodes)
         for at, node in enumerate(nodes):
             arguments = [step.value, *self._about, nodes[at - 1]]
             self._rpc.call(node, PROVE_STORE, arguments, partial(told, node), STEP_US + _SLACK_US)
 
-    def _told(self, node: int, answer: Answer) -> None:
+    def _told(self, node: int, answer: RpcAnswer) -> None:
         if answer.error == ErrorCode.INVALID_CONFIG.value:
             self._problems[node] = answer.message
         elif answer.error is not None:

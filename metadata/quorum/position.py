@@ -14,7 +14,7 @@ from typing import Any
 
 from metadata.quorum.client import NOT_CONTROLLER, ControllerClient
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.cbor_schema import ANYTHING, Int
 from raftlog.engine import Outcome
 from raftlog.seams import Reactor
@@ -30,15 +30,15 @@ def serve_position(rpc: Rpc, app: MetadataReplica) -> None:
     def serve(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def confirmed(outcome: Outcome) -> None:
             if outcome is Outcome.DONE:
-                on_answer(Answer(app.applied))
+                on_answer(RpcAnswer(app.applied))
             else:
-                on_answer(Answer(error=NOT_CONTROLLER, message="the leadership was lost"))
+                on_answer(RpcAnswer(error=NOT_CONTROLLER, message="the leadership was lost"))
 
         node = app.group.node
         if node.role is Role.LEADER and node.confirmed:
             app.group.read(confirmed)
         else:
-            on_answer(Answer(error=NOT_CONTROLLER, message="this broker is not the controller"))
+            on_answer(RpcAnswer(error=NOT_CONTROLLER, message="this broker is not the controller"))
 
     rpc.serve(POSITION, ANYTHING, serve)
 
@@ -47,7 +47,7 @@ def catch_up(client: ControllerClient, on_done: Callable[[bool], None]) -> None:
     """Call back with True once the image here covers everything committed before this call; with
     False after a time-out."""
 
-    def answered(answer: Answer) -> None:
+    def answered(answer: RpcAnswer) -> None:
         if answer.error is None:
             client.when_covered(answer.value, on_done)
         else:

@@ -19,7 +19,7 @@ from metadata.cluster.errors import MetadataError
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.client import NOT_CONTROLLER
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import UNREACHABLE, Answer, OnAnswer, contain_call
+from metadata.rpc import UNREACHABLE, OnAnswer, RpcAnswer, contain_call
 from raftlog.engine import Outcome
 from raftlog.errors import GroupOffline, NotLeader, Overloaded
 from raftlog.seams import Reactor
@@ -65,10 +65,10 @@ class Proposals:
                 self._propose(decision, done, failed)
                 return
         except MetadataError as error:
-            refusal = Answer(error=error.code.value, message=error.message)
+            refusal = RpcAnswer(error=error.code.value, message=error.message)
             tell: Callable[[], None] = partial(failed, refusal)
         except (NotLeader, Overloaded, GroupOffline) as error:
-            failed(Answer(error=NOT_CONTROLLER, message=str(error)))
+            failed(RpcAnswer(error=NOT_CONTROLLER, message=str(error)))
             return
         except Exception as error:
             contain_call(self._reactor, "decision", error, failed)
@@ -90,7 +90,7 @@ class Proposals:
                 done(decision.result)
             else:
                 text = "the controller changed; the operation may still be applied"
-                failed(Answer(error=UNREACHABLE, message=text))
+                failed(RpcAnswer(error=UNREACHABLE, message=text))
             for told in waiting:
                 told(outcome)
 
@@ -103,7 +103,7 @@ class Proposals:
             if outcome is Outcome.DONE:
                 tell()
             else:
-                failed(Answer(error=NOT_CONTROLLER, message="the controller changed"))
+                failed(RpcAnswer(error=NOT_CONTROLLER, message="the controller changed"))
 
         if self._under_way is not None:
             self._under_way.append(told)

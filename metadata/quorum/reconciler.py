@@ -24,16 +24,16 @@ from metadata.cluster.decisions.pending_operations import (
 from metadata.cluster.decisions.topics import is_draining
 from metadata.cluster.feature_levels import PENDING_OPERATIONS, REASSIGNMENTS
 from metadata.cluster.image import ImageDelta, MetadataImage
-from metadata.cluster.reconciling.history import Durations, History
+from metadata.cluster.reconciling.history import Durations, ReconcilerHistory
 from metadata.cluster.reconciling.listing import SPACE, encode_rows, listed, too_few_replicas
-from metadata.cluster.reconciling.plan import Plan
-from metadata.cluster.reconciling.situation import BalancingSettings, Report, Situation
-from metadata.cluster.records import ResourceType
+from metadata.cluster.reconciling.plan import ReconcilerPlan
+from metadata.cluster.reconciling.situation import BalancingSettings, BrokerReport, ClusterSituation
+from metadata.cluster.records import ConfigResourceType
 from metadata.quorum.controller import Controller
 from metadata.quorum.controller_operations import ALTER_WISHES, ITEMS_MAX, LIST_WISHES
 from metadata.quorum.disk_reports import collect
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import Rpc, RpcAnswer
 from raftlog.boundary import PeriodicTask
 from raftlog.logs import get_logger
 from raftlog.ready import SoftState
@@ -88,8 +88,8 @@ class Reconciler:
         """How many percent of each broker's disk automatic balancing may use."""
         self._signs: object = None
         """What the last look has seen, as far as a change of it calls for a plan."""
-        self._history = History()
-        self._plan: Plan | None = None
+        self._history = ReconcilerHistory()
+        self._plan: ReconcilerPlan | None = None
         self._problems = Durations[tuple[str, str]]()
         controller.serve_decisions(ALTER_WISHES, self._alter)
         controller.serve_decisions(LIST_WISHES, self._list)
@@ -136,7 +136,7 @@ class Reconciler:
         if self._is_active == self._controller.active:
             return
         self._is_active = self._controller.active
-        self._history, self._problems = History(), Durations()
+        self._history, self._problems = ReconcilerHistory(), Durations()
         self._controller.disks.forget()
         self._looks.cancel()
         self._restart()
@@ -147,7 +147,7 @@ class Reconciler:
     def _changed(self, image: MetadataImage, delta: ImageDelta) -> None:
         if not self._is_active:
             return
-        has_settings = any(each.type is ResourceType.BROKER for each in delta.configs_changed)
+        has_settings = any(each.type is ConfigResourceType.BROKER for each in delta.configs_changed)
         if delta.brokers or (has_settings and self._note_settings()):
             self._brokers_changed()
         elif has_settings or delta.cluster or delta.partitions_assigned or delta.topics_deleted:
@@ -179,7 +179,7 @@ class Reconciler:
             self._controller.pending_operations.share()
         collect(self._rpc, self._heard(), None, self._looks.later(self._looked))
 
-    def _looked(self, reports: Mapping[int, Report], earlier: frozenset[int]) -> None:
+    def _looked(self, reports: Mapping[int, BrokerReport], earlier: frozenset[int]) -> None:
         disks = {node: report.disk for node, report in reports.items()}
         self._controller.disks.update(disks)
         limit = self._settings().disk_percent_max
@@ -253,20 +253,20 @@ class Reconciler:
     async def _decide(self, decide_on: Callable[[MetadataImage], Decision[T]]) -> T | None:
         """Return the result when the decision is final, or None if it was refused."""
         decide = self._controller.pending_operations.decide
-        result = await Call[T | Answer](lambda done: decide(decide_on, done, done))
-        if isinstance(result, Answer):
+        result = await Call[T | RpcAnswer](lambda done: decide(decide_on, done, done))
+        if isinstance(result, RpcAnswer):
             log.warning("balancing refused", error=result.error, reason=result.message)
             return None
         return result
 
-    async def _make_plan(self, image: MetadataImage) -> Plan:
+    async def _make_plan(self, image: MetadataImage) -> ReconcilerPlan:
         """Ask the brokers for their replicas, and plan on a thread."""
         ask = partial(collect, self._rpc, self._heard(), self._app.applied)
-        reports, earlier = await Call[tuple[Mapping[int, Report], frozenset[int]]](
+        reports, earlier = await Call[tuple[Mapping[int, BrokerReport], frozenset[int]]](
             lambda done: ask(lambda reports, earlier: done((reports, earlier)))
         )
         now_us, members = self._reactor.now_us(), self._app.group.node.configuration
-        situation = Situation(
+        situation = ClusterSituation(
             image,
             self._settings(),
             reports,
@@ -278,13 +278,13 @@ class Reconciler:
             recent_re_replications=self._history.recent_re_replications(now_us),
             may_be_uneven=self._may_be_uneven,
         )
-        plans: list[Plan] = []
-        work = partial(self._reactor.offload_read, lambda: plans.append(Plan(situation)))
+        plans: list[ReconcilerPlan] = []
+        work = partial(self._reactor.offload_read, lambda: plans.append(ReconcilerPlan(situation)))
         if (error := await Call[BaseException | None](work)) is not None:
             raise error
         return plans[0]
 
-    def _record(self, plan: Plan, changed: list[TopicAndPartition]) -> None:
+    def _record(self, plan: ReconcilerPlan, changed: list[TopicAndPartition]) -> None:
         """Keep what later plans and the operators need to know of a committed plan."""
         now_us, moves = self._reactor.now_us(), plan.moves
         if changed:

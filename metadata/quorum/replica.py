@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator
 from metadata.cluster.codec import level_set_by
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.image.snapshot import snapshot_parts
-from metadata.cluster.machine import MetadataMachine, Watcher
+from metadata.cluster.machine import MetadataStateMachine, Watcher
 from raftlog.engine import Engine, MachineReplica
 from raftlog.types import Entry, EntryKind, HardState
 
@@ -26,14 +26,14 @@ _READ_BYTES = 1024 * 1024
 class MetadataReplica(MachineReplica[ImageDelta]):
     """`on_offline` is called when this replica is damaged: without metadata a broker must stop."""
 
-    machine: MetadataMachine
+    machine: MetadataStateMachine
 
     def __init__(
         self, on_offline: Callable[[str], None], snapshot_bytes: int = SNAPSHOT_BYTES
     ) -> None:
         """A snapshot is taken after `snapshot_bytes` of entries, or SNAPSHOT_ENTRIES of them."""
         super().__init__(
-            MetadataMachine(),
+            MetadataStateMachine(),
             snapshot_entries=SNAPSHOT_ENTRIES,
             snapshot_bytes=snapshot_bytes,
             eager_commit=True,

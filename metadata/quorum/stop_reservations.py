@@ -13,7 +13,7 @@ from metadata.cluster.decisions import stops
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.quorum.proposals import Proposals
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, OnAnswer
+from metadata.rpc import OnAnswer, RpcAnswer
 from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
@@ -44,7 +44,7 @@ class StopReservations:
         """Serve the operation RESERVE_STOP."""
         self._proposals.decide(
             lambda image: stops.reserve_stop(image, *arguments),
-            lambda is_granted: on_answer(Answer(is_granted)),
+            lambda is_granted: on_answer(RpcAnswer(is_granted)),
             on_answer,
         )
 

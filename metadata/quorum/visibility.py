@@ -15,7 +15,7 @@ from typing import Any
 from metadata.cluster.image import ImageDelta, MetadataImage, Partition
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import BOOL, Bytes, Int, Items, tuple_of
 from raftlog.seams import Reactor, Timer
@@ -120,7 +120,7 @@ class TopicVisibility:
     def _ask(
         self, replica: ReplicaId, what: list[Any], due_us: int, on_done: Callable[[], None]
     ) -> None:
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             """On an error the broker is gone, or of an earlier release without this operation."""
             again = answer.value is False and self._reactor.now_us() < due_us
             if again and self._hears(replica):
@@ -137,7 +137,7 @@ class TopicVisibility:
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         index, topics, timeout_us = arguments
         if len(self._waits) >= WAITS_MAX:
-            on_answer(Answer(True))
+            on_answer(RpcAnswer(True))
             return
         wait = _Wait(on_answer)
         self._waits[wait] = None
@@ -177,4 +177,4 @@ class TopicVisibility:
             del self._waits[wait]
             wait.timer.cancel()
             wait.forget()
-            wait.on_answer(Answer(known))
+            wait.on_answer(RpcAnswer(known))

@@ -21,7 +21,7 @@ Start reading at `definition`, then `table`. `kinds` has the kinds and states of
 
 from __future__ import annotations
 
-from metadata.settings.addresses import Endpoint, Voter
+from metadata.settings.addresses import Endpoint, VoterAddress
 from metadata.settings.definition import ConfigDef, ConfigType, ConfigValue, Scope
 from metadata.settings.effective import (
     BrokerLayers,
@@ -41,7 +41,7 @@ from metadata.settings.effective import (
 from metadata.settings.loading import (
     BrokerSettings,
     InvalidSettings,
-    Origin,
+    SettingOrigin,
     load_settings,
 )
 from metadata.settings.table import (
@@ -67,12 +67,12 @@ __all__ = [
     "ConfigValue",
     "Endpoint",
     "InvalidSettings",
-    "Origin",
     "Scope",
+    "SettingOrigin",
     "Synonym",
     "TopicConfig",
     "TopicEntries",
-    "Voter",
+    "VoterAddress",
     "broker_definition",
     "broker_entries",
     "broker_value",

@@ -39,7 +39,7 @@ class Endpoint(NamedTuple):
         return join(self.host, self.port)
 
 
-class Voter(NamedTuple):
+class VoterAddress(NamedTuple):
     """An initial voter of the metadata quorum."""
 
     node: int
@@ -92,7 +92,7 @@ def require_reachable(endpoint: Endpoint) -> None:
         raise ValueError(f"{endpoint.name} would advertise port 0: give the port")
 
 
-def parse_voters(text: str) -> tuple[Voter, ...]:
+def parse_voters(text: str) -> tuple[VoterAddress, ...]:
     """`node@host:port[:directory],...`, node ids all different."""
     voters = tuple([_voter(part.strip()) for part in text.split(",")])
     if len({voter.node for voter in voters}) < len(voters):
@@ -100,7 +100,7 @@ def parse_voters(text: str) -> tuple[Voter, ...]:
     return voters
 
 
-def _voter(text: str) -> Voter:
+def _voter(text: str) -> VoterAddress:
     node, at, rest = text.partition("@")
     match = re.fullmatch(r"(.*:[0-9]{1,5})(?::([A-Za-z0-9_-]{22,32}))?", rest)
     if not at or not re.fullmatch(r"[0-9]{1,10}", node) or match is None:
@@ -108,7 +108,7 @@ def _voter(text: str) -> Voter:
     endpoint = Endpoint(f"voter {node}", *parse_address(match[1]))
     require_reachable(endpoint)
     directory = None if match[2] is None else parse_directory(match[2])
-    return Voter(int(node), endpoint.host, endpoint.port, directory)
+    return VoterAddress(int(node), endpoint.host, endpoint.port, directory)
 
 
 def parse_directory(text: str) -> bytes:

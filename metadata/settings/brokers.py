@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from metadata.settings.addresses import (
-    Voter,
+    VoterAddress,
     parse_address,
     parse_advertised,
     parse_endpoints,
@@ -16,7 +16,7 @@ from metadata.settings.definition import (
     ConfigType,
     Decimal,
     Lenient,
-    OneOf,
+    OneOfWords,
     Parsed,
     Pattern,
     Scope,
@@ -45,7 +45,7 @@ def _map_of_protocols(text: str) -> tuple[str, ...]:
     return tuple(pairs)
 
 
-def _initial_voters(text: str) -> tuple[Voter, ...] | None:
+def _initial_voters(text: str) -> tuple[VoterAddress, ...] | None:
     return parse_voters(text) if text else None
 
 
@@ -155,7 +155,7 @@ IDENTITY: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         None,
         Scope.BROKER,
-        OneOf(("org.apache.kafka.common.replica.RackAwareReplicaSelector",)),
+        OneOfWords(("org.apache.kafka.common.replica.RackAwareReplicaSelector",)),
         "If set, consumers read from the replica in their own rack (`client.rack`, "
         "`broker.rack`), up to its high watermark. If not set, they read from the leader. Set it "
         "on all brokers, once all of them run a release that supports it.",
@@ -235,7 +235,7 @@ LISTENERS: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         "PLAINTEXT",
         Scope.BROKER,
-        OneOf(
+        OneOfWords(
             ("PLAINTEXT", "SSL"),
             tuple(
                 [
@@ -453,7 +453,7 @@ LIMITS: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         "header",
         Scope.BROKER,
-        OneOf(("header", "records")),
+        OneOfWords(("header", "records")),
         "What is checked of a produced batch. `header`: its header and CRC; a batch with broken "
         "records is stored, and stops its consumers. `records`: every record too, which takes "
         "the broker's time. Records are always checked in compacted topics, in delay topics, "

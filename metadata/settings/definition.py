@@ -9,7 +9,7 @@ from enum import Enum, IntEnum
 from typing import NamedTuple, Protocol
 
 from metadata.input.units import Unit, duration_ms, unit_of
-from metadata.settings.addresses import Endpoint, Voter
+from metadata.settings.addresses import Endpoint, VoterAddress
 from metadata.settings.errors import InvalidConfig
 
 ConfigValue = (
@@ -20,7 +20,7 @@ ConfigValue = (
     | frozenset[str]
     | tuple[str, ...]
     | tuple[Endpoint, ...]
-    | tuple[Voter, ...]
+    | tuple[VoterAddress, ...]
     | None
 )
 """A parsed value; None for an optional setting that is not set."""
@@ -60,7 +60,7 @@ class Scope(Enum):
     GROUP = "group"
 
 
-class Rule(Protocol):
+class SettingParser(Protocol):
     """Turns text into a value."""
 
     @property
@@ -126,7 +126,7 @@ class Boolean:
 
 
 @dataclass(frozen=True, slots=True)
-class OneOf:
+class OneOfWords:
     """One of a set of words. `refused` has Kafka's other words, each with the reason for its
     refusal."""
 
@@ -185,8 +185,8 @@ class Lenient:
     beyond these counts as the nearest of them, and any other value as `instead`. Releases below
     feature level 8 only accept the values of `own`."""
 
-    own: Rule
-    kafkas: Rule
+    own: SettingParser
+    kafkas: SettingParser
     instead: str = ""
 
     @property
@@ -251,7 +251,7 @@ class ConfigDef:
     default: str | None
     """As text; None: not set. `required` settings have no default."""
     scope: Scope
-    rule: Rule
+    rule: SettingParser
     documentation: str
     dynamic: bool = False
     """Can change while brokers run (a topic's always can)."""

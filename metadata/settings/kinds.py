@@ -23,7 +23,7 @@ from metadata.settings.tiering import RESTORE_FROM
 from metadata.settings.topics import IMPORT_SOURCE
 
 
-class Writer(Enum):
+class PartitionWriter(Enum):
     """The ways into a partition."""
 
     PRODUCER = auto()
@@ -46,7 +46,7 @@ class Retention(Enum):
     NOTHING = auto()
 
 
-class Copy(Enum):
+class CopyPolicy(Enum):
     """What a restore or a mirror makes of a topic."""
 
     SAME_KIND = auto()
@@ -63,7 +63,7 @@ class TopicRules:
     """It completes the sentence "The topic is ..."."""
     setting: str = ""
     """This setting of a topic selects the row, unless it is empty or false."""
-    writers: tuple[Writer, ...]
+    writers: tuple[PartitionWriter, ...]
     error: str = "POLICY_VIOLATION"
     """Other writers get Kafka's error of this name."""
     advice: str = ""
@@ -99,10 +99,14 @@ class TopicKind(TopicRules):
     """Clients cannot change these."""
     stays_because: str = ""
     """If there is a reason, the kind's setting cannot be removed."""
-    copy: Copy
+    copy: CopyPolicy
 
 
-_ALL_BUT_COPIERS: Final = (Writer.PRODUCER, Writer.DELIVERY, Writer.COORDINATOR)
+_ALL_BUT_COPIERS: Final = (
+    PartitionWriter.PRODUCER,
+    PartitionWriter.DELIVERY,
+    PartitionWriter.COORDINATOR,
+)
 
 OPEN: Final = TopicState(
     name="open for producers",
@@ -113,7 +117,7 @@ FILLING: Final = TopicState(
     name="being filled from a backup or another cluster",
     participle="filled from a backup or another cluster",
     setting=IMPORT_SOURCE,
-    writers=(Writer.COPIER,),
+    writers=(PartitionWriter.COPIER,),
     advice="it takes no producers until the restore ends or `quorate mirror promote` opens it",
     retention=Retention.NOTHING,
     writes_markers=False,  # A marker would end nothing, and take the offset of a record.
@@ -145,31 +149,31 @@ STATES: Final = (OPEN, FILLING, RESTORING, CLOSING, OPENING)
 
 ORDINARY: Final = TopicKind(
     name="an ordinary topic",
-    writers=(Writer.PRODUCER, Writer.DELIVERY, Writer.COPIER),
+    writers=(PartitionWriter.PRODUCER, PartitionWriter.DELIVERY, PartitionWriter.COPIER),
     begins_as=(FILLING, RESTORING),
-    copy=Copy.SAME_KIND,
+    copy=CopyPolicy.SAME_KIND,
 )
 DELAY_TOPIC: Final = TopicKind(
     name="a delay topic",
     setting=DELAY_TARGET,
-    writers=(Writer.PRODUCER, Writer.DELIVERY, Writer.COPIER),
+    writers=(PartitionWriter.PRODUCER, PartitionWriter.DELIVERY, PartitionWriter.COPIER),
     begins_as=(FILLING,),
     retention=Retention.NO_WAITING_RECORD,
     can_be_compacted=False,
     can_be_tiered=False,
     stays_because="records may wait in it: give it another target, or delete the topic",
-    copy=Copy.SAME_KIND,
+    copy=CopyPolicy.SAME_KIND,
 )
 INTERNAL: Final = TopicKind(
     name="an internal topic, in which the brokers store their state",
-    writers=(Writer.COORDINATOR,),
+    writers=(PartitionWriter.COORDINATOR,),
     error="INVALID_TOPIC_EXCEPTION",
     advice="clients may only read it",
     retention=Retention.NOTHING,
     can_be_tiered=False,
     can_be_trimmed=False,
     fixed_settings=("cleanup.policy", "message.timestamp.type", "retention.bytes", "retention.ms"),
-    copy=Copy.LEFT_OUT,
+    copy=CopyPolicy.LEFT_OUT,
 )
 """The topic's name selects it."""
 KINDS: Final = (ORDINARY, DELAY_TOPIC, INTERNAL)

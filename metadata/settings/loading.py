@@ -16,7 +16,7 @@ from metadata.input.files import SETTINGS, InvalidFile
 from metadata.input.settings_files import SettingsFile, as_text, parse_settings
 from metadata.input.text import is_utf8, printable
 from metadata.input.units import is_bare
-from metadata.settings.addresses import Endpoint, Voter, parse_address
+from metadata.settings.addresses import Endpoint, VoterAddress, parse_address
 from metadata.settings.consistency import inconsistencies
 from metadata.settings.definition import ConfigValue
 from metadata.settings.environment import is_injected, setting_name, unused_variables, variable_part
@@ -51,7 +51,7 @@ class InvalidSettings(Misconfigured):
         self.problems = problems
 
 
-class Origin(NamedTuple):
+class SettingOrigin(NamedTuple):
     """Where a setting was written."""
 
     location: str
@@ -64,7 +64,7 @@ class Origin(NamedTuple):
 
 
 class _Given(NamedTuple):
-    origin: Origin
+    origin: SettingOrigin
     text: str
 
 
@@ -75,7 +75,7 @@ class BrokerSettings:
 
     static: Mapping[str, str]
     """The given values, as text by the broker's names: the static layer of `effective`."""
-    origins: Mapping[str, Origin]
+    origins: Mapping[str, SettingOrigin]
     """Where each of `static` was written."""
     values: Mapping[str, ConfigValue]
     """The value at start-up of every setting that the broker reads."""
@@ -163,10 +163,10 @@ class BrokerSettings:
         return value
 
     @property
-    def voters(self) -> tuple[Voter, ...]:
+    def voters(self) -> tuple[VoterAddress, ...]:
         """The initial voters of the metadata quorum; empty when not given."""
         given = self.values["controller.quorum.voters"]
-        return tuple([voter for voter in _items(given) if isinstance(voter, Voter)])
+        return tuple([voter for voter in _items(given) if isinstance(voter, VoterAddress)])
 
     def _optional_address(self, name: str) -> Endpoint | None:
         given = self.optional_text(name)
@@ -271,7 +271,7 @@ def _from_file(
                 f"{location}: {name} is neither text, a number, true/false nor a list of these"
             )
         else:
-            yield name, _Given(Origin(location, name), text)
+            yield name, _Given(SettingOrigin(location, name), text)
 
 
 def _from_kafkas_file(
@@ -289,7 +289,7 @@ def _from_kafkas_file(
     problems += [f"{location}: {problem}" for problem in found.problems()]
     warnings += found.warnings()
     for name, text in found.settings.items():
-        yield name, _Given(Origin(location, found.sources[name]), text)
+        yield name, _Given(SettingOrigin(location, found.sources[name]), text)
 
 
 def _from_environment(
@@ -310,7 +310,7 @@ def _from_environment(
             near = suggestion(_own_part(variable), map(_own_part, known), ENVIRONMENT_PREFIX)
             problems.append(f"environment: {variable[:80]} is not a setting's variable.{near}")
         else:
-            yield name, _Given(Origin("environment", variable), text)
+            yield name, _Given(SettingOrigin("environment", variable), text)
 
 
 def _own_part(variable: str) -> str:
@@ -320,7 +320,7 @@ def _own_part(variable: str) -> str:
 
 def _from_flags(flags: Mapping[str, str]) -> Iterator[tuple[str, _Given]]:
     for name, text in sorted(flags.items()):
-        yield name, _Given(Origin("flag", name), text)
+        yield name, _Given(SettingOrigin("flag", name), text)
 
 
 def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[str, _Given]:

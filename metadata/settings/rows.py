@@ -11,10 +11,10 @@ from metadata.settings.definition import (
     ConfigType,
     Decimal,
     Lenient,
-    OneOf,
+    OneOfWords,
     Pattern,
-    Rule,
     Scope,
+    SettingParser,
     Whole,
 )
 
@@ -25,7 +25,7 @@ _LONG_TEXT = Pattern(r"[^\x00-\x1f]*", "text")
 _PLAIN = (ConfigType.BOOLEAN, ConfigType.DOUBLE)
 
 
-class Row(NamedTuple):
+class UnreadSetting(NamedTuple):
     """A setting of Kafka's that quorate does not read."""
 
     name: str
@@ -67,25 +67,25 @@ def _plain(text: str) -> str:
     return "".join(text.split()).lower()
 
 
-def without_effect(row: Row, reason: str) -> ConfigDef:
+def without_effect(row: UnreadSetting, reason: str) -> ConfigDef:
     """The definition of a setting that is accepted, stored and shown, but has no effect."""
     return _definition(row, _rule(row), f"No effect: {reason}")
 
 
-def unavailable(row: Row, missing: str) -> ConfigDef:
+def unavailable(row: UnreadSetting, missing: str) -> ConfigDef:
     """The definition of a setting that only accepts Kafka's default."""
     rule = OnlyDefault((row.default or "", *row.words), missing)
     return _definition(row, rule, f"Only the default is accepted: {missing}.")
 
 
-def harmless(row: Row, missing: str) -> ConfigDef:
+def harmless(row: UnreadSetting, missing: str) -> ConfigDef:
     """The definition of a setting of a missing feature, which takes any value."""
     kafkas = _rule(row) if row.type in _WIDTHS or row.type in _PLAIN else _LONG_TEXT
     rule = Lenient(unavailable(row, missing).rule, kafkas, instead=row.default or "")
     return _definition(row, rule, f"No effect: {missing}.")
 
 
-def _definition(row: Row, rule: Rule, documentation: str) -> ConfigDef:
+def _definition(row: UnreadSetting, rule: SettingParser, documentation: str) -> ConfigDef:
     return ConfigDef(
         row.name,
         row.type,
@@ -100,7 +100,7 @@ def _definition(row: Row, rule: Rule, documentation: str) -> ConfigDef:
     )
 
 
-def _rule(row: Row) -> Rule:
+def _rule(row: UnreadSetting) -> SettingParser:
     if row.type is ConfigType.BOOLEAN:
         return Boolean()
     if row.type is ConfigType.DOUBLE:
@@ -109,4 +109,4 @@ def _rule(row: Row) -> Rule:
         limit = 2 ** (_WIDTHS[row.type] - 1)
         low = -limit if row.low is None else row.low
         return Whole(low, limit - 1 if row.high is None else row.high)
-    return OneOf(row.words) if row.words else _TEXT
+    return OneOfWords(row.words) if row.words else _TEXT

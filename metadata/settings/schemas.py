@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from metadata.settings.definition import Boolean, ConfigDef, ConfigType, OneOf, Pattern, Scope
+from metadata.settings.definition import Boolean, ConfigDef, ConfigType, OneOfWords, Pattern, Scope
 
 _CLASSES: Final = "io.confluent.kafka.serializers.subject."
 TOPIC_NAME: Final = f"{_CLASSES}TopicNameStrategy"
@@ -31,7 +31,7 @@ def _of_field(field: str) -> tuple[ConfigDef, ConfigDef]:
             ConfigType.STRING,
             TOPIC_NAME,
             Scope.TOPIC,
-            OneOf((TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)),
+            OneOfWords((TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME)),
             f"Which subject must have the schema of a {field}: `TOPIC-{field}`, the full name of "
             "the schema's record, or `TOPIC-` and that name.",
             dynamic=True,

@@ -16,11 +16,11 @@ from metadata.settings.definition import (
     ConfigDef,
     ConfigType,
     Lenient,
-    OneOf,
+    OneOfWords,
     Parsed,
     Pattern,
-    Rule,
     Scope,
+    SettingParser,
     Whole,
 )
 from metadata.settings.topics import INT32, INT64
@@ -35,7 +35,7 @@ CALLBACK_HANDLERS: Final = (
     "org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler",
     "org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler",
 )
-_PEM: Final = OneOf(
+_PEM: Final = OneOfWords(
     ("PEM", "JKS"),  # JKS is Kafka's default, also without TLS
     (("PKCS12", "convert it: `openssl pkcs12 -in FILE -out FILE.pem`"),),
 )
@@ -44,7 +44,7 @@ _PEM_TEXT: Final = Pattern(r"(?s)-----BEGIN .{1,30000}", "text in PEM format")
 _TEXT: Final = Pattern(r"[^\x00-\x1f]{0,30000}", "text in one line")
 
 
-def _list_of(words: tuple[str, ...]) -> Rule:
+def _list_of(words: tuple[str, ...]) -> SettingParser:
     def parse(text: str) -> tuple[str, ...]:
         given = tuple([part.strip() for part in text.split(",") if part.strip()])
         for word in given:
@@ -74,7 +74,7 @@ def _setting(
     name: str,
     type_: ConfigType,
     default: str | None,
-    rule: Rule,
+    rule: SettingParser,
     documentation: str,
     kafka_note: str = "",
     *,
@@ -158,7 +158,7 @@ TLS: Final = (
         "ssl.client.auth",
         ConfigType.STRING,
         "none",
-        OneOf(("none", "requested", "required")),
+        OneOfWords(("none", "requested", "required")),
         "Whether clients present a certificate. On an SSL listener, its subject becomes the "
         "client's principal. A SASL_SSL listener only uses this setting with its prefix, "
         "`listener.name.NAME.`.",
@@ -214,7 +214,7 @@ SASL: Final = (
         "sasl.server.callback.handler.class",
         ConfigType.CLASS,
         None,
-        OneOf(CALLBACK_HANDLERS),
+        OneOfWords(CALLBACK_HANDLERS),
         "It need not be set: authentications are always checked as by these classes of Kafka.",
         kafka_note="Other classes cannot be loaded.",
     ),
@@ -441,7 +441,7 @@ AUTHORIZATION: Final = (
         "authorizer.class.name",
         ConfigType.STRING,
         "",
-        OneOf(("", *AUTHORIZERS)),
+        OneOfWords(("", *AUTHORIZERS)),
         "Empty: every client may do everything. With one of Kafka's authorizers, ACLs "
         "apply (`quorate acl`).",
     ),

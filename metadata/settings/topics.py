@@ -10,7 +10,7 @@ from metadata.settings.definition import (
     Decimal,
     Lenient,
     Never,
-    OneOf,
+    OneOfWords,
     Parsed,
     Pattern,
     Scope,
@@ -63,7 +63,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         "producer",
         Scope.BOTH,
-        OneOf(("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd")),
+        OneOfWords(("producer", "uncompressed", "gzip", "snappy", "lz4", "zstd")),
         "Compression of stored batches. `producer` keeps what the producer chose. With any other "
         "value the broker recompresses batches that use another codec. That blocks its event "
         "loop for up to 0.5 s, so it is cheaper to set the codec in the producers. "
@@ -185,7 +185,7 @@ TOPICS: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         "CreateTime",
         Scope.BOTH,
-        OneOf(("CreateTime", "LogAppendTime")),
+        OneOfWords(("CreateTime", "LogAppendTime")),
         "Whether a record keeps its producer's timestamp or gets the leader's at append.",
         dynamic=True,
         synonym="log.message.timestamp.type",

@@ -26,7 +26,7 @@ from typing import Any, Final, NamedTuple
 
 from metadata.store.errors import MemberLost, NotAMember, StoreError
 from metadata.store.operations import ADDRESS_CHARACTERS_MAX
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from raftlog.cbor_schema import Id, Int, Items, Struct, Tagged, Text
 from raftlog.disk.properties import DIRECTORY_ID_BYTES
 
@@ -50,8 +50,8 @@ class Bootstrapped(NamedTuple):
     """The introduction of a member with a store: the store's identity and members."""
 
     cluster_id: str
-    initial_voters: tuple[Listed, ...]
-    members: tuple[Listed, ...]
+    initial_voters: tuple[ListedMember, ...]
+    members: tuple[ListedMember, ...]
 
 
 Introduction = New | Bootstrapped
@@ -61,7 +61,7 @@ _ADDRESS: Final = Text(ADDRESS_CHARACTERS_MAX)
 _DIRECTORY: Final = Id(DIRECTORY_ID_BYTES)
 _MEMBERS: Final = Items(
     Struct(
-        Listed,
+        ListedMember,
         (
             ("node", Int(0)),
             ("directory", Id(DIRECTORY_ID_BYTES, or_empty=True)),
@@ -118,7 +118,7 @@ def _bootstrap(me: New, answers: Mapping[str, Any], cluster_id: str) -> Bootstra
     directories[me.address] = me.directory
     numbered = enumerate(me.addresses, start=1)
     initial_voters = tuple(
-        [Listed(node, directories[address], address) for node, address in numbered]
+        [ListedMember(node, directories[address], address) for node, address in numbered]
     )
     return Bootstrapped(cluster_id, initial_voters, initial_voters)
 

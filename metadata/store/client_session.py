@@ -46,7 +46,7 @@ def _unknown(refusal: StoreError) -> OutcomeUnknown:
     return OutcomeUnknown(f"{refusal}; the write may have been applied before")
 
 
-class Session:
+class StoreSession:
     """A session that opens with the first write, and again after it has expired."""
 
     def __init__(self, sender: Sender, random: Random) -> None:

@@ -14,7 +14,7 @@ from typing import Any, Final
 from metadata.store.errors import Unavailable
 from metadata.store.operations import Delete, Operation, Range, Txn
 from metadata.store.state.keyspace import Keyspace
-from metadata.store.state.results import Rows
+from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.sessions import size
 from raftlog.seams import Reactor, Timer
@@ -85,7 +85,7 @@ def _is_row(value: Any) -> bool:
 
 
 def _plain(value: Any) -> Any:
-    if type(value) is Rows:
+    if type(value) is RangeRows:
         return list(value)
     return [_plain(each) for each in value] if type(value) is list else value
 
@@ -94,7 +94,7 @@ def _outline(value: Any, slots: list[Iterable[Row]]) -> Any:
     if _is_row(value):
         slots.append([value])
         return {"row": len(slots) - 1}
-    if type(value) is Rows or (
+    if type(value) is RangeRows or (
         isinstance(value, list | tuple) and value and _is_row(value[0]) and all(map(_is_row, value))
     ):
         slots.append(value)
@@ -133,4 +133,4 @@ def read_bytes(keys: Keyspace, operation: Operation, most: int) -> int:
     elif type(operation) is not Delete or not operation.previous:
         return 0
     keys_only = type(operation) is Range and operation.keys_only
-    return Rows(list(keys.batches(operation.key, operation.end)), keys_only).size(most, 64)
+    return RangeRows(list(keys.batches(operation.key, operation.end)), keys_only).size(most, 64)

@@ -13,7 +13,7 @@ from collections.abc import Callable
 from heapq import heappop, heappush, nsmallest
 from typing import Any, Final
 
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from metadata.store.operations import Expire
 from metadata.store.state.leases import unsigned
 from metadata.store.state.machine import StoreMachine, encode_write
@@ -98,7 +98,7 @@ class Lessor:
             on_answer(None)
             return
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             on_answer(answer.value if answer.error is None else None)
 
         self._rpc.call(leader.node, operation, lease, answered, TIMEOUT_US)
@@ -224,15 +224,15 @@ class Lessor:
 
         def told(outcome: Outcome) -> None:
             if outcome is not Outcome.DONE or not term or term != self._term:
-                on_answer(Answer(error="NOT_LEADER", message="this member does not lead"))
+                on_answer(RpcAnswer(error="NOT_LEADER", message="this member does not lead"))
                 return
             try:
                 value = answer()
             except Exception as error:
                 if self._boundary.contain("request store leases", error):
-                    on_answer(Answer(error="FAILED", message="see the leader's log"))
+                    on_answer(RpcAnswer(error="FAILED", message="see the leader's log"))
             else:
-                on_answer(Answer(value))
+                on_answer(RpcAnswer(value))
 
         try:
             self._replica.read(told)

@@ -24,7 +24,7 @@ _SNAPSHOT_LEVEL: Final = slice(5, 6)
 """A snapshot begins with the length of its header, CBOR's head of a list, and the level."""
 
 
-class LevelMarker:
+class StoreLevelMarker:
     """Create it before the replica starts. A marker that cannot be written ends the member, as any
     failed write does."""
 

@@ -14,10 +14,10 @@ from metadata.store import arguments
 from metadata.store.auth.authenticator import StoreAuthenticator
 from metadata.store.auth.changes import ENABLE, MEMBER, Actor, ChangeAuth
 from metadata.store.auth.restart import UnappliedUsers
-from metadata.store.client_session import OnResult, Session
+from metadata.store.client_session import OnResult, StoreSession
 from metadata.store.errors import InvalidRequest, NoSpace, Refused, TooLarge
 from metadata.store.lessor import Lessor
-from metadata.store.membership import Membership
+from metadata.store.membership import StoreMembership
 from metadata.store.metrics.calls import CallCounters
 from metadata.store.operations import (
     AddMember,
@@ -33,11 +33,11 @@ from metadata.store.pending import PendingRequests
 from metadata.store.reads import Reads
 from metadata.store.state import keyspace
 from metadata.store.state.machine import StoreMachine, encode_write, refuse_invalid
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from metadata.store.state.transactions import visited
 from metadata.store.upgrades import AskSupport, Upgrades, ask_members
 from metadata.store.values import Status
-from metadata.store.watchers import Watchers
+from metadata.store.watchers import StoreWatchers
 from metadata.store.writes import Writes
 from raftlog.boundary import PeriodicTask, boundary_of
 from raftlog.disk.properties import Properties
@@ -92,7 +92,7 @@ def checked_limits(given: object) -> StoreLimits:
     return StoreLimits(*map(int, limits.values()))
 
 
-class Member:
+class StoreMember:
     """A member, created with its replica before that is started."""
 
     def __init__(
@@ -102,12 +102,12 @@ class Member:
         replica: MachineReplica[None],
         me: ReplicaId,
         limits: StoreLimits,
-        initial_voters: tuple[Listed, ...],
+        initial_voters: tuple[ListedMember, ...],
         hears: Callable[[ReplicaId], bool],
         fixed: str = "",
         ask_support: AskSupport | None = None,
     ) -> None:
-        """`Membership` describes `initial_voters` and `hears`. `fixed`: the reason why members
+        """`StoreMembership` describes `initial_voters` and `hears`. `fixed`: the reason why members
         cannot change. `ask_support` replaces asking the members for their feature levels."""
         assert isinstance(replica.machine, StoreMachine)
         self.machine = replica.machine
@@ -129,9 +129,9 @@ class Member:
         self.upgrades = Upgrades(reactor, rpc, replica, me, ask_support)
         self.writes = Writes(reactor, rpc, replica, me.node, self.upgrades)
         self.lessor = Lessor(reactor, rpc, replica, self.machine, self.writes, me)
-        self.watchers = Watchers(self.machine, limits.history_revisions)
-        self.session = Session(self.writes, reactor.random)
-        self.membership = Membership(
+        self.watchers = StoreWatchers(self.machine, limits.history_revisions)
+        self.session = StoreSession(self.writes, reactor.random)
+        self.membership = StoreMembership(
             reactor,
             replica,
             self.machine,
@@ -302,13 +302,13 @@ def member_of(
     *,
     fixed: str = "",
     ask_support: AskSupport | None = None,
-) -> Member:
+) -> StoreMember:
     """Create the member whose directory has these `properties`."""
     initial_voters = tuple(
-        [Listed(v.node_id, v.directory_id, v.address) for v in properties.voters]
+        [ListedMember(v.node_id, v.directory_id, v.address) for v in properties.voters]
     )
     me, hears = properties.replica, engine.reachability.hears
-    return Member(
+    return StoreMember(
         engine.reactor, rpc, replica, me, limits, initial_voters, hears, fixed, ask_support
     )
 

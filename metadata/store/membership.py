@@ -15,7 +15,7 @@ from metadata.store.bootstrap import Bootstrapped
 from metadata.store.errors import Unavailable
 from metadata.store.operations import NEW_ADDRESS, FoundMembers
 from metadata.store.state.machine import StoreMachine, encode_write
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from metadata.store.values import MemberStatus
 from metadata.store.writes import Writes
 from raftlog.addresses import InvalidAddress, normal
@@ -47,7 +47,7 @@ def check_removal(members: Iterable[MemberStatus], gone: MemberStatus) -> None:
         )
 
 
-class Membership:
+class StoreMembership:
     """The list of members, as one member sees it."""
 
     def __init__(
@@ -57,7 +57,7 @@ class Membership:
         machine: StoreMachine,
         writes: Writes,
         me: ReplicaId,
-        initial_voters: tuple[Listed, ...],
+        initial_voters: tuple[ListedMember, ...],
         hears: Callable[[ReplicaId], bool],
         *,
         fixed: bool = False,
@@ -79,12 +79,14 @@ class Membership:
             is_current=lambda: replica.state.confirmed,
             is_move=False,
         )
-        self._seen: tuple[tuple[Listed, ...], Configuration, bool] = ((), EMPTY, False)
+        self._seen: tuple[tuple[ListedMember, ...], Configuration, bool] = ((), EMPTY, False)
         self._voters: tuple[ReplicaId, ...] = ()
         """The voters after the last complete change; a pending one may need all of them."""
-        self._present: tuple[Listed, ...] = initial_voters
+        self._present: tuple[ListedMember, ...] = initial_voters
         """The listed members, and removed ones that are still voters."""
-        self.on_present: Callable[[tuple[Listed, ...], int], None] = lambda present, last: None
+        self.on_present: Callable[[tuple[ListedMember, ...], int], None] = lambda present, last: (
+            None
+        )
         """Called with the members to connect to, and the last node id that was assigned."""
         self.on_doubt: Callable[[], None] = lambda: None
         """Called when `in_doubt` may have become true."""
@@ -93,11 +95,11 @@ class Membership:
         replica.watch_leadership(lambda state: self._leadership())
 
     @property
-    def listed(self) -> tuple[Listed, ...]:
+    def listed(self) -> tuple[ListedMember, ...]:
         """All members, as this member knows them."""
         if self._fixed:
             members = sorted({self._me, *members_of(self._configuration())})
-            return tuple([Listed(*each, self.address_of(each.node)) for each in members])
+            return tuple([ListedMember(*each, self.address_of(each.node)) for each in members])
         return self._machine.members.listed or self._initial_voters
 
     def _leadership(self) -> None:

@@ -24,10 +24,10 @@ from raftlog.cbor_schema import (
     ANYTHING,
     BOOL,
     Bytes,
+    CborSchema,
     Id,
     Int,
     Items,
-    Kind,
     Maybe,
     SchemaError,
     Struct,
@@ -143,7 +143,7 @@ class OpenSession(NamedTuple):
 
 
 class FoundMembers(NamedTuple):
-    """The first leader's list of the initial members, as fields of `members.Listed`."""
+    """The first leader's list of the initial members, as fields of `members.ListedMember`."""
 
     founders: Sequence[Sequence[Any]]
 
@@ -176,8 +176,8 @@ class UpdateMember(NamedTuple):
     address: str
 
 
-class Call(NamedTuple):
-    """Call methods of replicated objects, in order; `machine.Objects` runs them."""
+class CallObjects(NamedTuple):
+    """Call methods of replicated objects, in order; `machine.ReplicatedObjects` runs them."""
 
     calls: Sequence[Sequence[Any]]
     """Names of methods, and arguments."""
@@ -197,7 +197,7 @@ Operation = (
     | AddMember
     | JoinMember
     | RemoveMember
-    | Call
+    | CallObjects
     | UpdateMember
     | ChangeAuth
     | AddToken
@@ -216,7 +216,7 @@ KINDS: Final[tuple[type[Any], ...]] = (
     AddMember,
     JoinMember,
     RemoveMember,
-    Call,
+    CallObjects,
     UpdateMember,
     ChangeAuth,
     AddToken,
@@ -224,7 +224,7 @@ KINDS: Final[tuple[type[Any], ...]] = (
 """The order is the format: new kinds come last."""
 _NUMBERS: Final = {kind: number for number, kind in enumerate(KINDS)}
 WITHIN_TXN: Final = (Range, Put, Delete, Txn)
-INTERNAL: Final = (Expire, FoundMembers, JoinMember, AddToken, Call)
+INTERNAL: Final = (Expire, FoundMembers, JoinMember, AddToken, CallObjects)
 """Operations between members; clients may not send them."""
 
 
@@ -243,7 +243,9 @@ def writes(operation: Operation) -> bool:
 
 def level_of(operation: Operation) -> int:
     """The feature level that the store needs for this operation (`state.feature_levels`)."""
-    return 1 if _NUMBERS[type(operation)] <= _NUMBERS[Call] and _fits_level_1(operation) else 2
+    return (
+        1 if _NUMBERS[type(operation)] <= _NUMBERS[CallObjects] and _fits_level_1(operation) else 2
+    )
 
 
 def _fits_level_1(part: Operation | Compare, nested: int = 0) -> bool:
@@ -467,7 +469,7 @@ _CONDITION: Final = Struct(
 )
 
 
-def _fields(kind: type[Any], *kinds: Kind) -> Struct:
+def _fields(kind: type[Any], *kinds: CborSchema) -> Struct:
     return Struct(kind, tuple(zip(kind._fields, kinds, strict=True)))
 
 
@@ -491,7 +493,7 @@ _SHAPES: Final = {
         _fields(JoinMember, _Address(), _DIRECTORY),
         _fields(RemoveMember, _NUMBER, BOOL),
         _fields(UpdateMember, _NUMBER, NEW_ADDRESS),
-        _fields(Call, Items(_CALL, _MANY)),
+        _fields(CallObjects, Items(_CALL, _MANY)),
         _fields(
             ChangeAuth,
             *(Int(changes.ENABLE, changes.REVOKE_PERMISSION), NAME, NAME, PasswordHash()),

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from metadata.store.state.machine import changes_data
 from raftlog.cbor_schema import ANYTHING, Int
 from raftlog.engine import MachineReplica, Outcome
@@ -118,7 +118,7 @@ class Reads:
             self._ask_leader(state.leader.node, current)
 
     def _ask_leader(self, node: int, current: Told) -> None:
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is None:
                 self._replica.when_applied(answer.value, current)
             else:
@@ -159,9 +159,9 @@ class Reads:
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def told(held: bool) -> None:
             if held:
-                on_answer(Answer(self._replica.applied))
+                on_answer(RpcAnswer(self._replica.applied))
             else:
-                on_answer(Answer(error="NOT_LEADER", message="this member does not lead"))
+                on_answer(RpcAnswer(error="NOT_LEADER", message="this member does not lead"))
 
         self._confirm(told)
 

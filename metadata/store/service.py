@@ -28,12 +28,12 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from metadata.store import errors
 from metadata.store.auth.changes import NAME
 from metadata.store.auth.guests import UNAVAILABLE, Guest, GuestUsers, refusal
 from metadata.store.auth.passwords import PASSWORD_BYTES_MAX
-from metadata.store.auth.permissions import GRANTS_OF_ROLE, Need
+from metadata.store.auth.permissions import GRANTS_OF_ROLE, RequiredAccess
 from metadata.store.bootstrap import INTRODUCE, INTRODUCTION, IS_NEEDED, Introduction, New
 from metadata.store.errors import (
     InvalidRequest,
@@ -51,7 +51,7 @@ from metadata.store.large_answers import (
     read_bytes,
 )
 from metadata.store.lessor import LEASE_ID
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.operations import (
     INTERNAL,
     KEY_BYTES_MAX,
@@ -60,11 +60,11 @@ from metadata.store.operations import (
     Range,
     checked,
 )
-from metadata.store.snapshots import Snapshots
+from metadata.store.snapshots import SnapshotDownloads
 from metadata.store.stale_snapshots import parts_of_replica, refused_parts
 from metadata.store.state.machine import checked_write, with_actor
 from metadata.store.state.ranges import Steps, select
-from metadata.store.state.results import Rows
+from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import KEY, VALUE, Row
 from metadata.store.state.transactions import ROW_BYTES, is_plain_key, read
 from metadata.store.watchers import Changes, Watcher
@@ -84,9 +84,13 @@ ROWS_MAX: Final = 10_000
 SLICE_US: Final = 2_000
 STATUS_FIELDS_MIN: Final = 9
 NEEDS: Final = {
-    **dict.fromkeys((INTRODUCE, IS_NEEDED, "login", "unwatch", "in_parts", "part"), Need.NOTHING),
-    **dict.fromkeys(("members", "status", "write", "read", "watch", "changes"), Need.USER),
-    **dict.fromkeys(("keep_alive", "leases", "describe_auth", "progress"), Need.USER),
+    **dict.fromkeys(
+        (INTRODUCE, IS_NEEDED, "login", "unwatch", "in_parts", "part"), RequiredAccess.NOTHING
+    ),
+    **dict.fromkeys(
+        ("members", "status", "write", "read", "watch", "changes"), RequiredAccess.USER
+    ),
+    **dict.fromkeys(("keep_alive", "leases", "describe_auth", "progress"), RequiredAccess.USER),
 }
 """What operations need while authentication is enabled. All others need the role root."""
 
@@ -118,7 +122,7 @@ class StoreService:
         self,
         reactor: Reactor,
         rpc: Rpc,
-        member: Member,
+        member: StoreMember,
         cluster_id: str,
         close: Callable[[int], None],
     ) -> None:
@@ -131,7 +135,7 @@ class StoreService:
         self._contained = self._users.contained
         self._guests: dict[int, Guest] = {}
         self._watches: dict[tuple[int, int], _Watch] = {}
-        self._snapshots = Snapshots(reactor, member.machine)
+        self._snapshots = SnapshotDownloads(reactor, member.machine)
         self._large = LargeAnswers(reactor)
         self._work = TimeSlices(reactor, SLICE_US)
         for operation, arguments, serve in (
@@ -154,7 +158,7 @@ class StoreService:
             ("login", ANYTHING, self._authenticate),
             ("describe_auth", _DESCRIBE, self._describe_auth),
         ):
-            need = NEEDS.get(operation, Need.ROOT)
+            need = NEEDS.get(operation, RequiredAccess.ROOT)
             rpc.serve(operation, arguments, self._users.guarded(serve, need))
 
     def connected(self, client: int, guest: Guest) -> None:
@@ -174,20 +178,20 @@ class StoreService:
 
     def _in_parts(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         self._large.clients.add(sender.node)
-        on_answer(Answer())
+        on_answer(RpcAnswer())
 
     def _part(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         try:
-            on_answer(Answer(self._large.part(sender.node, number)))
+            on_answer(RpcAnswer(self._large.part(sender.node, number)))
         except Unavailable as error:
-            on_answer(Answer(error=UNAVAILABLE, message=str(error)))
+            on_answer(RpcAnswer(error=UNAVAILABLE, message=str(error)))
 
     # --- requests that wait for a majority
 
     def _wait(
         self, client: int, give_up: Callable[[], object], on_answer: OnAnswer, size: int = 0
     ) -> int:
-        late = Answer(error=UNAVAILABLE, message="no majority of the members responded")
+        late = RpcAnswer(error=UNAVAILABLE, message="no majority of the members responded")
         return self._member.pending.add(client, WAIT_US, give_up, lambda: on_answer(late), size)
 
     def _write(self, sender: ReplicaId, write: Any, on_answer: OnAnswer) -> None:
@@ -210,7 +214,7 @@ class StoreService:
                 _refuse(errors.decode(answer[1]), on_answer)
             else:
                 result = self._large.offer(sender.node, answer[2])
-                on_answer(Answer([[*answer[:2], result], again]))
+                on_answer(RpcAnswer([[*answer[:2], result], again]))
 
         forget = self._member.writes.forget
         number = self._wait(sender.node, lambda: forget(key), on_answer, len(write))
@@ -233,7 +237,9 @@ class StoreService:
     def _refuses(self, on_answer: OnAnswer) -> bool:
         full = self._member.pending.full
         if full:
-            on_answer(Answer(error=UNAVAILABLE, message="too many requests of clients are pending"))
+            on_answer(
+                RpcAnswer(error=UNAVAILABLE, message="too many requests of clients are pending")
+            )
         return full
 
     def _read(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
@@ -247,7 +253,10 @@ class StoreService:
             self._answer_read(sender, wanted, on_answer)
         else:
             self._confirmed(
-                sender, on_answer, lambda: self._answer_read(sender, wanted, on_answer), Need.USER
+                sender,
+                on_answer,
+                lambda: self._answer_read(sender, wanted, on_answer),
+                RequiredAccess.USER,
             )
 
     def _defer(self, sender: ReplicaId, retry: Callable[[], None]) -> bool:
@@ -261,7 +270,7 @@ class StoreService:
         sender: ReplicaId,
         on_answer: OnAnswer,
         then: Callable[[], None],
-        need: Need = Need.ROOT,
+        need: RequiredAccess = RequiredAccess.ROOT,
     ) -> None:
         """Call `then` once this member has applied all writes acknowledged before, if the client
         has what it `need`s by then."""
@@ -299,9 +308,11 @@ class StoreService:
             if not in_parts:
                 fitting = _fitting(rows)
                 result = [fitting, more or len(fitting) < len(rows), count]
-            elif type(rows) is Rows and rows.size(WHOLE_BYTES_MAX, ROW_BYTES) <= WHOLE_BYTES_MAX:
+            elif (
+                type(rows) is RangeRows and rows.size(WHOLE_BYTES_MAX, ROW_BYTES) <= WHOLE_BYTES_MAX
+            ):
                 result = [list(rows), more, count]
-            on_answer(Answer([revision, self._large.offer(client, result)]))
+            on_answer(RpcAnswer([revision, self._large.offer(client, result)]))
 
         if is_plain_key(wanted):
             answer(read(keys, wanted))
@@ -334,12 +345,12 @@ class StoreService:
 
         def answer() -> None:
             mine = self._member.membership.introduction(self._cluster_id)
-            on_answer(Answer(INTRODUCTION.pack(mine)))
+            on_answer(RpcAnswer(INTRODUCTION.pack(mine)))
 
         if self._member.membership.needs(newcomer.directory):
             answer()  # its vote may be needed before anything can be confirmed
         else:
-            self._confirmed(sender, on_answer, look, Need.NOTHING)
+            self._confirmed(sender, on_answer, look, RequiredAccess.NOTHING)
 
     def _join(self, sender: ReplicaId, newcomer: New, on_answer: OnAnswer) -> None:
         def joined(result: Any = None, error: StoreError | None = None) -> None:
@@ -358,18 +369,21 @@ class StoreService:
         self._guests[sender.node].check_member()
         needs = self._member.membership.needs
         self._confirmed(
-            sender, on_answer, lambda: on_answer(Answer(needs(directory))), Need.NOTHING
+            sender,
+            on_answer,
+            lambda: on_answer(RpcAnswer(needs(directory))),
+            RequiredAccess.NOTHING,
         )
 
     def _members(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        on_answer(Answer(list(map(list, self._member.membership.status()))))
+        on_answer(RpcAnswer(list(map(list, self._member.membership.status()))))
 
     # --- watches
 
     def _watch(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         begin = partial(self._begin_watch, sender, arguments, on_answer)
         if self._member.reads.is_catching_up():
-            self._confirmed(sender, on_answer, begin, Need.USER)
+            self._confirmed(sender, on_answer, begin, RequiredAccess.USER)
         else:
             begin()
 
@@ -379,7 +393,7 @@ class StoreService:
         if not self._users.allows(sender.node, on_answer, self._permissions.check_read, key, end):
             return
         if len(self._watches) >= self._member.limits.watches:
-            on_answer(Answer(error=UNAVAILABLE, message="too many watches on this member"))
+            on_answer(RpcAnswer(error=UNAVAILABLE, message="too many watches on this member"))
             return
         watch = _Watch(sender.node)
 
@@ -391,7 +405,7 @@ class StoreService:
         watch.watcher = self._member.watchers.add(key, end, after, wake)
         self._member.watchers.report_progress(watch.watcher)
         self._watches[sender.node, number] = watch
-        on_answer(Answer(self._member.machine.keys.revision))
+        on_answer(RpcAnswer(self._member.machine.keys.revision))
 
     def _changes(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         watch = self._watches.get((sender.node, number))
@@ -428,16 +442,16 @@ class StoreService:
         part, more = next(watch.parts)
         if not more:
             watch.parts = None
-        on_answer(Answer([watch.watcher.seen, part, more]))
+        on_answer(RpcAnswer([watch.watcher.seen, part, more]))
 
     def _progress(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         if watch := self._watches.get((sender.node, number)):
             watch.watcher.wake()
-        on_answer(Answer())
+        on_answer(RpcAnswer())
 
     def _unwatch(self, sender: ReplicaId, number: int, on_answer: OnAnswer) -> None:
         self._end_watch(sender, number)
-        on_answer(Answer())
+        on_answer(RpcAnswer())
 
     def _end_watch(self, sender: ReplicaId, number: int) -> None:
         watch = self._watches.pop((sender.node, number), None)
@@ -445,7 +459,7 @@ class StoreService:
             self._member.watchers.remove(watch.watcher)
             poll, watch.poll = watch.poll, None
             if poll is not None:  # A client may only have so many calls pending.
-                poll(Answer(error=UNAVAILABLE, message="the watch has ended"))
+                poll(RpcAnswer(error=UNAVAILABLE, message="the watch has ended"))
 
     # --- leases
 
@@ -486,7 +500,7 @@ class StoreService:
         if self._member.replica.state.leader is None:
             attempt()
         else:
-            self._confirmed(sender, on_answer, attempt, Need.NOTHING)
+            self._confirmed(sender, on_answer, attempt, RequiredAccess.NOTHING)
 
     def _describe_auth(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def current() -> None:
@@ -495,26 +509,28 @@ class StoreService:
             except Refused as error:
                 _refuse(error, on_answer)
             else:
-                on_answer(Answer(found))
+                on_answer(RpcAnswer(found))
 
-        self._confirmed(sender, on_answer, current, Need.USER)
+        self._confirmed(sender, on_answer, current, RequiredAccess.USER)
 
     # --- the store as a whole
 
     def _status(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         known = arguments if type(arguments) is int else STATUS_FIELDS_MIN
-        on_answer(Answer(list(self._member.status())[:known]))
+        on_answer(RpcAnswer(list(self._member.status())[:known]))
 
     def _snapshot(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         def begin(stale: Callable[[], Iterator[bytes]] | None = None) -> None:
             try:
                 self._snapshots.begin(sender.node, stale)
             except Unavailable as error:
-                on_answer(Answer(error=UNAVAILABLE, message=str(error)))
+                on_answer(RpcAnswer(error=UNAVAILABLE, message=str(error)))
             else:
-                on_answer(Answer())
+                on_answer(RpcAnswer())
 
-        again = partial(self._users.guarded(self._snapshot, Need.ROOT), sender, True, on_answer)
+        again = partial(
+            self._users.guarded(self._snapshot, RequiredAccess.ROOT), sender, True, on_answer
+        )
         if arguments is not True:
             self._confirmed(sender, on_answer, begin)
         elif not (self._member.reads.is_catching_up() and self._member.unapplied_users.exist()):
@@ -524,15 +540,15 @@ class StoreService:
 
     def _snapshot_part(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         try:
-            on_answer(Answer(self._snapshots.next(sender.node)))
+            on_answer(RpcAnswer(self._snapshots.next(sender.node)))
         except Unavailable as error:
-            on_answer(Answer(error=UNAVAILABLE, message=str(error)))
+            on_answer(RpcAnswer(error=UNAVAILABLE, message=str(error)))
 
 
-def _left(left: Any) -> Answer:
+def _left(left: Any) -> RpcAnswer:
     if left is None:
-        return Answer(error=UNAVAILABLE, message="no member leads")
-    return Answer(left)
+        return RpcAnswer(error=UNAVAILABLE, message="no member leads")
+    return RpcAnswer(left)
 
 
 def _refuse(error: Refused, on_answer: OnAnswer) -> None:

@@ -101,7 +101,7 @@ def _cut(parts: Iterator[bytes]) -> Iterator[bytes]:
             yield part[start : start + PART_BYTES_MAX]
 
 
-class Snapshots:
+class SnapshotDownloads:
     """Snapshots that clients of one member are reading, one per client."""
 
     def __init__(self, reactor: Reactor, machine: StoreMachine) -> None:

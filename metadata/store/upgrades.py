@@ -15,10 +15,10 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from metadata.rpc import TEXT, UNSUPPORTED, Answer, OnAnswer, Rpc
+from metadata.rpc import TEXT, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN
 from metadata.store.state.machine import StoreMachine, encode_entry
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from raftlog.boundary import PeriodicTask
 from raftlog.cbor_schema import ANYTHING, Int
 from raftlog.engine import MachineReplica
@@ -46,13 +46,13 @@ AskSupport = Callable[[OnSupport], None]
 """Finds out which level all members support, and calls back once."""
 
 
-def ask_members(rpc: Rpc, members: Iterable[Listed], on_support: OnSupport) -> None:
+def ask_members(rpc: Rpc, members: Iterable[ListedMember], on_support: OnSupport) -> None:
     """Ask the members for their feature levels. Members that were never started have no data, and
     do not count."""
     started = [member for member in members if member.directory]
     found: list[Support] = []
 
-    def answered(member: Listed, answer: Answer) -> None:
+    def answered(member: ListedMember, answer: RpcAnswer) -> None:
         earlier = f"the member at {member.address} runs an earlier release: upgrade it"
         if answer.error is None:
             found.append(Support(answer.value, earlier))
@@ -92,7 +92,7 @@ class Upgrades:
         self._applied = LEVEL_MIN
         self.on_raised: Callable[[], None] = lambda: None
         """Called when this member has applied a higher level, also after a restart."""
-        rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, on_answer: on_answer(Answer(LEVEL_MAX)))
+        rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, on_answer: on_answer(RpcAnswer(LEVEL_MAX)))
         rpc.serve(RAISE, Int(1), self._serve_raise)
         replica.watch_leadership(lambda state: self._leadership())
 
@@ -109,7 +109,7 @@ class Upgrades:
         The local level alone is no reason to refuse: this member may lag, or the store may be new.
         """
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error == UNSUPPORTED:
                 refuse("its leader runs an earlier release: upgrade it")
             elif answer.error is None and answer.value:
@@ -128,7 +128,7 @@ class Upgrades:
         if self._machine.level >= level:
             on_done("")
         elif leader is None:
-            answered(Answer(""))
+            answered(RpcAnswer(""))
         else:
             self._rpc.call(leader.node, RAISE, level, answered, 2 * INTERVAL_US, TEXT)
 
@@ -159,9 +159,9 @@ class Upgrades:
     def _serve_raise(self, sender: ReplicaId, level: Any, on_answer: OnAnswer) -> None:
         def on_answers(support: Support) -> None:
             self._propose(support)
-            on_answer(Answer("" if support.level >= level else support.obstacle))
+            on_answer(RpcAnswer("" if support.level >= level else support.obstacle))
 
         if self._machine.level >= level or not self._leads():
-            on_answer(Answer(""))  # the caller asks again
+            on_answer(RpcAnswer(""))  # the caller asks again
         else:
             self._ask_support(on_answers)

@@ -53,13 +53,13 @@ def check_watchable(after: int, current: int) -> None:
 
 
 class Watcher:
-    """One watcher, created by `Watchers.add`."""
+    """One watcher, created by `StoreWatchers.add`."""
 
     __slots__ = ("key", "end", "next", "wake", "owes_progress", "_watchers")
 
     def __init__(
         self,
-        watchers: Watchers,
+        watchers: StoreWatchers,
         key: bytes,
         end: bytes | None,
         after: int,
@@ -90,7 +90,7 @@ class Watcher:
         return self.key <= key and (not self.end or key < self.end)
 
 
-class Watchers:
+class StoreWatchers:
     """All watchers of one member."""
 
     def __init__(self, machine: StoreMachine, history_revisions: int = 10_000) -> None:

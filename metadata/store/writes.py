@@ -10,9 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from metadata.rpc import Answer as Reply
 from metadata.rpc import OnAnswer as OnReply
-from metadata.rpc import Rpc
+from metadata.rpc import Rpc, RpcAnswer
 from metadata.store import errors
 from metadata.store.auth.changes import ACTOR_BYTES_MAX
 from metadata.store.errors import InvalidRequest, Refused
@@ -271,7 +270,7 @@ class Writes:
             self._proposals.add(writes, lambda taken: None if taken else self._retry(keys))
 
     def _forward(self, node: int, keys: list[Key], writes: list[bytes]) -> None:
-        def replied(reply: Reply) -> None:
+        def replied(reply: RpcAnswer) -> None:
             if reply.error is not None:
                 self._retry(keys)
 
@@ -309,8 +308,8 @@ class _Receipt:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
-            refusal = Reply(error=NOT_LEADER, message="this member does not lead")
-            self._on_reply(Reply() if taken else refusal)
+            refusal = RpcAnswer(error=NOT_LEADER, message="this member does not lead")
+            self._on_reply(RpcAnswer() if taken else refusal)
 
 
 def _batches(writes: Sequence[bytes]) -> list[slice]:

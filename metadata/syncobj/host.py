@@ -16,7 +16,7 @@ from metadata.host.green_threads import refuse_green_threads
 from metadata.host.member import LocalStore
 from metadata.host.opening import open_store
 from metadata.store.errors import Closed, Refused, StoreError, TooLarge
-from metadata.store.operations import Call
+from metadata.store.operations import CallObjects
 from metadata.store.values import MemberStatus
 from metadata.syncobj.loops import Loop, ThreadLoop, TickedLoop
 from metadata.syncobj.objects import COMPARE, ObjectTable, Raised, encode_arguments, results_of
@@ -77,7 +77,7 @@ class Batch:
 
     __slots__ = ("_host", "calls")
 
-    def __init__(self, host: Host, calls: list[PendingCall]) -> None:
+    def __init__(self, host: SyncObjHost, calls: list[PendingCall]) -> None:
         self._host = host
         self.calls = calls
 
@@ -105,7 +105,7 @@ class Batch:
             tell(asked.on_done, None, reason)
 
 
-class Host:
+class SyncObjHost:
     """See `SyncObj`, whose part on trio this is."""
 
     def __init__(
@@ -307,7 +307,7 @@ class Host:
         if self._calls and self._under_way is None:
             self._under_way = batch = Batch(self, self._take())
             try:
-                member.write(Call([(a.method, a.arguments) for a in batch.calls]), batch)
+                member.write(CallObjects([(a.method, a.arguments) for a in batch.calls]), batch)
             except Refused as error:
                 log.warning("calls of replicated methods are refused", reason=str(error))
                 batch.fail(FAIL_REASON.REQUEST_DENIED)
@@ -359,4 +359,4 @@ class Host:
             member = self.store.member
             if member.replica.state.leader == member.me:
                 arguments = encode_arguments((applied, digests), {})
-                member.write(Call([(COMPARE, arguments)]), lambda value, error: None)
+                member.write(CallObjects([(COMPARE, arguments)]), lambda value, error: None)

@@ -14,7 +14,7 @@ from metadata.syncobj.objects import named
 from metadata.syncobj.syncobj import SyncObj
 from raftlog.disk.fs import OsFileSystem, replace_file
 
-STATE: Final = files.Kind("an exported state", 2048 * files.MIB)
+STATE: Final = files.FileKind("an exported state", 2048 * files.MIB)
 STUCK_S: Final = 10.0
 """Time-out for a tick, after which the program counts as stuck."""
 

@@ -79,7 +79,8 @@ def versions_of(kind: Any) -> dict[str, dict[int, Callable[..., Any]]]:
 
 
 class ObjectTable:
-    """All objects of one program; a `machine.Objects`, whose methods run in the loop's thread."""
+    """All objects of one program; a `machine.ReplicatedObjects`, whose methods run in the loop's
+    thread."""
 
     def __init__(self) -> None:
         self.applied = 0

@@ -30,7 +30,7 @@ from metadata.store.arguments import (
 from metadata.store.membership import check_address
 from metadata.store.values import MemberStatus
 from metadata.syncobj import state_file
-from metadata.syncobj.host import Host, MemberLocation, OnDone, tell
+from metadata.syncobj.host import MemberLocation, OnDone, SyncObjHost, tell
 from metadata.syncobj.objects import REPLACE, SET_VERSION, ObjectTable, named, versions_of
 from raftlog.addresses import normal
 from raftlog.logs import get_logger
@@ -181,7 +181,9 @@ class SyncObj(metaclass=_StartAfterInit):
         location = MemberLocation(
             conf.directory_of(me), me, [other for other in others if other != me]
         )
-        self.__host = Host(location, conf, objects, lambda: self._onTick(conf.autoTickPeriod))
+        self.__host = SyncObjHost(
+            location, conf, objects, lambda: self._onTick(conf.autoTickPeriod)
+        )
         self.__objects = objects
         self.__ticks: list[Callable[[], None]] = []
         self.__began = False

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import cbor2
 
-from raftlog.untrusted_cbor import InvalidCbor, Scan, decode_stored
+from raftlog.untrusted_cbor import CborScan, InvalidCbor, decode_stored
 
 ITEMS_MAX: Final = 1024 * 1024
 """Maximum number of values in the arguments of a call."""
@@ -135,7 +135,7 @@ _DECODERS: Final = {
 }
 
 
-class _Scan(Scan):
+class _Scan(CborScan):
     __slots__ = ("_bignums",)
     _text_keys_parity = -1
 

@@ -22,7 +22,7 @@ from partitions.api.framework.context import (
     CancellablePending,
     CloseConnection,
     EncodedBody,
-    Failed,
+    FailedResponse,
     RequestContext,
 )
 from partitions.api.framework.services import (
@@ -31,23 +31,23 @@ from partitions.api.framework.services import (
     ProducerIdReply,
     QuorumReply,
 )
-from partitions.api.registry import APIS, BY_KEY, READS, VERSIONS, Api, SessionServices
+from partitions.api.registry import APIS, BY_KEY, READS, VERSIONS, ServedApi, SessionServices
 
 __all__ = [
     "APIS",
     "BY_KEY",
     "READS",
     "VERSIONS",
-    "Api",
     "ByteBudget",
     "CancellablePending",
     "CloseConnection",
     "ControllerReply",
     "EncodedBody",
-    "Failed",
+    "FailedResponse",
     "ItemOutcome",
     "ProducerIdReply",
     "QuorumReply",
     "RequestContext",
+    "ServedApi",
     "SessionServices",
 ]

@@ -79,7 +79,7 @@ from partitions.errors import KafkaError
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.authentications import Authentications
 from partitions.wire import ApiKey
-from raftlog.engine.pacing.write_back import Backlog
+from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 
@@ -89,7 +89,7 @@ Handler = Callable[[RequestContext, Any], Answer[Any]]
 """A handler with its services. Its API's key decides the types of request and response."""
 
 
-class Api(NamedTuple, Generic[S]):
+class ServedApi(NamedTuple, Generic[S]):
     """One API: served from `first` to `last`, by a handler that needs the services `S`."""
 
     key: ApiKey
@@ -130,12 +130,12 @@ def _api(
     refuse: Callable[[RequestContext, Q, KafkaError], R] = _refuse,
     advertised_first: int | None = None,
     overlaps: bool = False,
-) -> Api[S]:
+) -> ServedApi[S]:
     """Has the type checker compare the request and the response of the two functions."""
-    return Api(key, first, last, handle, refuse, advertised_first, overlaps)
+    return ServedApi(key, first, last, handle, refuse, advertised_first, overlaps)
 
 
-DATA: list[Api[DataServices]] = [
+DATA: list[ServedApi[DataServices]] = [
     # 0-2 have message formats from before 2017 and are refused, but clients that compress check for
     # version 0 in the list (KAFKA-18659).
     _api(ApiKey.PRODUCE, 3, 13, produce.handle, produce.refuse, advertised_first=0, overlaps=True),
@@ -155,7 +155,7 @@ DATA: list[Api[DataServices]] = [
     _api(ApiKey.DESCRIBE_COMMITTED_SEQUENCE, 0, 0, committed_sequence.handle),
     _api(ApiKey.IMPORT_BATCHES, 0, 0, import_batches.handle),
 ]
-DISCOVERY: list[Api[DiscoveryServices]] = [
+DISCOVERY: list[ServedApi[DiscoveryServices]] = [
     _api(ApiKey.METADATA, 0, 13, metadata.handle, metadata.refuse),
     _api(ApiKey.FIND_COORDINATOR, 0, 6, find_coordinator.handle, find_coordinator.refuse),
     _api(ApiKey.DESCRIBE_CLUSTER, 0, 2, describe_cluster.handle),
@@ -167,7 +167,7 @@ DISCOVERY: list[Api[DiscoveryServices]] = [
         describe_topic_partitions.refuse,
     ),
 ]
-CONSUMER_GROUPS: list[Api[GroupServices]] = [
+CONSUMER_GROUPS: list[ServedApi[GroupServices]] = [
     # Kafka 4 has retired version 1, but Sarama 1.38 commits with it, whatever the list says.
     _api(
         ApiKey.OFFSET_COMMIT,
@@ -209,7 +209,7 @@ CONSUMER_GROUPS: list[Api[GroupServices]] = [
         offset_commit.refuse_commit_in_transaction,
     ),
 ]
-SHARE_GROUPS: list[Api[ShareServices]] = [
+SHARE_GROUPS: list[ServedApi[ShareServices]] = [
     _api(ApiKey.SHARE_GROUP_HEARTBEAT, 1, 1, share.heartbeat, share.HEARTBEATS.refuse),
     _api(ApiKey.SHARE_GROUP_DESCRIBE, 1, 1, share.DESCRIPTIONS.handle, share.DESCRIPTIONS.refuse),
     _api(ApiKey.SHARE_FETCH, 1, 2, share_fetch.handle, share_fetch.refuse),
@@ -235,7 +235,7 @@ SHARE_GROUPS: list[Api[ShareServices]] = [
         )
     ],
 ]
-STREAMS_GROUPS: list[Api[StreamsServices]] = [
+STREAMS_GROUPS: list[ServedApi[StreamsServices]] = [
     _api(
         ApiKey.STREAMS_GROUP_HEARTBEAT,
         0,
@@ -246,7 +246,7 @@ STREAMS_GROUPS: list[Api[StreamsServices]] = [
     _api(ApiKey.STREAMS_GROUP_DESCRIBE, 0, 1, streams.handle, streams.DESCRIPTIONS.refuse),
     _api(ApiKey.STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE, 0, 0, streams.update),
 ]
-TRANSACTIONS: list[Api[TransactionServices]] = [
+TRANSACTIONS: list[ServedApi[TransactionServices]] = [
     _api(ApiKey.INIT_PRODUCER_ID, 0, 5, init_producer_id.handle, init_producer_id.refuse),
     _api(ApiKey.ADD_PARTITIONS_TO_TXN, 0, 5, partitions.add, partitions.refuse_add),
     _api(ApiKey.ADD_OFFSETS_TO_TXN, 0, 4, partitions.add_offsets),
@@ -255,7 +255,7 @@ TRANSACTIONS: list[Api[TransactionServices]] = [
     _api(ApiKey.DESCRIBE_TRANSACTIONS, 0, 0, transactions.describe, transactions.refuse_describe),
     _api(ApiKey.LIST_TRANSACTIONS, 0, 2, transactions.list_transactions),
 ]
-ADMIN: list[Api[AdminServices]] = [
+ADMIN: list[ServedApi[AdminServices]] = [
     _api(ApiKey.CREATE_TOPICS, 2, 7, topics.create, topics.refuse_create),
     _api(ApiKey.DELETE_TOPICS, 1, 6, topics.delete, topics.refuse_delete),
     _api(ApiKey.DESCRIBE_CONFIGS, 1, 4, describe_configs.handle, describe_configs.refuse),
@@ -304,7 +304,7 @@ ADMIN: list[Api[AdminServices]] = [
     _api(ApiKey.IMPORT_ROOM_STATE, 0, 0, delays.import_state),
     _api(ApiKey.DESCRIBE_HEALTH, 0, 1, health.describe),
 ]
-SECURITY: list[Api[SecurityServices]] = [
+SECURITY: list[ServedApi[SecurityServices]] = [
     _api(ApiKey.DESCRIBE_ACLS, 1, 3, acls.describe),
     _api(ApiKey.CREATE_ACLS, 1, 3, acls.create, acls.refuse_create),
     _api(ApiKey.DELETE_ACLS, 1, 3, acls.delete, acls.refuse_delete),
@@ -327,14 +327,14 @@ SECURITY: list[Api[SecurityServices]] = [
     _api(ApiKey.EXPIRE_DELEGATION_TOKEN, 1, 2, tokens.handle, tokens.refuse_expire),
     _api(ApiKey.DESCRIBE_DELEGATION_TOKEN, 1, 3, tokens.handle),
 ]
-_OTHERS: list[Api[Any]] = [*DATA, *DISCOVERY, *TRANSACTIONS, *ADMIN, *SECURITY]
+_OTHERS: list[ServedApi[Any]] = [*DATA, *DISCOVERY, *TRANSACTIONS, *ADMIN, *SECURITY]
 _OTHERS += [*CONSUMER_GROUPS, *SHARE_GROUPS, *STREAMS_GROUPS]
 _OWN = api_versions.VersionRange(int(ApiKey.API_VERSIONS), 0, 5)
 VERSIONS = api_versions.VersionsHandler(sorted([_OWN, *(api.advertised for api in _OTHERS)]))
 DISCOVERY.append(_api(ApiKey.API_VERSIONS, _OWN.first, _OWN.last, VERSIONS.handle))
 
-APIS: tuple[Api[Any], ...] = (*_OTHERS, DISCOVERY[-1])
-BY_KEY: dict[int, Api[Any]] = {int(api.key): api for api in APIS}
+APIS: tuple[ServedApi[Any], ...] = (*_OTHERS, DISCOVERY[-1])
+BY_KEY: dict[int, ServedApi[Any]] = {int(api.key): api for api in APIS}
 READS = frozenset(
     key
     for key, api in BY_KEY.items()
@@ -344,7 +344,7 @@ READS = frozenset(
 exception: for the others, it could be taken as "not written"."""
 
 
-def bind(apis: list[Api[S]], services: S) -> dict[int, Handler]:
+def bind(apis: list[ServedApi[S]], services: S) -> dict[int, Handler]:
     """A family's handlers with their services, by API key. They are called as fast as methods."""
     return {int(api.key): MethodType(api.handle, services) for api in apis}
 
@@ -359,7 +359,7 @@ class SessionServices:
     authentications: Authentications
     quotas: ClientQuotas
     response_budget: ByteBudget
-    disk_backlog: Backlog
+    disk_backlog: WriteBacklog
     """Produce requests are not read while the disk is behind."""
     disconnected: Callable[[int], None]
     """Ends what handlers keep for the connection with this id."""

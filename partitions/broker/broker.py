@@ -16,7 +16,7 @@ from metadata.cluster.feature_levels import COALESCED_COMMITS, LARGE_DATA, TIMEL
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.cluster.live_settings import LiveSettings
 from metadata.cluster.logged_settings import LoggedSettings
-from metadata.cluster.records import ResourceType
+from metadata.cluster.records import ConfigResourceType
 from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
@@ -31,7 +31,7 @@ from partitions.broker.component_settings import (
 from partitions.broker.control_plane import Addresses, ControlPlane
 from partitions.broker.directory import STALE_DIRECTORY_CURE, OnPeers, PeerAddresses, open_wal
 from partitions.broker.group_settings import coordinator_settings
-from partitions.broker.level_marker import LevelMarker
+from partitions.broker.level_marker import BrokerLevelMarker
 from partitions.broker.log_cleaning import LogUpkeep
 from partitions.broker.metadata_keeper import MetadataKeeper
 from partitions.broker.object_store import ClusterObjectStore, OpenObjectStore
@@ -84,7 +84,7 @@ from raftlog.disk.properties import Properties
 from raftlog.engine import Engine, Transport, open_groups
 from raftlog.engine.network.identities import Identities
 from raftlog.engine.wal_sync import INLINE_BELOW_US
-from raftlog.errors import Cause, CorruptLog, DiskFailed, cause_of
+from raftlog.errors import CorruptLog, DiskFailed, OfflineCause, cause_of
 from raftlog.ready import SoftState
 from raftlog.seams import FileSystem, Reactor
 from raftlog.types import (
@@ -95,7 +95,7 @@ from raftlog.wal.references import RunAll, in_order
 from raftlog.wal.wal import Recovered
 
 if TYPE_CHECKING:
-    from metadata.store.member import Member
+    from metadata.store.member import StoreMember
 
 
 class Peers(Transport, Protocol):
@@ -115,7 +115,7 @@ class Fail(Protocol):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Host:
+class BrokerHost:
     """What a broker gets from the process or the simulation that runs it."""
 
     fs: FileSystem
@@ -140,7 +140,7 @@ class Host:
 class Broker:
     """One broker: created, then `start`ed. Everything runs on the reactor's loop thread."""
 
-    def __init__(self, settings: BrokerSettings, properties: Properties, host: Host) -> None:
+    def __init__(self, settings: BrokerSettings, properties: Properties, host: BrokerHost) -> None:
         """Recover the data directory (blocking)."""
         me = self.me = properties.replica
         fs, fail, image = host.fs, host.fail, self._image
@@ -179,7 +179,7 @@ class Broker:
         engine.on_app_frame = rpc.receive
         between = settings.integer("metadata.log.max.record.bytes.between.snapshots")
         metadata = self.metadata = MetadataReplica(self._metadata_offline, between)
-        self._marker = LevelMarker(fs, properties, engine, rpc)
+        self._marker = BrokerLevelMarker(fs, properties, engine, rpc)
         self._marker.when_usable(TIMELINES, self.identities.keep_timelines)
         metadata.before_level(self._marker.use)
         live = self.live = LiveSettings(live_static(settings, properties), me.node, image)
@@ -396,7 +396,7 @@ class Broker:
                 callback()
 
     @property
-    def store(self) -> Member | None:
+    def store(self) -> StoreMember | None:
         """This broker's member of the embedded store, if it has a copy or a listener for it."""
         return self.store_copy.member
 
@@ -490,7 +490,7 @@ class Broker:
         if self.live.touched(delta):
             self._reconfigure(image)
         self.manager.image_changed(image, delta)
-        if any(resource.type is ResourceType.TOPIC for resource in delta.configs_changed):
+        if any(resource.type is ConfigResourceType.TOPIC for resource in delta.configs_changed):
             self.upkeep.compact()  # somebody may want that now
             self.upkeep.tier()
         self.leader_notices.image_changed(delta)
@@ -552,7 +552,9 @@ class Broker:
     def _metadata_offline(self, reason: str) -> None:
         if not self._recovered:
             raise CorruptLog(reason)
-        if cause_of(reason) is not Cause.REWOUND:  # For that, the record must be durable first.
+        if (
+            cause_of(reason) is not OfflineCause.REWOUND
+        ):  # For that, the record must be durable first.
             self._fail(f"this broker cannot use its copy of the metadata: {reason}")
 
     def _rewound(self, group: int) -> None:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from metadata.cluster.decisions import Capacity
 from metadata.cluster.feature_levels import FEATURES, FORMER_FEATURES
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import Listener
+from metadata.cluster.records import AdvertisedListener
 from metadata.quorum.client import BrokerLifecycle, ControllerClient, Registration
 from metadata.quorum.controller import Controller, ControllerSettings
 from metadata.quorum.controller_placement import ControllerPlacement
@@ -37,7 +37,7 @@ from raftlog.seams import FileSystem
 class Addresses(NamedTuple):
     """The addresses of this broker's listeners, once bound."""
 
-    listeners: tuple[Listener, ...]
+    listeners: tuple[AdvertisedListener, ...]
     """Advertised addresses, in the order of the settings."""
     peer_host: str
     peer_port: int

@@ -11,7 +11,7 @@ from metadata.quorum.client import NOT_CONTROLLER, BrokerLifecycle, ControllerCl
 from metadata.quorum.controller_operations import ALLOT_PRODUCER_IDS, BLOCK, ITEMS_MAX, OUTCOMES
 from metadata.quorum.description import DESCRIBE_QUORUM, QUORUM
 from metadata.quorum.visibility import TopicVisibility
-from metadata.rpc import TEXT, UNREACHABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
+from metadata.rpc import TEXT, UNREACHABLE, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from partitions.api.framework.services import (
     ControllerReply,
     ItemOutcome,
@@ -49,19 +49,19 @@ def serve_mutations(
 
     def use(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         if not is_controller():
-            on_answer(Answer(error=NOT_CONTROLLER))
+            on_answer(RpcAnswer(error=NOT_CONTROLLER))
             return
         user, client_id, counts, strict = arguments
         now_us = reactor.now_us()
         allowed = quotas.mutate(user, client_id, counts, strict=strict, now_us=now_us)
-        on_answer(Answer(list(allowed)))
+        on_answer(RpcAnswer(list(allowed)))
 
     wanted = tuple_of(user=TEXT, client_id=TEXT, counts=Items(Int(0), ITEMS_MAX), strict=BOOL)
     rpc.serve(USE_MUTATIONS, wanted, use)
 
 
 class ControllerAccess:
-    """Implements `partitions.api.framework.services.Controller`."""
+    """Implements `partitions.api.framework.services.ControllerRequests`."""
 
     def __init__(
         self,
@@ -99,7 +99,7 @@ class ControllerAccess:
         clients use a new topic at once, through any broker, and not all of them retry.
         """
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is not None:
                 text = FORMER_CONTROLLER if answer.error == UNSUPPORTED else answer.message
                 on_done(ControllerReply(_code(answer.error), text))
@@ -121,7 +121,7 @@ class ControllerAccess:
                 # the call has succeeded, even if this broker's image lags behind
                 self._client.when_covered(position, lambda covered: on_done(reply))
 
-        def contained(answer: Answer) -> None:
+        def contained(answer: RpcAnswer) -> None:
             if not boundary_of(self._reactor).run(f"call {operation}", answered, answer):
                 text = "the controller's answer could not be used; see the broker's log"
                 on_done(ControllerReply(ErrorCode.REQUEST_TIMED_OUT, text))
@@ -135,7 +135,7 @@ class ControllerAccess:
     ) -> None:
         """The controller counts them for the whole cluster; the client has to wait here."""
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is not None:
                 on_done(len(counts))  # the request itself goes to the controller, too
                 return
@@ -158,7 +158,7 @@ class ControllerAccess:
     def describe_quorum(self, on_done: Callable[[QuorumReply], None]) -> None:
         """The quorum as known to the controller."""
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is not None:
                 on_done(QuorumReply(_code(answer.error), answer.message))
             else:
@@ -198,7 +198,7 @@ class ProducerIds:
             ALLOT_PRODUCER_IDS, arguments, self._allotted, timeout_us=CALL_TIMEOUT_US, answer=BLOCK
         )
 
-    def _allotted(self, answer: Answer) -> None:
+    def _allotted(self, answer: RpcAnswer) -> None:
         waiting, self._waiting = self._waiting, deque()
         if answer.error is not None:
             for on_done in waiting:

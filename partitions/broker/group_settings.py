@@ -8,19 +8,19 @@ from typing import Any, Generic, NamedTuple, TypeVar
 from metadata.cluster.decisions.configs import GROUPS_MAX
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import ConfigResource, ResourceType
+from metadata.cluster.records import ConfigResource, ConfigResourceType
 from metadata.settings import BrokerLayers, group_value
 from partitions.coordinators.groups.settings import (
     ClassicGroupSettings,
     ConsumerGroupSettings,
     CoordinatorSettings,
+    GroupTimeouts,
     Sharing,
     StreamsGroupSettings,
-    Times,
 )
-from partitions.coordinators.groups.share.backoff import Backoff
+from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.leader import GroupRules
-from partitions.coordinators.groups.share.share_partition import Limits
+from partitions.coordinators.groups.share.share_partition import ShareLimits
 
 Made = TypeVar("Made")
 Value = Callable[[str], Any]
@@ -50,7 +50,7 @@ class OwnSettings(Generic[Made]):
 
     def of(self, group_id: str) -> Made | None:
         """None if the group has no settings of its own."""
-        own = self._image().config(ConfigResource(ResourceType.GROUP, group_id))
+        own = self._image().config(ConfigResource(ConfigResourceType.GROUP, group_id))
         if not own:
             return None
         layers, kept = self._live.layers(), self._kept.get(group_id)
@@ -69,12 +69,12 @@ def _same(some: tuple[object, ...], others: tuple[object, ...]) -> bool:
 def share_rules(value: Value) -> GroupRules:
     """Those of a share group with settings of its own."""
     dead_letters = value("errors.deadletterqueue.topic.name")
-    limits = Limits(
+    limits = ShareLimits(
         value("share.partition.max.record.locks"),
         value("share.delivery.count.limit"),
         value("share.record.lock.duration.ms") * 1000,
         dead_letters=bool(dead_letters),
-        backoff=Backoff(
+        backoff=RedeliveryBackoff(
             first_us=value("share.redelivery.backoff.ms") * 1000,
             max_us=value("share.redelivery.backoff.max.ms") * 1000,
             factor=value("share.redelivery.backoff.factor"),
@@ -99,10 +99,10 @@ def coordinator_settings(
 ) -> CoordinatorSettings:
     """The broker's settings for groups. They need a restart, except for those of single groups."""
 
-    def times(kind: str) -> Callable[[str], Times | None]:
-        def make(value: Value) -> Times:
+    def times(kind: str) -> Callable[[str], GroupTimeouts | None]:
+        def make(value: Value) -> GroupTimeouts:
             names = f"{kind}.session.timeout.ms", f"{kind}.heartbeat.interval.ms"
-            return Times(*map(value, names))
+            return GroupTimeouts(*map(value, names))
 
         return OwnSettings(live, image, make).of
 

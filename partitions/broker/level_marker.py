@@ -29,7 +29,7 @@ TOPIC: Final = "directory_version"
 """A notice with the sender's marker. Releases of level 7 and below ignore it."""
 
 
-class LevelMarker:
+class BrokerLevelMarker:
     """The `format.version` of this broker's `meta.properties`."""
 
     def __init__(self, fs: FileSystem, properties: Properties, engine: Engine, rpc: Rpc) -> None:

@@ -19,15 +19,15 @@ from metadata.settings import BrokerSettings
 from metadata.settings.tiering import SCRUB_RATE, UPLOAD_AGE, UPLOADS_MAX
 from partitions.broker.component_settings import compaction_settings
 from partitions.broker.control_plane import ControlPlane
-from partitions.broker.log_scrubbing import Scrub
+from partitions.broker.log_scrubbing import BrokerScrub
 from partitions.broker.object_store import ClusterObjectStore
 from partitions.broker.table_upkeep import TableUpkeep
 from partitions.replicas.compaction import Compactions, Compactor
 from partitions.replicas.manager import ReplicaManager
-from partitions.replicas.times import Times
+from partitions.replicas.times import TimeKeeper
 from partitions.tiering.owned_store import OwnedStore
 from partitions.tiering.ownership import ClusterAccess, Ownership
-from partitions.tiering.scheduler import Limits, Queues
+from partitions.tiering.scheduler import Queues, TieringLimits
 from partitions.tiering.service import Tiering
 from partitions.tiering.surroundings import Surroundings
 from raftlog.boundary import PAUSE_US, PeriodicTask
@@ -118,9 +118,9 @@ class LogUpkeep:
         self._compaction_settings = partial(compaction_settings, settings, live)
         self.compactions = Compactions(reactor, compactor, manager, self._compaction_settings())
         self._tables = TableUpkeep(reactor, manager)
-        self.scrub = Scrub(reactor, fs, live, manager)
+        self.scrub = BrokerScrub(reactor, fs, live, manager)
         self._has_started = control.has_caught_up
-        self._times = Times(reactor, manager)
+        self._times = TimeKeeper(reactor, manager)
         self._retain = _AfterCatchUp(control.catch_up, self._enforce_retention)
         self._compact = _AfterCatchUp(control.catch_up, self._check_compactions)
         queues = Queues(reactor, partial(_tiering_limits, live), objects.requests)
@@ -204,8 +204,8 @@ class LogUpkeep:
             self._compaction.step(self.compactions.check)
 
 
-def _tiering_limits(live: LiveSettings) -> Limits:
-    return Limits(
+def _tiering_limits(live: LiveSettings) -> TieringLimits:
+    return TieringLimits(
         live.integer("remote.log.manager.task.interval.ms") * 1000,
         min(live.integer("remote.log.manager.copier.thread.pool.size"), UPLOADS_MAX),
         live.integer("remote.log.manager.copy.max.bytes.per.second"),

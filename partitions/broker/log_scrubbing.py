@@ -67,7 +67,7 @@ def read_position(fs: FileSystem) -> Position:
     return Position()
 
 
-class Scrub:
+class BrokerScrub:
     """The scrub of one broker."""
 
     def __init__(

@@ -14,15 +14,15 @@ from partitions.object_stores.seam import (
     Content,
     DeferredUpload,
     Done,
-    Listing,
+    ObjectListing,
     ObjectMissing,
     ObjectStore,
     ObjectStoreDenied,
     ObjectStoreError,
+    ObjectUpload,
     OnBytes,
     OnFolders,
     OnListing,
-    Upload,
 )
 from partitions.storage.remote.folders import marker_key
 from raftlog.seams import Reactor
@@ -41,7 +41,7 @@ class _Counted:
         self._store = store
         self._requests = requests
 
-    def put(self, key: str, content: Content, done: Done) -> Upload:
+    def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
         self._requests["put"] += 1
         return self._store.put(key, content, done)
 
@@ -109,7 +109,7 @@ class ClusterObjectStore:
             self._url, self._store = url, store
         return store
 
-    def put(self, key: str, content: Content, done: Done) -> Upload:
+    def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
         """See `ObjectStore`."""
         upload = DeferredUpload(key, content, done)
         self._when_marked(upload.begin, done)
@@ -143,7 +143,7 @@ class ClusterObjectStore:
         self, done: Callable[[T | ObjectStoreError], None]
     ) -> Callable[[T | ObjectStoreError], None]:
         def answered(result: T | ObjectStoreError) -> None:
-            if isinstance(result, ObjectMissing) or result == Listing((), False):
+            if isinstance(result, ObjectMissing) or result == ObjectListing((), False):
                 self._when_marked(lambda store: done(result), done, anew=True)
             else:
                 done(result)

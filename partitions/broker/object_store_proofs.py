@@ -6,12 +6,12 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from metadata.cluster.errors import ErrorCode
-from metadata.quorum.object_store_proofs import ARGUMENTS, PROVE_STORE, STEP_US, Step
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.quorum.object_store_proofs import ARGUMENTS, PROVE_STORE, STEP_US, ProofStep
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.broker.object_store import ClusterObjectStore
 from partitions.object_stores.seam import (
     BytesContent,
-    Listing,
+    ObjectListing,
     ObjectMissing,
     ObjectStore,
     ObjectStoreError,
@@ -42,7 +42,7 @@ def serve_proofs(
         try:
             store = objects.at(url)
         except ValueError as error:
-            on_answer(Answer(None, ErrorCode.INVALID_CONFIG.value, f"refuses the URL: {error}"))
+            on_answer(RpcAnswer(None, ErrorCode.INVALID_CONFIG.value, f"refuses the URL: {error}"))
             return
         folder = f"{cluster_prefix(cluster_id)}/proofs"
         own, others = (f"{folder}/{token.hex()}-{each}" for each in (node, other))
@@ -54,16 +54,16 @@ def serve_proofs(
             elif reply.is_open:
                 store.put(own, BytesContent(token), reply.wrote)
 
-        if step is Step.WRITE and url != objects.url:
+        if step is ProofStep.WRITE and url != objects.url:
             moves = {to: each for to, each in moves.items() if not each.is_outdated}
             check = moves.setdefault(url, MoveCheck(reactor, objects, store))
             reply.why_late = check.postpone
             check.compare(named(), write)
-        elif step is Step.WRITE:
+        elif step is ProofStep.WRITE:
             write()
-        elif step is Step.READ:
+        elif step is ProofStep.READ:
             _read(store, others, token, other, reply)
-        elif step is Step.REMOVE:
+        elif step is ProofStep.REMOVE:
             store.delete(
                 [own], lambda error: reply.tell(f"cannot delete: {error}" if error else "")
             )
@@ -96,7 +96,7 @@ class _Reply:
         on_answer, self._on_answer = self._on_answer, None
         self._timer.cancel()
         if on_answer is not None:
-            on_answer(Answer(None, ErrorCode.INVALID_CONFIG.value if problem else None, problem))
+            on_answer(RpcAnswer(None, ErrorCode.INVALID_CONFIG.value if problem else None, problem))
 
 
 def _read(store: ObjectStore, key: str, token: bytes, other: int, reply: _Reply) -> None:
@@ -105,7 +105,7 @@ def _read(store: ObjectStore, key: str, token: bytes, other: int, reply: _Reply)
         "folder must be shared between their machines"
     )
 
-    def listed(page: Listing | ObjectStoreError) -> None:
+    def listed(page: ObjectListing | ObjectStoreError) -> None:
         if isinstance(page, ObjectStoreError):
             reply.tell(f"cannot list: {page}")
         elif any(each.key == key for each in page.objects):

@@ -16,7 +16,7 @@ from metadata.quorum.groups import STATE_DIRECTORIES
 from raftlog.disk.fs import replace_file
 from raftlog.engine import Engine
 from raftlog.engine.opening import Known
-from raftlog.errors import Cause, CorruptLog, cause_of
+from raftlog.errors import CorruptLog, OfflineCause, cause_of
 from raftlog.seams import FileSystem
 from raftlog.types import MAX_TERM
 from raftlog.wal.wal import Wal
@@ -33,7 +33,7 @@ _SUFFIX = ".rejoins"
 
 def is_rewound(known: Known, group: int) -> bool:
     """Is this group offline because it was ahead of a restored cluster?"""
-    return group in known and cause_of(known[group].offline) is Cause.REWOUND
+    return group in known and cause_of(known[group].offline) is OfflineCause.REWOUND
 
 
 def empty_rewound(fs: FileSystem, wal: Wal, known: Known) -> bool:

@@ -16,11 +16,11 @@ from metadata.settings.authentication import (
     kerberos_login,
     plain_passwords,
 )
-from partitions.security.sasl.authentication import Mechanism, SaslRules
-from partitions.security.sasl.exchange import Accepted
+from partitions.security.sasl.authentication import EnabledMechanism, SaslRules
+from partitions.security.sasl.exchange import Authenticated
 from partitions.security.sasl.gssapi import GssapiExchange
 from partitions.security.sasl.ldap import LdapExchange, LdapUsers
-from partitions.security.sasl.ldap_entries import Check, Directory, Search, by_dn, by_search
+from partitions.security.sasl.ldap_entries import Check, LdapDirectory, LdapSearch, by_dn, by_search
 from partitions.security.sasl.oauthbearer import OauthBearerExchange
 from partitions.security.sasl.plain import PlainExchange
 from partitions.security.sasl.scram import ScramExchange
@@ -70,10 +70,10 @@ def _rules(settings: BrokerSettings, listener: str, reactor: Reactor, image: Ima
 
 def _mechanism(
     settings: BrokerSettings, listener: str, name: str, reactor: Reactor, image: Image
-) -> Mechanism:
+) -> EnabledMechanism:
     if name in BY_TITLE:
         scram = BY_TITLE[name]
-        return Mechanism(
+        return EnabledMechanism(
             lambda: ScramExchange(scram, image, reactor.random.randbytes(NONCE_BYTES).hex())
         )
     if name == "OAUTHBEARER":
@@ -83,10 +83,10 @@ def _mechanism(
     if settings.of_listener(listener, "sasl.plain.ldap.url", name) is not None:
         return _ldap(settings, listener, reactor)
     passwords = plain_passwords(str(settings.of_listener(listener, "sasl.jaas.config", name)))
-    return Mechanism(lambda: PlainExchange(passwords))
+    return EnabledMechanism(lambda: PlainExchange(passwords))
 
 
-def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> Mechanism:
+def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> EnabledMechanism:
     try:
         from partitions.security.ldap_server import LdapServer
     except ModuleNotFoundError as error:
@@ -101,17 +101,17 @@ def _ldap(settings: BrokerSettings, listener: str, reactor: Reactor) -> Mechanis
     server = LdapServer(value("url"), value("ca.location"), start_tls=value("starttls"))
     key = reactor.random.randbytes(KEY_BYTES)
     users = LdapUsers(_ldap_check(server, value), reactor.now_us, key)
-    return Mechanism(lambda: LdapExchange(users))
+    return EnabledMechanism(lambda: LdapExchange(users))
 
 
-def _ldap_check(server: Directory, value: Callable[[str], Any]) -> Check:
+def _ldap_check(server: LdapDirectory, value: Callable[[str], Any]) -> Check:
     if value("dn") is not None:
         return by_dn(server, value("dn"))
     names = ("user.search.base", "user.search.filter", "bind.dn", "bind.password")
-    return by_search(server, Search(*map(value, names)))
+    return by_search(server, LdapSearch(*map(value, names)))
 
 
-def _gssapi(settings: BrokerSettings, listener: str) -> Mechanism:
+def _gssapi(settings: BrokerSettings, listener: str) -> EnabledMechanism:
     try:
         from partitions.security.kerberos import acceptor
     except ImportError as error:  # also if the system's library is missing
@@ -125,12 +125,12 @@ def _gssapi(settings: BrokerSettings, listener: str) -> Mechanism:
     rules = NameRules([str(text) for text in texts])
     realm = jaas.principal.rpartition("@")[2]
     accept = acceptor(jaas)
-    return Mechanism(lambda: GssapiExchange(accept(), lambda name: rules.user(name, realm)))
+    return EnabledMechanism(lambda: GssapiExchange(accept(), lambda name: rules.user(name, realm)))
 
 
-def _oauthbearer(settings: BrokerSettings, listener: str, reactor: Reactor) -> Mechanism:
+def _oauthbearer(settings: BrokerSettings, listener: str, reactor: Reactor) -> EnabledMechanism:
     try:
-        from partitions.security.sasl.json_web_tokens import Keys, TokenRules, check_token
+        from partitions.security.sasl.json_web_tokens import IssuerKeys, TokenRules, check_token
     except ModuleNotFoundError as error:
         raise Misconfigured(
             f"OAUTHBEARER needs the extra `oauth` ({error}): "
@@ -141,7 +141,9 @@ def _oauthbearer(settings: BrokerSettings, listener: str, reactor: Reactor) -> M
         return settings.of_listener(listener, f"sasl.oauthbearer.{name}", "OAUTHBEARER")
 
     times = ("refresh.ms", "retry.backoff.ms", "retry.backoff.max.ms")
-    keys = Keys(value("jwks.endpoint.url"), *[value(f"jwks.endpoint.{name}") for name in times])
+    keys = IssuerKeys(
+        value("jwks.endpoint.url"), *[value(f"jwks.endpoint.{name}") for name in times]
+    )
     rules = TokenRules(
         issuer=value("expected.issuer") or None,
         audiences=value("expected.audience"),
@@ -151,7 +153,7 @@ def _oauthbearer(settings: BrokerSettings, listener: str, reactor: Reactor) -> M
         scope_claim=value("scope.claim.name"),
     )
 
-    def check(token: bytes) -> Accepted:
+    def check(token: bytes) -> Authenticated:
         return check_token(token, keys, rules, reactor.wall_ms())
 
-    return Mechanism(lambda: OauthBearerExchange(check), keys=keys)
+    return EnabledMechanism(lambda: OauthBearerExchange(check), keys=keys)

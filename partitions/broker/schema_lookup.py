@@ -14,13 +14,13 @@ from functools import partial
 from typing import Any, Final
 
 from metadata.cluster.image import MetadataImage, Partition
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.api.data.schema_checks import ASKED_MAX, Use
 from partitions.api.framework.services import Partitions
 from partitions.errors import KafkaError
 from partitions.records import split_batches
 from partitions.registry.membership import belongs
-from partitions.registry.state import State
+from partitions.registry.state import RegistryState
 from partitions.replicas.interface import Replica
 from partitions.storage.compaction.transactions import AbortedTransactions
 from raftlog.boundary import boundary_of
@@ -41,7 +41,7 @@ _USE: Final = tuple_of(field=Text(5), strategy=Text(100), schema=Bytes(17, 5))
 _ARGUMENTS: Final = tuple_of(topic=Text(249), uses=Items(_USE, high=ASKED_MAX))
 _UNAVAILABLE: Final = "LEADER_NOT_AVAILABLE"
 
-Ready = Callable[[State | str], None]
+Ready = Callable[[RegistryState | str], None]
 """It gets the state, or the reason why there is none."""
 
 
@@ -71,7 +71,7 @@ class SchemaLookup:
     def ask(self, topic: str, uses: list[Use], on_done: Callable[[list[bool] | str], None]) -> None:
         """See `partitions.api.data.schema_checks.Lookup`."""
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             is_whole = answer.error is None and len(answer.value) == len(uses)
             result = list(answer.value) if is_whole else answer.message or "there is no answer"
             self._slices.later(partial(self._contained, on_done, result))
@@ -80,7 +80,7 @@ class SchemaLookup:
         node = None if own is None else self._reachable_leader(own.partitions[0])
         if node is None:
             why = "has no leader" if own else "does not exist: start `quorate registry serve`"
-            answered(Answer(error=_UNAVAILABLE, message=f"the topic {self._topic} {why}"))
+            answered(RpcAnswer(error=_UNAVAILABLE, message=f"the topic {self._topic} {why}"))
             return
         arguments = [topic, [[each.field, each.strategy, each.schema] for each in uses]]
         kind = Items(BOOL, high=ASKED_MAX)
@@ -98,14 +98,14 @@ class SchemaLookup:
         topic, uses = arguments
         is_answered = False
 
-        def ready(state: State | str) -> None:
+        def ready(state: RegistryState | str) -> None:
             nonlocal is_answered
             if is_answered:
                 return
             if isinstance(state, str):
-                answer = Answer(error=_UNAVAILABLE, message=f"the topic {self._topic} {state}")
+                answer = RpcAnswer(error=_UNAVAILABLE, message=f"the topic {self._topic} {state}")
             else:
-                answer = Answer(
+                answer = RpcAnswer(
                     [
                         belongs(state, topic, field, strategy, _wanted(schema))
                         for field, strategy, schema in uses
@@ -154,7 +154,7 @@ class _Reading:
         self._slices = slices
         self._replica = replica
         self._epoch = replica.leader_epoch
-        self._state = State(reasons_kept=0)
+        self._state = RegistryState(reasons_kept=0)
         self._position = replica.log_start_offset
         self._read_us = reactor.now_us()
         self._waiting: list[Ready] = []
@@ -209,7 +209,7 @@ class _Reading:
                 self._state.apply_batch(header, batch, start)
         self._position = batches[-1][0].next_offset if batches else end
 
-    def _end(self, result: State | str) -> None:
+    def _end(self, result: RegistryState | str) -> None:
         self._has_failed = isinstance(result, str)
         waiting, self._waiting = self._waiting, []
         for ready in waiting:

@@ -10,17 +10,17 @@ from typing import TypedDict
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import Acl, BrokerRegistered, ConfigResource, ResourceType
+from metadata.cluster.records import Acl, BrokerRegistered, ConfigResource, ConfigResourceType
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.rpc import Rpc
 from metadata.settings import ConfigEntry, TopicEntries, broker_entries, group_entries
 from partitions.api import SessionServices, registry
 from partitions.api.admin.new_delay_topics import NewDelayTopics
 from partitions.api.admin.services import AdminServices
-from partitions.api.admin.store_quorum import StoreView
+from partitions.api.admin.store_quorum import StoreQuorumView
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.data.delay_topic_rules import DelayTopicRules
-from partitions.api.data.deliveries import Deliveries
+from partitions.api.data.deliveries import DelayedDeliveries
 from partitions.api.data.fetch_sessions import FetchSessions
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.services import DataServices
@@ -29,12 +29,12 @@ from partitions.api.framework.authorization import Access
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.controller_calls import ControllerCalls
 from partitions.api.framework.coordinator_topic import CoordinatorTopics
-from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.services import (
     ApiSettings,
     BaseServices,
     Configs,
-    Controller,
+    ControllerRequests,
     Partitions,
 )
 from partitions.api.framework.topic_creation import TopicCreation
@@ -59,7 +59,7 @@ from partitions.coordinators.groups.share.state_coordinators import (
 )
 from partitions.coordinators.groups.share.state_records import ShareKey
 from partitions.coordinators.runtime.coordinators import CatchUp
-from partitions.coordinators.transactions.admission import Admission
+from partitions.coordinators.transactions.admission import TransactionAdmission
 from partitions.coordinators.transactions.coordinator import TransactionSettings
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 from partitions.coordinators.transactions.markers import MarkerSender, MarkerWriter
@@ -73,7 +73,7 @@ from partitions.replicas.leadership_transfers import LeadershipTransfers
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.tier_state import PartitionTiers, TakeOver
-from partitions.replicas.watchers import Watchers
+from partitions.replicas.watchers import ReplicaWatchers
 from partitions.security import AclAuthorizer, AllowAll, AuditLog, Authorizer
 from partitions.security.quotas import ClientQuotas
 from partitions.security.sasl.authentication import SaslRules
@@ -112,7 +112,7 @@ class PartitionAccess:
         self._manager = manager
         self._leaders_changed = False
         leader_notices.watch(self._tell_leaders)
-        self.leader_changes = Watchers()
+        self.leader_changes = ReplicaWatchers()
         self.leader = leader_notices.table.leader
         self.leader_term = leader_notices.table.term
         self.out_of_sync = leader_notices.table.out_of_sync
@@ -185,7 +185,7 @@ class ConfigAccess:
 
     def of_group(self, group_id: str) -> Mapping[str, ConfigEntry]:
         """Every setting of a group with its source."""
-        own = self._image().config(ConfigResource(ResourceType.GROUP, group_id))
+        own = self._image().config(ConfigResource(ConfigResourceType.GROUP, group_id))
         return group_entries(own, self._live.layers())
 
     def of_broker(self) -> Mapping[str, ConfigEntry]:
@@ -254,7 +254,7 @@ class BrokerCoordinators:
         live: LiveSettings,
         image: Callable[[], MetadataImage],
         catch_up: CatchUp,
-        controller: Controller,
+        controller: ControllerRequests,
         partitions: Partitions,
         group_settings: Callable[[], CoordinatorSettings],
     ) -> None:
@@ -285,7 +285,7 @@ class BrokerCoordinators:
             partitions.unheard,
             live.integer("transaction.remove.expired.transaction.cleanup.interval.ms") * 1000,
         )
-        self.admission = Admission(rpc, partitions, self.transactions)
+        self.admission = TransactionAdmission(rpc, partitions, self.transactions)
         self.share_states = ShareStateCoordinators(reactor, image, catch_up, rewinds)
         self.all = self.groups, self.transactions, self.share_states
 
@@ -310,7 +310,7 @@ class _ForGroups(_Base):
 
     groups: GroupCoordinators
     catch_up: CatchUp
-    admission: Admission
+    admission: TransactionAdmission
     share_groups: ShareLeader
 
 
@@ -327,13 +327,13 @@ class BrokerServices:
         live: LiveSettings,
         image: Callable[[], MetadataImage],
         catch_up: CatchUp,
-        controller: Controller,
+        controller: ControllerRequests,
         partitions: Partitions,
         configs: Configs,
         coordinators: BrokerCoordinators,
         quotas: ClientQuotas,
         listeners: Mapping[str, SaslRules],
-        store_view: Callable[[], StoreView | None],
+        store_view: Callable[[], StoreQuorumView | None],
         budget_bytes: int = sys.maxsize,
     ) -> None:
         """`listeners`: those whose clients have to authenticate. `budget_bytes`: the most memory
@@ -347,7 +347,7 @@ class BrokerServices:
         base = _Base(
             reactor=reactor, timeouts=timeouts, image=image, settings=settings, access=access
         )
-        leadership = Leadership(node_id, image, partitions)
+        leadership = PartitionLeadership(node_id, image, partitions)
         calls = ControllerCalls(reactor, timeouts, controller, configs, quotas, access.audit)
         topics = CoordinatorTopics.of(live, image, calls)
         dead_letters = DeadLetterAccess(BaseServices(**base), leadership, calls, rpc)
@@ -366,7 +366,7 @@ class BrokerServices:
         )
         delay_topic_rules = DelayTopicRules(image, live.layers)
         schemas = SchemaChecks(reactor, lookup, delay_topic_rules.subject_topics)
-        self.deliveries = Deliveries(
+        self.deliveries = DelayedDeliveries(
             reactor=reactor,
             rpc=rpc,
             image=image,

@@ -7,10 +7,10 @@ from typing import Final
 
 from metadata.cluster.feature_levels import STOP_RESERVATIONS
 from metadata.quorum.controller_operations import RESERVE_STOP
-from metadata.rpc import Answer
+from metadata.rpc import RpcAnswer
 from partitions.broker.broker import Broker
 from partitions.ops import stopping
-from partitions.replicas.redundancy import QUORUMS, Cause, Risk
+from partitions.replicas.redundancy import QUORUMS, RiskCause, StopRisk
 from raftlog.cbor_schema import BOOL
 from raftlog.types import METADATA_GROUP
 
@@ -21,7 +21,7 @@ def ask_to_stop(
     broker: Broker,
     is_ticket_held: Callable[[int], bool],
     query: str,
-    on_done: Callable[[list[Risk]], None],
+    on_done: Callable[[list[StopRisk]], None],
 ) -> None:
     """Call back with what speaks against a stop. With a ticket in the query, that includes a
     reservation which was not granted. Raises ValueError for a malformed query."""
@@ -29,23 +29,23 @@ def ask_to_stop(
     machine = stopping.nodes_of(broker.me.node, query, [stopping.WORKER])
     seen = broker.metadata.image.stop_reservation.number
 
-    def judged(risks: list[Risk]) -> None:
-        def refuse(cause: Cause) -> None:
-            on_done([*risks, Risk(QUORUMS[METADATA_GROUP], 0, cause)])
+    def judged(risks: list[StopRisk]) -> None:
+        def refuse(cause: RiskCause) -> None:
+            on_done([*risks, StopRisk(QUORUMS[METADATA_GROUP], 0, cause)])
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is None and answer.value:
                 on_done(risks)
             else:
-                refuse(Cause.NOT_RESERVED)
+                refuse(RiskCause.NOT_RESERVED)
 
         has_level = broker.metadata.image.feature_level >= STOP_RESERVATIONS
         if ticket is None or not has_level or not stopping.can_stop(risks, query):
             on_done(risks)
         elif not is_ticket_held(ticket):
-            refuse(Cause.NO_TICKET)
+            refuse(RiskCause.NO_TICKET)
         elif not broker.control.has_caught_up():  # Its registration would look like its return.
-            refuse(Cause.NOT_RESERVED)
+            refuse(RiskCause.NOT_RESERVED)
         else:
             broker.control.client.call(
                 RESERVE_STOP, [nodes, seen], answered, timeout_us=RESERVE_US, answer=BOOL

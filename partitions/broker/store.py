@@ -19,9 +19,9 @@ from metadata.quorum.client import ControllerClient
 from metadata.quorum.controller_operations import BOOTSTRAP_STORE
 from metadata.quorum.groups import STATE_DIRECTORIES, STORE_GROUP, first_members
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from metadata.settings import BrokerSettings
-from partitions.api.admin.store_quorum import StoreView
+from partitions.api.admin.store_quorum import StoreQuorumView
 from partitions.broker.store_members import INVITATION, INVITE, FollowedVoters, view_of
 from partitions.replicas.full_disk import DiskGuard
 from raftlog.core.membership import encode_configuration
@@ -33,7 +33,7 @@ from raftlog.types import NO_HARD_STATE, Configuration, ReplicaId
 from raftlog.wal.wal import Recovered
 
 if TYPE_CHECKING:
-    from metadata.store.member import Member
+    from metadata.store.member import StoreMember
 
 log = structlog.get_logger()
 
@@ -89,7 +89,7 @@ class BrokerStore:
         self.is_open = False
         """Whether there is a copy that clients may use."""
         self.on_open: Callable[[], None] = lambda: None
-        self.member: Member | None = None
+        self.member: StoreMember | None = None
         """There is one if this broker has a copy, or a listener for the store."""
         rpc.serve(INVITE, INVITATION, self._invited)
 
@@ -116,11 +116,11 @@ class BrokerStore:
         self._metadata.watch(self._image_changed)
         self._bootstrap()
 
-    def view(self) -> StoreView | None:
+    def view(self) -> StoreQuorumView | None:
         """The store's group as this broker knows it; None if it has no member."""
         return None if self.member is None else view_of(self.member.replica, self._engine)
 
-    def _ensure_member(self) -> Member:
+    def _ensure_member(self) -> StoreMember:
         if self.member is not None:
             return self.member
         from metadata.store.member import StoreLimits, member_of
@@ -173,7 +173,7 @@ class BrokerStore:
             log.warning("no store on this broker before `quorate cluster upgrade`")
 
     def _ask_for_initial_voters(self) -> None:
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             self._is_asking = False
             self._later(self._bootstrap)
 
@@ -187,9 +187,9 @@ class BrokerStore:
         if accepts and not self._has_copy:
             self._create(encode_configuration(first), lambda: None)
         if accepts and not self._has_copy:
-            on_answer(Answer(error="UNAVAILABLE", message="the store's files cannot be created"))
+            on_answer(RpcAnswer(error="UNAVAILABLE", message="the store's files cannot be created"))
         else:
-            on_answer(Answer(accepts))
+            on_answer(RpcAnswer(accepts))
 
     def _create(self, creation: bytes, retry: Callable[[], None]) -> None:
         """Create the group, and start it when that is durable."""

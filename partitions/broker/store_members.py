@@ -22,8 +22,8 @@ from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.cluster.image import ImageDelta, MetadataImage
 from metadata.quorum.groups import STORE_GROUP
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import Answer, Rpc
-from partitions.api.admin.store_quorum import StoreView
+from metadata.rpc import Rpc, RpcAnswer
+from partitions.api.admin.store_quorum import StoreQuorumView
 from raftlog.cbor_schema import BOOL, Items, Struct, tuple_of
 from raftlog.core.membership import members_of, voters_of
 from raftlog.engine import Engine, MachineReplica
@@ -94,7 +94,7 @@ class FollowedVoters:
         self._reconfiguration.want(voters, learners - voters)
 
     def _invite(self, invitation: _Invitation) -> None:
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is None:
                 self._answers[invitation] = answer.value
                 self._update()
@@ -112,17 +112,17 @@ class FollowedVoters:
         self._rpc.call(replica.node, INVITE, arguments, answered, TIMEOUT_US, BOOL)
 
 
-def view_of(replica: MachineReplica[None], engine: Engine) -> StoreView:
+def view_of(replica: MachineReplica[None], engine: Engine) -> StoreQuorumView:
     """The group as this broker knows it. A change of voters shows when it is complete."""
     try:
         node = replica.group.node
     except GroupOffline:
-        return StoreView(damage=replica.offline_reason)
+        return StoreQuorumView(damage=replica.offline_reason)
     leader = replica.state.leader if replica.state.confirmed else None
     settled = node.configuration_at(node.commit)
     voters = (settled.outgoing or settled.voters) if leader else voters_of(node.configuration)
     members = sorted({*voters, *members_of(node.configuration)})
-    return StoreView(
+    return StoreQuorumView(
         None if leader is None else leader.node,
         node.term,
         node.commit,

@@ -14,7 +14,7 @@ import structlog
 
 from metadata.store.auth.changes import ROOT, SET_PASSWORD, ChangeAuth
 from metadata.store.errors import InvalidRequest, Refused
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from raftlog.errors import DiskFailed
 from raftlog.seams import FileSystem
 
@@ -24,7 +24,7 @@ FILE_NAME: Final = "store-root-password"
 _BYTES_MAX: Final = 1024
 
 
-def reset_root_if_asked(fs: FileSystem, member: Member) -> None:
+def reset_root_if_asked(fs: FileSystem, member: StoreMember) -> None:
     """Set the password that the directory has, if any, and log the outcome. Raises DiskFailed."""
     try:
         if fs.exists(FILE_NAME):

@@ -5,7 +5,7 @@ Its logic is coroutines over a `Network`, which is blocking sockets, trio's or a
     client = Client(network, [Address("localhost", 9092)])
     await topics.create(client, "words", 6, 3)
     request = wire.describe_groups.DescribeGroupsRequest(groups=["readers"])
-    response = await client.request(Coordinator("readers"), request)
+    response = await client.request(CoordinatorDestination("readers"), request)
 
 Rules:
 
@@ -22,17 +22,17 @@ Start reading at `client`, then `routing`, `retry` and `errors`.
 from __future__ import annotations
 
 from partitions.client.client import ALL_ERRORS, Client
-from partitions.client.errors import ClientError, Failure, results
-from partitions.client.network import Connection, Network
-from partitions.client.retry import NO_RETRY, TRANSIENT, Retry
+from partitions.client.errors import ClientError, FailureStage, results
+from partitions.client.network import ClientConnection, Network
+from partitions.client.retry import NO_RETRY, TRANSIENT, RetryPolicy
 from partitions.client.routing import (
     ANY,
     CONTROLLER,
-    Coordinator,
+    CoordinatorDestination,
     Destination,
     KeyType,
-    Leader,
-    Node,
+    LeaderDestination,
+    NodeDestination,
     TopicPartition,
     by_topic,
 )
@@ -46,16 +46,16 @@ __all__ = [
     "TRANSIENT",
     "Address",
     "Client",
+    "ClientConnection",
     "ClientError",
-    "Connection",
-    "Coordinator",
+    "CoordinatorDestination",
     "Destination",
-    "Failure",
+    "FailureStage",
     "KeyType",
-    "Leader",
+    "LeaderDestination",
     "Network",
-    "Node",
-    "Retry",
+    "NodeDestination",
+    "RetryPolicy",
     "TopicPartition",
     "by_topic",
     "results",

@@ -12,18 +12,18 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 from partitions import wire
-from partitions.client.errors import UNDECIDED, ClientError, Failure, message_of
-from partitions.client.network import Connection, Network
-from partitions.client.retry import READS, Retry
+from partitions.client.errors import UNDECIDED, ClientError, FailureStage, message_of
+from partitions.client.network import ClientConnection, Network
+from partitions.client.retry import READS, RetryPolicy
 from partitions.client.routing import (
     ANY,
     CONTROLLER,
-    Broker,
-    Coordinator,
+    CoordinatorDestination,
     Destination,
-    Leader,
-    Node,
-    Routes,
+    LeaderDestination,
+    NodeDestination,
+    RoutedBroker,
+    RoutingTable,
     TopicPartition,
     why_no_leader,
 )
@@ -35,7 +35,7 @@ from raftlog.addresses import Address
 K = TypeVar("K")
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
-D = TypeVar("D", Leader, Coordinator)
+D = TypeVar("D", LeaderDestination, CoordinatorDestination)
 Batched = Callable[[Address, list[K]], Coroutine[Any, Any, Mapping[K, T | ClientError]]]
 """One request to a broker for several items, with a result for each."""
 Version = int | range | None
@@ -63,7 +63,7 @@ class Client:
         bootstrap: Sequence[Address],
         *,
         timeout_s: float = TIMEOUT_S,
-        retry: Retry | None = None,
+        retry: RetryPolicy | None = None,
         versions: Mapping[ApiKey, int] | None = None,
     ) -> None:
         """`timeout_s` is for each connection and response, and by default also for retries.
@@ -72,11 +72,11 @@ class Client:
             raise ValueError("a client needs the address of a broker")
         self.network = network
         self.timeout_s = timeout_s
-        self.retry = retry or Retry(timeout_s)
+        self.retry = retry or RetryPolicy(timeout_s)
         self.versions = versions or {}
-        self.routes = Routes(bootstrap)
-        self._connections: dict[Address, Connection] = {}
-        self._offered: dict[Connection, dict[int, range]] = {}
+        self.routes = RoutingTable(bootstrap)
+        self._connections: dict[Address, ClientConnection] = {}
+        self._offered: dict[ClientConnection, dict[int, range]] = {}
         """The versions of the broker at the other end, by API."""
         self._has_connected = False
         self._brokers_forward = True
@@ -193,7 +193,7 @@ class Client:
             try:
                 return address, await exchange(address)
             except ClientError as error:
-                if error.failure is Failure.ERROR_CODE:
+                if error.failure is FailureStage.ERROR_CODE:
                     raise
                 causes.append(error)
                 self.routes.rotate()
@@ -223,11 +223,11 @@ class Client:
             return await connection.request(request, chosen, timeout_s + wait_s)
         except _BROKEN as cause:
             connection.close()
-            error = ClientError.broken(cause, Failure.NO_RESPONSE, address, timeout_s + wait_s)
-            error.unknown = error.failure is Failure.NO_RESPONSE and key not in READS
+            error = ClientError.broken(cause, FailureStage.NO_RESPONSE, address, timeout_s + wait_s)
+            error.unknown = error.failure is FailureStage.NO_RESPONSE and key not in READS
             raise error from cause
 
-    async def connect(self, to: Destination) -> Connection:
+    async def connect(self, to: Destination) -> ClientConnection:
         """The open connection to a broker. One attempt, after `locate`."""
         try:
             return await self._connect(await self.locate(to), self.timeout_s)
@@ -235,7 +235,7 @@ class Client:
             self.forget(to)
             raise
 
-    async def _connect(self, address: Address, timeout_s: float) -> Connection:
+    async def _connect(self, address: Address, timeout_s: float) -> ClientConnection:
         connection = self._connections.get(address)
         if connection is not None and connection.is_closed:
             self._offered.pop(connection, None)
@@ -247,7 +247,7 @@ class Client:
             await connection.open(timeout_s)
         except _BROKEN as cause:
             connection.close()
-            raise ClientError.broken(cause, Failure.UNREACHABLE, address, timeout_s) from cause
+            raise ClientError.broken(cause, FailureStage.UNREACHABLE, address, timeout_s) from cause
         self._has_connected = True
         return connection
 
@@ -309,20 +309,20 @@ class Client:
     ) -> dict[TopicPartition, T | ClientError]:
         """Call `work` for all leaders at once, each with its partitions. It makes one attempt, and
         is called again for those that have failed, so it must be idempotent."""
-        routes = {partition: Leader(*partition) for partition in partitions}
+        routes = {partition: LeaderDestination(*partition) for partition in partitions}
         return await self._per_broker(routes, self._leaders, work)
 
     async def per_coordinator(
         self, groups: Iterable[str], work: Batched[str, T]
     ) -> dict[str, T | ClientError]:
         """Like `per_leader`, for groups."""
-        routes = {group: Coordinator(group) for group in groups}
+        routes = {group: CoordinatorDestination(group) for group in groups}
         return await self._per_broker(routes, self._coordinators, work)
 
     async def _per_broker(
         self,
         routes: Mapping[K, D],
-        look_up: Callable[[list[D]], Awaitable[list[Broker | ClientError]]],
+        look_up: Callable[[list[D]], Awaitable[list[RoutedBroker | ClientError]]],
         work: Batched[K, T],
     ) -> dict[K, T | ClientError]:
         found: dict[K, T | ClientError] = {}
@@ -379,9 +379,9 @@ class Client:
 
     async def leader(self, partition: TopicPartition) -> int:
         """The id of a partition's leader."""
-        return (await self.retrying(partial(self.look_up, Leader(*partition)))).node
+        return (await self.retrying(partial(self.look_up, LeaderDestination(*partition)))).node
 
-    async def coordinator(self, of: Coordinator) -> int:
+    async def coordinator(self, of: CoordinatorDestination) -> int:
         """The id of a coordinator."""
         return (await self.retrying(partial(self.look_up, of))).node
 
@@ -390,33 +390,37 @@ class Client:
         if topic not in self.routes.topic_ids:
             metadata = await self.metadata([topic])
             if topic not in self.routes.topic_ids:
-                raise why_no_leader(metadata, Leader(topic, 0))
+                raise why_no_leader(metadata, LeaderDestination(topic, 0))
         return self.routes.topic_ids[topic]
 
     def forget(self, to: Destination) -> None:
         """Look a destination up again before the next request."""
         self.routes.known.pop(to, None)
 
-    async def look_up(self, to: Destination) -> Broker:
+    async def look_up(self, to: Destination) -> RoutedBroker:
         """One attempt to find a broker, unless it is known."""
         if broker := self.routes.known.get(to):
             return broker
-        if isinstance(to, Leader | Coordinator):
-            finding = self._leaders([to]) if isinstance(to, Leader) else self._coordinators([to])
+        if isinstance(to, LeaderDestination | CoordinatorDestination):
+            finding = (
+                self._leaders([to])
+                if isinstance(to, LeaderDestination)
+                else self._coordinators([to])
+            )
             (found,) = await finding
             if isinstance(found, ClientError):
                 raise found
             return found
         await self._metadata([], ANY)
         if to is ANY:
-            return Broker(-1, self.routes.in_turn()[0])
+            return RoutedBroker(-1, self.routes.in_turn()[0])
         if broker := self.routes.known.get(to):
             return broker
-        if isinstance(to, Node):
+        if isinstance(to, NodeDestination):
             raise ClientError.of(ErrorCode.BROKER_NOT_AVAILABLE, f"broker {to.id} is not running")
         raise ClientError.of(ErrorCode.NOT_CONTROLLER, "the cluster has no controller")
 
-    async def _leaders(self, leaders: list[Leader]) -> list[Broker | ClientError]:
+    async def _leaders(self, leaders: list[LeaderDestination]) -> list[RoutedBroker | ClientError]:
         """One attempt, with one request for all that are not known."""
         found = [self.routes.known.get(each) for each in leaders]
         topics = [each.topic for each, broker in zip(leaders, found, strict=True) if broker is None]
@@ -442,10 +446,14 @@ class Client:
         self.routes.learn(response)
         return response
 
-    async def _coordinators(self, wanted: list[Coordinator]) -> list[Broker | ClientError]:
+    async def _coordinators(
+        self, wanted: list[CoordinatorDestination]
+    ) -> list[RoutedBroker | ClientError]:
         """One attempt, with few requests for all that are not known. They are of one type."""
         known = self.routes.known
-        found: dict[str, Broker | ClientError] = {of.key: known[of] for of in wanted if of in known}
+        found: dict[str, RoutedBroker | ClientError] = {
+            of.key: known[of] for of in wanted if of in known
+        }
         while keys := [of.key for of in wanted if of.key not in found][:_KEYS_MAX]:
             kind = wanted[0].type
             request = wire.find_coordinator.FindCoordinatorRequest(
@@ -462,8 +470,8 @@ class Client:
                     code = said.error_code or ErrorCode.COORDINATOR_NOT_AVAILABLE
                     found[key] = ClientError.of(code, message)
                 else:
-                    broker = Broker(said.node_id, Address(said.host, said.port))
-                    found[key] = known[Coordinator(key, kind)] = broker
+                    broker = RoutedBroker(said.node_id, Address(said.host, said.port))
+                    found[key] = known[CoordinatorDestination(key, kind)] = broker
         return [found[of.key] for of in wanted]
 
 

@@ -20,7 +20,7 @@ async def request(client: Client, topic: str, after_ms: int = 0) -> int:
         return response.request_time
     time_ms = max(client.network.wall_ms(), after_ms + 1)
     change = {topic: {"compaction.requested.ms": str(time_ms)}}
-    await configs.alter(client, configs.ResourceType.TOPIC, change)
+    await configs.alter(client, configs.ConfigOwnerType.TOPIC, change)
     return time_ms
 
 

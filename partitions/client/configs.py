@@ -10,7 +10,7 @@ from partitions.client.client import Client
 from partitions.client.routing import ANY, CONTROLLER, Destination
 
 
-class ResourceType(IntEnum):
+class ConfigOwnerType(IntEnum):
     """What has settings."""
 
     TOPIC = 2
@@ -20,7 +20,7 @@ class ResourceType(IntEnum):
     """quorate's own: a folder of the cluster's object store."""
 
 
-class Operation(IntEnum):
+class AlterConfigOperation(IntEnum):
     """What is done to a setting. The last two are for lists."""
 
     SET = 0
@@ -31,7 +31,7 @@ class Operation(IntEnum):
 
 async def describe(
     client: Client,
-    kind: ResourceType,
+    kind: ConfigOwnerType,
     names: Iterable[str],
     keys: Sequence[str] | None = None,
     to: Destination = ANY,
@@ -61,13 +61,16 @@ async def describe(
 
 async def alter(
     client: Client,
-    kind: ResourceType,
+    kind: ConfigOwnerType,
     changes: Mapping[str, Mapping[str, str | None]],
     to: Destination = CONTROLLER,
 ) -> None:
     """Set values, by resource and key. None goes back to the default."""
     edits = {
-        name: [(k, Operation.UNSET if v is None else Operation.SET, v) for k, v in values.items()]
+        name: [
+            (k, AlterConfigOperation.UNSET if v is None else AlterConfigOperation.SET, v)
+            for k, v in values.items()
+        ]
         for name, values in changes.items()
     }
     await edit(client, kind, edits, to)
@@ -75,8 +78,8 @@ async def alter(
 
 async def edit(
     client: Client,
-    kind: ResourceType,
-    edits: Mapping[str, Iterable[tuple[str, Operation, str | None]]],
+    kind: ConfigOwnerType,
+    edits: Mapping[str, Iterable[tuple[str, AlterConfigOperation, str | None]]],
     to: Destination = CONTROLLER,
     *,
     validate_only: bool = False,

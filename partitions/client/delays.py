@@ -11,7 +11,7 @@ import cbor2
 from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
-from partitions.client.routing import Leader, TopicPartition
+from partitions.client.routing import LeaderDestination, TopicPartition
 from partitions.errors import ErrorCode
 from raftlog.cbor_schema import Int, Items, Text, tuple_of
 from raftlog.untrusted_cbor import decode_stored
@@ -51,7 +51,7 @@ async def describe(
         after_due_time=after[0],
         after_offset=after[1],
     )
-    return await client.request(Leader(topic, partition), request)
+    return await client.request(LeaderDestination(topic, partition), request)
 
 
 async def cancel(client: Client, topic: str, partition: int, offsets: Sequence[int]) -> list[int]:
@@ -61,7 +61,9 @@ async def cancel(client: Client, topic: str, partition: int, offsets: Sequence[i
         request = wire.cancel_delayed.CancelDelayedRequest(
             topic=topic, partition=partition, offsets=offsets[at : at + PAGE_RECORDS]
         )
-        response = await client.request(Leader(topic, partition), request, idempotent=True)
+        response = await client.request(
+            LeaderDestination(topic, partition), request, idempotent=True
+        )
         cancelled += response.cancelled
     return cancelled
 
@@ -86,7 +88,9 @@ async def refused(
             after_offset=found[-1].offset if found else -1,
             with_contents=with_contents,
         )
-        if not (page := (await client.request(Leader(topic, partition), request)).records):
+        if not (
+            page := (await client.request(LeaderDestination(topic, partition), request)).records
+        ):
             break
         found += page
     return found[:limit]
@@ -102,7 +106,9 @@ async def retry(
         request = wire.retry_refused.RetryRefusedRequest(
             topic=topic, partition=partition, offsets=offsets[at : at + _RETRIED_AT_ONCE]
         )
-        response = await client.request(Leader(topic, partition), request, idempotent=True)
+        response = await client.request(
+            LeaderDestination(topic, partition), request, idempotent=True
+        )
         obstacles |= dict.fromkeys(response.delivered, "")
         obstacles |= {each.offset: each.reason for each in response.kept}
     return obstacles
@@ -116,7 +122,7 @@ async def drop(client: Client, topic: str, partition: int, offsets: Sequence[int
             topic=topic, partition=partition, offsets=offsets[at : at + PAGE_RECORDS]
         )
         dropped += (
-            await client.request(Leader(topic, partition), request, idempotent=True)
+            await client.request(LeaderDestination(topic, partition), request, idempotent=True)
         ).dropped
     return dropped
 
@@ -173,7 +179,7 @@ async def _export(client: Client, topic: str, partition: int) -> bytes:
     offsets: list[int] = []
     request = wire.describe_room_state.DescribeRoomStateRequest(topic=topic, partition=partition)
     while True:
-        page = await client.request(Leader(topic, partition), request)
+        page = await client.request(LeaderDestination(topic, partition), request)
         times += page.cancelled_due_times
         offsets += page.cancelled_offsets
         if not page.has_more:
@@ -200,7 +206,7 @@ def _decode_state(state: bytes) -> Any:
 
 async def _import(client: Client, partition: TopicPartition, state: bytes) -> None:
     for request in _pages(partition, state):
-        await client.request(Leader(*partition), request, idempotent=True)
+        await client.request(LeaderDestination(*partition), request, idempotent=True)
 
 
 def _pages(

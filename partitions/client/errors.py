@@ -30,7 +30,7 @@ UNDECIDED: Final = frozenset(
 has lost the leadership with the write in its log."""
 
 
-class Failure(Enum):
+class FailureStage(Enum):
     """How far a request got."""
 
     UNREACHABLE = "there is no connection"
@@ -45,7 +45,7 @@ class ClientError(Exception):
 
     reason: str
     """The sentence without address and code, such as the broker's message."""
-    failure: Failure = Failure.ERROR_CODE
+    failure: FailureStage = FailureStage.ERROR_CODE
     code: ErrorCode = ErrorCode.NETWORK_EXCEPTION
     """The broker's code, or the one that Kafka's clients have for this failure."""
     address: Address | None = None
@@ -57,12 +57,12 @@ class ClientError(Exception):
     """The broker has checked the password, token or ticket, and does not accept it."""
 
     def __post_init__(self) -> None:
-        if self.failure is Failure.SETTINGS:
+        if self.failure is FailureStage.SETTINGS:
             self.code = ErrorCode.SASL_AUTHENTICATION_FAILED
 
     def __str__(self) -> str:
         where = f"{self.address}: " if self.address else ""
-        code = f" [{self.code.name}]" if self.failure is Failure.ERROR_CODE else ""
+        code = f" [{self.code.name}]" if self.failure is FailureStage.ERROR_CODE else ""
         return f"{where}{self.reason}{code}"
 
     @property
@@ -84,9 +84,9 @@ class ClientError(Exception):
 
     @classmethod
     def broken(
-        cls, error: Exception, failure: Failure, address: Address, timeout_s: float
+        cls, error: Exception, failure: FailureStage, address: Address, timeout_s: float
     ) -> ClientError:
-        """For an exception of a `Connection`."""
+        """For an exception of a `ClientConnection`."""
         if isinstance(error, ClientError):
             rejected = error.is_credential_rejected
             return cls(
@@ -94,10 +94,10 @@ class ClientError(Exception):
             )
         if isinstance(error, wire.MalformedFrame):
             return cls(
-                f"its response cannot be read: {error}", Failure.NO_RESPONSE, address=address
+                f"its response cannot be read: {error}", FailureStage.NO_RESPONSE, address=address
             )
         if isinstance(error, TimeoutError):
-            missing = "connection" if failure is Failure.UNREACHABLE else "response"
+            missing = "connection" if failure is FailureStage.UNREACHABLE else "response"
             return cls(f"no {missing} within {timeout_s:g} s", failure, address=address)
         of_system = error.strerror if isinstance(error, OSError) else None
         return cls(of_system.lower() if of_system else str(error), failure, address=address)
@@ -107,7 +107,7 @@ class ClientError(Exception):
         """No broker has responded. The failure is that of the one that got furthest."""
         return cls(
             "no broker responds: " + ", ".join(f"{e.address} ({e.reason})" for e in causes),
-            max((each.failure for each in causes), key=list(Failure).index),
+            max((each.failure for each in causes), key=list(FailureStage).index),
             unknown=any(each.unknown for each in causes),
             causes=tuple(causes),
         )

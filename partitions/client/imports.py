@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from partitions import wire
 from partitions.client import configs
 from partitions.client.client import Client
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.client.errors import ClientError
 from partitions.client.routing import ANY, Destination, TopicPartition
 from partitions.errors import ErrorCode, KafkaError
@@ -26,7 +26,7 @@ SOURCE: Final = "import.source"
 _TOPICS_AT_ONCE: Final = 500
 
 
-class Piece(NamedTuple):
+class ImportPiece(NamedTuple):
     """The offsets from `offset` to `end` - 1 of the source hold exactly these batches."""
 
     offset: int
@@ -54,13 +54,13 @@ async def require(client: Client) -> None:
 
 
 async def append(
-    client: Client, pieces: Mapping[TopicPartition, Piece]
+    client: Client, pieces: Mapping[TopicPartition, ImportPiece]
 ) -> dict[TopicPartition, Filled | ClientError]:
     """Commit what the partitions lack of these pieces. It does no harm to repeat that."""
-    left: dict[TopicPartition, Piece] = {}
+    left: dict[TopicPartition, ImportPiece] = {}
     found: dict[TopicPartition, Filled | ClientError] = {}
 
-    def go_on(partition: TopicPartition, piece: Piece, offset: int) -> None:
+    def go_on(partition: TopicPartition, piece: ImportPiece, offset: int) -> None:
         try:
             left[partition] = _rest(piece, offset)
         except KafkaError as error:
@@ -93,7 +93,7 @@ async def append(
     return found
 
 
-def _first_part(piece: Piece) -> Piece:
+def _first_part(piece: ImportPiece) -> ImportPiece:
     """As much of a piece as a broker looks at."""
     data, position = memoryview(piece.batches), 0
     try:
@@ -107,7 +107,7 @@ def _first_part(piece: Piece) -> Piece:
     return piece._replace(batches=data[:position], end=min(header.next_offset, piece.end))
 
 
-def _rest(piece: Piece, offset: int) -> Piece:
+def _rest(piece: ImportPiece, offset: int) -> ImportPiece:
     """What a log that ends at `offset` lacks of a piece. Raises KafkaError."""
     data: Buffer = memoryview(piece.batches)
     while data and (header := parse_header(data)).base_offset < offset:
@@ -118,7 +118,7 @@ def _rest(piece: Piece, offset: int) -> Piece:
 
 
 async def _send(
-    client: Client, address: Address, pieces: Mapping[TopicPartition, Piece]
+    client: Client, address: Address, pieces: Mapping[TopicPartition, ImportPiece]
 ) -> dict[TopicPartition, Filled | ClientError]:
     schema = wire.import_batches
     parts: dict[tuple[str, bytes], list[wire.import_batches.ImportPartition]] = {}
@@ -159,7 +159,7 @@ async def sources(client: Client, names: Iterable[str], to: Destination = ANY) -
     wanted, found = list(names), {}
     for at in range(0, len(wanted), _TOPICS_AT_ONCE):
         some, gone = wanted[at : at + _TOPICS_AT_ONCE], [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
-        said = await configs.describe(client, ResourceType.TOPIC, some, [SOURCE], to, gone)
+        said = await configs.describe(client, ConfigOwnerType.TOPIC, some, [SOURCE], to, gone)
         for name, own in said.items():
             if SOURCE in own and (source := own[SOURCE].value):
                 found[name] = source
@@ -172,7 +172,7 @@ async def open_topics(client: Client, names: Iterable[str]) -> None:
     wanted = list(names)
     for at in range(0, len(wanted), _TOPICS_AT_ONCE):
         changes = {name: {SOURCE: None} for name in wanted[at : at + _TOPICS_AT_ONCE]}
-        await configs.alter(client, ResourceType.TOPIC, changes)
+        await configs.alter(client, ConfigOwnerType.TOPIC, changes)
     network = client.network
     give_up_s = network.now_s() + client.timeout_s
     behind = await client.brokers()

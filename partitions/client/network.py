@@ -12,7 +12,7 @@ T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 
 
-class Connection(Protocol):
+class ClientConnection(Protocol):
     """A connection to one broker, which the coroutines of a `Network.gather` may share.
 
     Its methods raise OSError and MalformedFrame, and ClientError where other settings of TLS or of
@@ -37,7 +37,7 @@ class Network(Protocol):
     """Sockets, or a simulation. It also has the client id, and the settings of TLS and
     authentication."""
 
-    def connection(self, address: Address) -> Connection:
+    def connection(self, address: Address) -> ClientConnection:
         """A new connection, which is not open yet."""
 
     def now_s(self) -> float:

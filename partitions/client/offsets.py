@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
-from partitions.client.routing import Coordinator, TopicPartition, by_topic
+from partitions.client.routing import CoordinatorDestination, TopicPartition, by_topic
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
 
@@ -27,14 +27,14 @@ class Offset(NamedTuple):
     timestamp: int
 
 
-class Committed(NamedTuple):
+class CommittedPosition(NamedTuple):
     """A group's position in a partition. The offset is -1 if it has none."""
 
     offset: int
     metadata: str | None
 
 
-class Committer(NamedTuple):
+class CommittingMember(NamedTuple):
     """The member of a group that commits offsets. The default is for a group without members."""
 
     member: str = ""
@@ -88,7 +88,7 @@ async def committed(
     *,
     stable: bool = False,
     wait_s: float = 0,
-) -> dict[TopicPartition, Committed]:
+) -> dict[TopicPartition, CommittedPosition]:
     """A group's offsets in these partitions, or in all. With `stable`, it is an error if an open
     transaction has changed one."""
     request = wire.offset_fetch.OffsetFetchRequest(
@@ -100,9 +100,11 @@ async def committed(
             for name, numbers in by_topic(partitions).items()
         ]
     versions = range(7 if stable else 2, 8)
-    response = await client.request(Coordinator(group), request, version=versions, wait_s=wait_s)
+    response = await client.request(
+        CoordinatorDestination(group), request, version=versions, wait_s=wait_s
+    )
     return {
-        TopicPartition(topic.name, part.partition_index): Committed(
+        TopicPartition(topic.name, part.partition_index): CommittedPosition(
             part.committed_offset, part.metadata
         )
         for topic in response.topics
@@ -112,14 +114,14 @@ async def committed(
 
 async def committed_of_all(
     client: Client, groups: Iterable[str]
-) -> dict[str, dict[TopicPartition, Committed] | ClientError]:
+) -> dict[str, dict[TopicPartition, CommittedPosition] | ClientError]:
     """All offsets of these groups, with a request for many of them. Brokers before Kafka 3.0 are
     asked for each."""
 
     async def ask(
         coordinator: Address, names: list[str]
-    ) -> dict[str, dict[TopicPartition, Committed] | ClientError]:
-        answers: dict[str, dict[TopicPartition, Committed] | ClientError] = {}
+    ) -> dict[str, dict[TopicPartition, CommittedPosition] | ClientError]:
+        answers: dict[str, dict[TopicPartition, CommittedPosition] | ClientError] = {}
         for start in range(0, len(names), GROUPS_MAX):
             wanted = [
                 wire.offset_fetch.OffsetFetchRequestGroup(group_id=name, topics=None)
@@ -141,21 +143,23 @@ async def committed_of_all(
 
 def _of_group(
     group: wire.offset_fetch.OffsetFetchResponseGroup, coordinator: Address
-) -> dict[TopicPartition, Committed] | ClientError:
+) -> dict[TopicPartition, CommittedPosition] | ClientError:
     parts = [(topic.name, part) for topic in group.topics for part in topic.partitions]
     if code := group.error_code or next((x.error_code for _, x in parts if x.error_code), 0):
         return ClientError.of(code, address=coordinator)
     return {
-        TopicPartition(name, part.partition_index): Committed(part.committed_offset, part.metadata)
+        TopicPartition(name, part.partition_index): CommittedPosition(
+            part.committed_offset, part.metadata
+        )
         for name, part in parts
     }
 
 
 def commit_request(
-    group: str, offsets: Mapping[TopicPartition, int], who: Committer | None = None
+    group: str, offsets: Mapping[TopicPartition, int], who: CommittingMember | None = None
 ) -> wire.offset_commit.OffsetCommitRequest:
     """For versions up to 9, which have the topics' names."""
-    who = who or Committer()
+    who = who or CommittingMember()
     topics = [
         wire.offset_commit.OffsetCommitRequestTopic(
             name=name,
@@ -178,8 +182,13 @@ def commit_request(
 
 
 async def commit(
-    client: Client, group: str, offsets: Mapping[TopicPartition, int], who: Committer | None = None
+    client: Client,
+    group: str,
+    offsets: Mapping[TopicPartition, int],
+    who: CommittingMember | None = None,
 ) -> None:
     """Commit offsets of a group."""
     request = commit_request(group, offsets, who)
-    await client.request(Coordinator(group), request, version=range(2, 10), idempotent=True)
+    await client.request(
+        CoordinatorDestination(group), request, version=range(2, 10), idempotent=True
+    )

@@ -7,7 +7,7 @@ from typing import Final
 from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
-from partitions.client.routing import Leader, TopicPartition
+from partitions.client.routing import LeaderDestination, TopicPartition
 from partitions.errors import ErrorCode
 
 FETCH_BYTES: Final = 256 * 1024
@@ -40,7 +40,7 @@ async def produce(
     """Write a batch, and return its first offset. `idempotent`: it has a producer id."""
     request = produce_request(client, partition, batch, transactional_id)
     response = await client.request(
-        Leader(*partition), request, version=_PRODUCE_VERSIONS, idempotent=idempotent
+        LeaderDestination(*partition), request, version=_PRODUCE_VERSIONS, idempotent=idempotent
     )
     for topic in response.responses:
         for part in topic.partition_responses:
@@ -54,7 +54,7 @@ async def committed_sequence(client: Client, partition: TopicPartition, producer
     request = wire.describe_committed_sequence.DescribeCommittedSequenceRequest(
         topic=partition.topic, partition=partition.partition, producer_id=producer_id
     )
-    return (await client.request(Leader(*partition), request)).last_sequence
+    return (await client.request(LeaderDestination(*partition), request)).last_sequence
 
 
 async def fetch(
@@ -81,7 +81,7 @@ async def fetch(
     )
 
     async def attempt() -> wire.fetch.PartitionData:
-        leader = Leader(*partition)
+        leader = LeaderDestination(*partition)
         await client.look_up(leader)
         topic.topic_id = await client.topic_id(partition.topic)
         response = await client.send(leader, request, version=_FETCH_VERSIONS)

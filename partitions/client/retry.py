@@ -38,7 +38,7 @@ READS: Final = frozenset(
 """APIs that change nothing, so that their outcome is never unknown."""
 
 
-class Retry(NamedTuple):
+class RetryPolicy(NamedTuple):
     """A policy of retries."""
 
     timeout_s: float
@@ -50,5 +50,5 @@ class Retry(NamedTuple):
     """Also retry before any broker has been reached. More often, the address is mistyped."""
 
 
-NO_RETRY: Final = Retry(0)
+NO_RETRY: Final = RetryPolicy(0)
 """For callers that have to know the outcome of each request."""

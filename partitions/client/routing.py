@@ -39,14 +39,14 @@ class KeyType(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class NodeDestination:
     """The broker with this id."""
 
     id: int
 
 
 @dataclass(frozen=True, slots=True)
-class Leader:
+class LeaderDestination:
     """The leader of a partition."""
 
     topic: str
@@ -54,7 +54,7 @@ class Leader:
 
 
 @dataclass(frozen=True, slots=True)
-class Coordinator:
+class CoordinatorDestination:
     """The coordinator of a group, or of a transactional id."""
 
     key: str
@@ -70,17 +70,17 @@ class Role(Enum):
 
 ANY: Final = Role.ANY
 CONTROLLER: Final = Role.CONTROLLER
-Destination = Address | Node | Leader | Coordinator | Role
+Destination = Address | NodeDestination | LeaderDestination | CoordinatorDestination | Role
 
 
-class Broker(NamedTuple):
+class RoutedBroker(NamedTuple):
     """The broker that a destination stands for."""
 
     node: int
     address: Address
 
 
-class Routes:
+class RoutingTable:
     """What the responses so far have said about brokers, leaders and coordinators."""
 
     def __init__(self, bootstrap: Sequence[Address]) -> None:
@@ -88,7 +88,7 @@ class Routes:
         self.brokers: dict[int, Address] = {}
         """Those of the latest Metadata response."""
         self.topic_ids: dict[str, bytes] = {}
-        self.known: dict[Destination, Broker] = {}
+        self.known: dict[Destination, RoutedBroker] = {}
         self._epochs: dict[tuple[bytes, str, int], int] = {}
         self._turn = 0
 
@@ -106,9 +106,11 @@ class Routes:
         """Remember brokers and leaders, but no leader that is older than a known one (KIP-320)."""
         if len(self.known) + len(self._epochs) > ROUTES_MAX:
             self.known, self._epochs, self.topic_ids = {}, {}, {}
-        brokers = {b.node_id: Broker(b.node_id, Address(b.host, b.port)) for b in metadata.brokers}
+        brokers = {
+            b.node_id: RoutedBroker(b.node_id, Address(b.host, b.port)) for b in metadata.brokers
+        }
         self.brokers = dict(brokers.values())
-        self.known.update({Node(node): broker for node, broker in brokers.items()})
+        self.known.update({NodeDestination(node): broker for node, broker in brokers.items()})
         if metadata.controller_id in brokers:
             self.known[CONTROLLER] = brokers[metadata.controller_id]
         for topic in metadata.topics:
@@ -120,10 +122,14 @@ class Routes:
                 is_stale = 0 <= part.leader_epoch < self._epochs.get(key, -1)  # -1: a guess
                 if part.leader_id in brokers and not is_stale:
                     self._epochs[key] = part.leader_epoch
-                    self.known[Leader(topic.name, part.partition_index)] = brokers[part.leader_id]
+                    self.known[LeaderDestination(topic.name, part.partition_index)] = brokers[
+                        part.leader_id
+                    ]
 
 
-def why_no_leader(metadata: wire.metadata.MetadataResponse, leader: Leader) -> ClientError:
+def why_no_leader(
+    metadata: wire.metadata.MetadataResponse, leader: LeaderDestination
+) -> ClientError:
     """The error for a partition whose leader was not learnt from this response."""
     name, partition = leader.topic, leader.partition
     topic = next((each for each in metadata.topics if each.name == name), None)

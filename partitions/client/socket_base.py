@@ -15,10 +15,10 @@ from functools import partial
 from typing import Final
 
 from partitions import wire
-from partitions.client import Address, ClientError, Connection, Failure
+from partitions.client import Address, ClientConnection, ClientError, FailureStage
 from partitions.client.dialing import dial, left_s, resolve
 from partitions.client.retry import READS
-from partitions.client.security import Blocking, Security
+from partitions.client.security import BlockingCaller, Security
 
 READ_BYTES: Final = 1 << 18
 LIFETIME_USED: Final = 0.85
@@ -61,13 +61,13 @@ class SocketNetwork:
         return time.time_ns() // 1_000_000
 
 
-class SocketConnection(Connection):
+class SocketConnection(ClientConnection):
     """The state of a connection, and how it is opened."""
 
     def __init__(self, network: SocketNetwork, address: Address) -> None:
         self._network = network
         self._address = address
-        self._frames = wire.Client(network.client_id, network.response_bytes_max)
+        self._frames = wire.WireClient(network.client_id, network.response_bytes_max)
         self._socket: socket.socket | None = None
         self._closed = self._has_responded = False
         self._authentication_ends = math.inf
@@ -77,7 +77,7 @@ class SocketConnection(Connection):
     @property
     @abstractmethod
     def is_closed(self) -> bool:
-        """See `Connection`."""
+        """See `ClientConnection`."""
 
     def _close_if_over(self) -> None:
         """Called between requests."""
@@ -94,7 +94,7 @@ class SocketConnection(Connection):
             return not isinstance(error, BlockingIOError)
         return True
 
-    async def _open(self, timeout_s: float, blocking: Blocking) -> None:
+    async def _open(self, timeout_s: float, blocking: BlockingCaller) -> None:
         began = await blocking(partial(self._connect, timeout_s))
         if (authenticator := self._network.security.authenticator) is None:
             return
@@ -122,8 +122,8 @@ class SocketConnection(Connection):
 
                 try:
                     self._socket = tls.encrypted(self._socket, host, context)
-                except tls.Refused as error:
-                    raise ClientError(str(error), Failure.SETTINGS) from error
+                except tls.TlsRefused as error:
+                    raise ClientError(str(error), FailureStage.SETTINGS) from error
         except TimeoutError as error:
             raise _no_response(timeout_s) from error
         finally:
@@ -154,14 +154,14 @@ class SocketConnection(Connection):
 
             closed = isinstance(error, tls.CLOSED)
             if isinstance(error, ssl.SSLError) and not closed and not self._has_responded:
-                return ClientError(tls.advice(error), Failure.SETTINGS)
+                return ClientError(tls.advice(error), FailureStage.SETTINGS)
         if not self._network.doubts_settings or (isinstance(error, OSError) and not closed):
             return error
         found = "the connection was closed without a response" if closed else str(error)
-        return ClientError(f"{found}{security.why_closed()}", Failure.SETTINGS)
+        return ClientError(f"{found}{security.why_closed()}", FailureStage.SETTINGS)
 
     def close(self) -> None:
-        """See `Connection`."""
+        """See `ClientConnection`."""
         self._closed = True
         if self._socket is not None:
             with suppress(OSError):  # it wakes a thread that waits for a response
@@ -173,4 +173,4 @@ class SocketConnection(Connection):
 
 
 def _no_response(timeout_s: float) -> ClientError:
-    return ClientError(f"no response within {timeout_s:g} s", Failure.NO_RESPONSE)
+    return ClientError(f"no response within {timeout_s:g} s", FailureStage.NO_RESPONSE)

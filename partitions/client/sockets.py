@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from typing import Any, Final, TypeVar
 
 from partitions import wire
-from partitions.client import Address, Connection
+from partitions.client import Address, ClientConnection
 from partitions.client.dialing import left_s
 from partitions.client.socket_base import READ_BYTES, SocketConnection, SocketNetwork
 
@@ -84,13 +84,14 @@ class Sockets(SocketNetwork):
             raise errors[0]
         return [results[number] for number in range(len(works))]
 
-    def connection(self, address: Address) -> Connection:
+    def connection(self, address: Address) -> ClientConnection:
         """See `Network`."""
         return _Connection(self, address)
 
 
 class _Connection(SocketConnection):
-    """Implements `Connection`. Threads take turns; the time of a request begins with its turn."""
+    """Implements `ClientConnection`. Threads take turns; the time of a request begins with its
+    turn."""
 
     def __init__(self, network: Sockets, address: Address) -> None:
         super().__init__(network, address)

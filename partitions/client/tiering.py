@@ -12,7 +12,7 @@ from typing import Any, Final, TypeVar
 from partitions import wire
 from partitions.client import configs
 from partitions.client.client import ALL_ERRORS, Client
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.client.errors import ClientError, unless_lacking
 from partitions.client.routing import ANY, Destination, TopicPartition
 from partitions.errors import ErrorCode
@@ -82,7 +82,7 @@ async def _from_object_store(client: Client, request: wire.Request[_R]) -> _R:
 
 async def _entries(client: Client, folder: str, numbers: Sequence[int]) -> dict[str, str | None]:
     keys = [str(number) for number in numbers]
-    found = await configs.describe(client, ResourceType.STORED, [folder], keys, wait_s=WAIT_S)
+    found = await configs.describe(client, ConfigOwnerType.STORED, [folder], keys, wait_s=WAIT_S)
     return {name: entry.value for name, entry in found[folder].items()}
 
 
@@ -99,7 +99,9 @@ async def states(
             for topic in response.topics
             for each in topic.partitions
         }
-    said = await configs.describe(client, ResourceType.TOPIC, topics, [_STATE], broker, ALL_ERRORS)
+    said = await configs.describe(
+        client, ConfigOwnerType.TOPIC, topics, [_STATE], broker, ALL_ERRORS
+    )
     return {
         TopicPartition(topic, int(name.removeprefix(f"{_STATE}."))): json.loads(entry.value)
         for topic, entries in said.items()
@@ -126,4 +128,4 @@ async def resume(
     )
     if await unless_lacking(client.request(leader, request, idempotent=True)) is None:
         change = {topic_partition.topic: {str(topic_partition.partition): stop_id}}
-        await configs.alter(client, ResourceType.STORED, change, leader)
+        await configs.alter(client, ConfigOwnerType.STORED, change, leader)

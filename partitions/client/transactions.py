@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import ClientError, results
-from partitions.client.routing import Leader, Node, TopicPartition, by_topic
+from partitions.client.routing import LeaderDestination, NodeDestination, TopicPartition, by_topic
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
 
@@ -30,7 +30,7 @@ _PARTITIONS_AT_ONCE: Final = 10
 """A broker describes at most 100,000 producers at once, and a partition has a tenth of that."""
 
 
-class Transaction(NamedTuple):
+class DescribedTransaction(NamedTuple):
     """A transactional id, as its coordinator knows it."""
 
     transactional_id: str
@@ -61,7 +61,7 @@ class Hanging(NamedTuple):
     """The result of a search for transactions that hang."""
 
     found: list[OpenTransaction]
-    coordinated: list[Transaction]
+    coordinated: list[DescribedTransaction]
     """The ids of the other producers with open transactions."""
     coordinators: list[int]
     failures: dict[TopicPartition, ClientError]
@@ -73,15 +73,17 @@ class Hanging(NamedTuple):
 
 async def list_transactions(
     client: Client, brokers: Mapping[int, Address], states: Iterable[str] = ()
-) -> dict[int, list[Transaction] | ClientError]:
+) -> dict[int, list[DescribedTransaction] | ClientError]:
     """Each broker's ids in one of `states`, or all. Only open transactions have all fields."""
 
-    async def ask(node: int) -> list[Transaction]:
+    async def ask(node: int) -> list[DescribedTransaction]:
         listed = await _listed(client, node, brokers[node], states=sorted(states))
         names = [each.transactional_id for each in listed if each.state in OPEN]
         known = await _described(client, node, brokers[node], names)
         return [
-            more if isinstance(more := known.get(each.transactional_id), Transaction) else each
+            more
+            if isinstance(more := known.get(each.transactional_id), DescribedTransaction)
+            else each
             for each in listed
         ]
 
@@ -90,16 +92,16 @@ async def list_transactions(
 
 async def describe(
     client: Client, brokers: Mapping[int, Address], names: Sequence[str]
-) -> dict[str, Transaction | dict[int, ClientError]]:
+) -> dict[str, DescribedTransaction | dict[int, ClientError]]:
     """Each id, or the errors of the brokers that may coordinate it: none if it does not exist."""
     asked = {node: _described(client, node, brokers[node], names) for node in sorted(brokers)}
     answers = await client.gather(asked)
 
-    def of(name: str) -> Transaction | dict[int, ClientError]:
+    def of(name: str) -> DescribedTransaction | dict[int, ClientError]:
         errors = {}
         for node, answer in answers.items():
             said = answer if isinstance(answer, ClientError) else answer[name]
-            if isinstance(said, Transaction):
+            if isinstance(said, DescribedTransaction):
                 return said
             if said.code is not ErrorCode.NOT_COORDINATOR:
                 errors[node] = said
@@ -115,20 +117,20 @@ async def _listed(
     to: Address,
     states: Sequence[str] = (),
     producers: Sequence[int] = (),
-) -> list[Transaction]:
+) -> list[DescribedTransaction]:
     request = wire.list_transactions.ListTransactionsRequest(
         state_filters=states, producer_id_filters=producers
     )
     return [
-        Transaction(each.transactional_id, each.transaction_state, each.producer_id, node)
+        DescribedTransaction(each.transactional_id, each.transaction_state, each.producer_id, node)
         for each in (await client.request(to, request)).transaction_states
     ]
 
 
 async def _described(
     client: Client, node: int, to: Address, names: Sequence[str]
-) -> dict[str, Transaction | ClientError]:
-    found: dict[str, Transaction | ClientError] = {}
+) -> dict[str, DescribedTransaction | ClientError]:
+    found: dict[str, DescribedTransaction | ClientError] = {}
     for first in range(0, len(names), _IDS_AT_ONCE):
         some = names[first : first + _IDS_AT_ONCE]
         request = wire.describe_transactions.DescribeTransactionsRequest(transactional_ids=some)
@@ -141,8 +143,10 @@ async def _described(
     return found
 
 
-def _transaction(each: wire.describe_transactions.TransactionState, node: int) -> Transaction:
-    return Transaction(
+def _transaction(
+    each: wire.describe_transactions.TransactionState, node: int
+) -> DescribedTransaction:
+    return DescribedTransaction(
         each.transactional_id,
         each.transaction_state,
         each.producer_id,
@@ -154,13 +158,13 @@ def _transaction(each: wire.describe_transactions.TransactionState, node: int) -
     )
 
 
-async def fence_producer(client: Client, transaction: Transaction) -> None:
+async def fence_producer(client: Client, transaction: DescribedTransaction) -> None:
     """Give the id a new epoch, which aborts its open transaction. The error is
     CONCURRENT_TRANSACTIONS until that is complete."""
     request = wire.init_producer_id.InitProducerIdRequest(
         transactional_id=transaction.transactional_id, transaction_timeout=transaction.timeout_ms
     )
-    await client.request(Node(transaction.coordinator), request, version=range(5))
+    await client.request(NodeDestination(transaction.coordinator), request, version=range(5))
 
 
 # --- in partitions
@@ -249,11 +253,11 @@ async def find_hanging(
 
 async def _coordinated(
     client: Client, coordinators: Mapping[int, Address], found: Iterable[OpenTransaction]
-) -> list[Transaction]:
+) -> list[DescribedTransaction]:
     """What all coordinators know of the producers of these transactions."""
     producers = sorted({each.producer_id for each in found})
 
-    async def ask(node: int, address: Address) -> list[Transaction]:
+    async def ask(node: int, address: Address) -> list[DescribedTransaction]:
         listed = await _listed(client, node, address, producers=producers)
         names = [each.transactional_id for each in listed]
         return list(results(await _described(client, node, address, names)).values())
@@ -284,4 +288,4 @@ async def abort_hanging(client: Client, transaction: OpenTransaction) -> None:
         ],
     )
     request = wire.write_txn_markers.WriteTxnMarkersRequest(markers=[marker])
-    await client.request(Leader(topic, number), request, version=range(2))
+    await client.request(LeaderDestination(topic, number), request, version=range(2))

@@ -12,7 +12,7 @@ import trio
 from trio.lowlevel import notify_closing, wait_readable, wait_writable
 
 from partitions import wire
-from partitions.client import Address, Connection
+from partitions.client import Address, ClientConnection
 from partitions.client.socket_base import READ_BYTES, SocketConnection, SocketNetwork
 from raftlog.host.threads import in_thread
 
@@ -53,13 +53,13 @@ class TrioSockets(SocketNetwork):
         """See `Network`."""
         return await gather(works)
 
-    def connection(self, address: Address) -> Connection:
+    def connection(self, address: Address) -> ClientConnection:
         """See `Network`."""
         return _Connection(self, address)
 
 
 class _Connection(SocketConnection):
-    """Implements `Connection`. Tasks take turns; the time of a request begins with its turn.
+    """Implements `ClientConnection`. Tasks take turns; the time of a request begins with its turn.
 
     A task that is cancelled while it waits for its response leaves the connection to the others:
     the next one skips that response.

@@ -11,8 +11,8 @@ Rules:
   and offsets and states last. So no record is without its schema, and no group or delay topic is
   ahead of the records.
 - Only what a consumer with `read_committed` sees is copied. Aborted batches and markers leave gaps.
-- A `Chunk` says that a range of offsets has exactly these batches, and begins where the one before
-  has ended. Whatever breaks this chain is a `Fault`, which names the offsets.
+- A `CopyChunk` says that a range of offsets has exactly these batches, and begins where the one
+  before has ended. Whatever breaks this chain is a `CopyFault`, which names the offsets.
 - The target alone knows how far a copy is, and writing a chunk twice changes nothing. So a copier
   may die at any moment.
 - A command succeeds by `comparison` of what was asked for with what is there.

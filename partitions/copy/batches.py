@@ -8,7 +8,7 @@ from typing import Final
 from crc32c import crc32c
 
 from partitions import wire
-from partitions.copy.model import Chunk
+from partitions.copy.model import CopyChunk
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,
@@ -36,7 +36,7 @@ def whole(records: Buffer) -> memoryview:
 
 def chunk_of(
     records: Buffer, start: int, end: int, aborted: Sequence[tuple[int, int]] = (), epoch: int = -1
-) -> Chunk:
+) -> CopyChunk:
     """What consumers see of these batches, from `start` to at most before `end`. `aborted` is as in
     `with_visibility`, and `epoch` is that before `start`. Raises KafkaError."""
     kept: list[Buffer] = []
@@ -63,17 +63,19 @@ def chunk_of(
             break
     extremes = (min(times), max(times)) if times else (-1, -1)
     last_batch = None if last is None else last_batch_of(last, at)
-    return Chunk(start, at, b"".join(kept), epoch, is_compacted, extremes, last_batch)
+    return CopyChunk(start, at, b"".join(kept), epoch, is_compacted, extremes, last_batch)
 
 
-def fetched_chunk(part: wire.fetch.PartitionData, start: int, end: int, epoch: int = -1) -> Chunk:
+def fetched_chunk(
+    part: wire.fetch.PartitionData, start: int, end: int, epoch: int = -1
+) -> CopyChunk:
     """Return the chunk in the response to a fetch with `read_committed`. Raises KafkaError."""
     aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
     return chunk_of(whole(part.records or b""), start, end, aborted, epoch)
 
 
 def last_batch_of(batch: Buffer, end: int) -> tuple[int, int] | None:
-    """Return `Position.last_batch` for a copy that ends at `end`, if this batch proves that."""
+    """Return `CopyPosition.last_batch` for a copy that ends at `end`, if this batch proves that."""
     header = parse_header(batch)
     is_proof = header.records_count and header.next_offset == end
     return (header.base_offset, fingerprint(batch)) if is_proof else None

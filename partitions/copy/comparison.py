@@ -15,21 +15,21 @@ from metadata.settings import topic_definition
 from partitions.client import delays
 from partitions.copy import entries
 from partitions.copy.cluster import settings
-from partitions.copy.entries import Entry, Made
+from partitions.copy.entries import ClusterEntry, Made
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     OVERTAKEN_ENDING,
     UNREADABLE,
     ClusterDescription,
-    Group,
-    Span,
-    Subject,
-    Topic,
+    CopiedGroup,
+    CopySubject,
+    OffsetSpan,
+    SourceTopic,
     offsets_text,
 )
 
 
-class Verdict(StrEnum):
+class CopyVerdict(StrEnum):
     """Says how a thing of the source compares with its copy."""
 
     EQUAL = "equal"
@@ -42,31 +42,31 @@ class Verdict(StrEnum):
     DIFFERENT = "different"
 
 
-class Finding(NamedTuple):
+class ComparisonFinding(NamedTuple):
     """The verdict on one thing, with a sentence unless it is equal or left out."""
 
-    subject: Subject | None
+    subject: CopySubject | None
     """It is None for what the cluster description itself has omitted."""
-    verdict: Verdict
+    verdict: CopyVerdict
     text: str = ""
 
 
-class Comparison(NamedTuple):
+class CopyComparison(NamedTuple):
     """The verdicts on all that a source has."""
 
-    findings: list[Finding]
+    findings: list[ComparisonFinding]
 
     @property
     def differences(self) -> list[str]:
         """The copy is complete if there are none of these sentences."""
-        return self.texts(Verdict.DIFFERENT, Verdict.BEHIND)
+        return self.texts(CopyVerdict.DIFFERENT, CopyVerdict.BEHIND)
 
     @property
     def notices(self) -> list[str]:
         """Users are told these sentences, which change no exit code."""
-        return self.texts(Verdict.NOTICE)
+        return self.texts(CopyVerdict.NOTICE)
 
-    def texts(self, *verdicts: Verdict) -> list[str]:
+    def texts(self, *verdicts: CopyVerdict) -> list[str]:
         """Return the sentences with these verdicts, each of them once."""
         return list({each.text: None for each in self.findings if each.verdict in verdicts})
 
@@ -97,19 +97,21 @@ def overtaken_text(start: int, end: int) -> str:
 def compare(
     source: ClusterDescription,
     copy: ClusterDescription,
-    made: Mapping[Subject, Made] | None = None,
+    made: Mapping[CopySubject, Made] | None = None,
     in_use: InUse | None = None,
-) -> Comparison:
+) -> CopyComparison:
     """Account for all that the source has. For a mirror, `made` is what its journal says, and what
     it leaves alone because it is `in_use` is a notice."""
-    found = [Finding(Subject.TOPIC, Verdict.LEFT_OUT) for _ in source.left_out]
+    found = [ComparisonFinding(CopySubject.TOPIC, CopyVerdict.LEFT_OUT) for _ in source.left_out]
     found += [
-        Finding(Subject.TOPIC, Verdict.DIFFERENT, f"{name}: {UNREADABLE}")
+        ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{name}: {UNREADABLE}")
         for name in source.unreadable
     ]
     for text in source.omitted:
         found.append(
-            Finding(None, Verdict.DIFFERENT if text in source.denied else Verdict.NOTICE, text)
+            ComparisonFinding(
+                None, CopyVerdict.DIFFERENT if text in source.denied else CopyVerdict.NOTICE, text
+            )
         )
     copies = {topic.name: topic for topic in copy.topics}
     for topic in source.topics:
@@ -121,7 +123,7 @@ def compare(
     for group in source.groups:
         if group.offsets:
             own = list(_group(group, groups.get((group.name, group.is_share)), pairs))
-            found += own or [Finding(Subject.GROUP, Verdict.EQUAL)]
+            found += own or [ComparisonFinding(CopySubject.GROUP, CopyVerdict.EQUAL)]
     present = entries.of_description(copy)
     for subject, wanted in entries.of_description(source).items():
         written = (made or {}).get(subject, {})
@@ -129,24 +131,30 @@ def compare(
         found += _entries(subject, wanted, present[subject], written, kept)
         if made is not None and subject not in source.unseen:
             found += _surplus(subject, wanted, present[subject], written, kept)
-    return Comparison(found)
+    return CopyComparison(found)
 
 
-def _topic(topic: Topic, copy: Topic | None) -> Iterator[Finding]:
+def _topic(topic: SourceTopic, copy: SourceTopic | None) -> Iterator[ComparisonFinding]:
     if copy is None:
-        yield Finding(Subject.TOPIC, Verdict.DIFFERENT, f"{topic.name}: the topic is not copied")
+        yield ComparisonFinding(
+            CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{topic.name}: the topic is not copied"
+        )
         return
-    yield from list(_topic_settings(topic, copy)) or [Finding(Subject.TOPIC, Verdict.EQUAL)]
+    yield from list(_topic_settings(topic, copy)) or [
+        ComparisonFinding(CopySubject.TOPIC, CopyVerdict.EQUAL)
+    ]
     for number, span in enumerate(topic.partitions):
         verdict, text = _records(
             span, copy.partitions[number] if number < len(copy.partitions) else None
         )
-        if verdict is Verdict.EQUAL and topic.delay_states and copy.delay_target:
+        if verdict is CopyVerdict.EQUAL and topic.delay_states and copy.delay_target:
             verdict, text = _delay_state(topic, copy, number)
-        yield Finding(Subject.PARTITION, verdict, text and f"{topic.name}-{number}: {text}")
+        yield ComparisonFinding(
+            CopySubject.PARTITION, verdict, text and f"{topic.name}-{number}: {text}"
+        )
 
 
-def _topic_settings(topic: Topic, copy: Topic) -> Iterator[Finding]:
+def _topic_settings(topic: SourceTopic, copy: SourceTopic) -> Iterator[ComparisonFinding]:
     texts: list[str] = []
     if len(copy.partitions) > len(topic.partitions):
         texts.append(f"the copy has {len(copy.partitions)} partitions, not {len(topic.partitions)}")
@@ -157,25 +165,28 @@ def _topic_settings(topic: Topic, copy: Topic) -> Iterator[Finding]:
             texts.append(
                 f"{key} is {present.get(key) or 'not set'} in the copy, and {value} in the source"
             )
-    for verdict, own in (Verdict.DIFFERENT, texts), (Verdict.NOTICE, left_out):
-        yield from (Finding(Subject.TOPIC, verdict, f"topic {topic.name}: {text}") for text in own)
+    for verdict, own in (CopyVerdict.DIFFERENT, texts), (CopyVerdict.NOTICE, left_out):
+        yield from (
+            ComparisonFinding(CopySubject.TOPIC, verdict, f"topic {topic.name}: {text}")
+            for text in own
+        )
 
 
-def _records(span: Span | None, copied: Span | None) -> tuple[Verdict, str]:
+def _records(span: OffsetSpan | None, copied: OffsetSpan | None) -> tuple[CopyVerdict, str]:
     if span is None:
-        return Verdict.DIFFERENT, "its leader in the source has not answered"
+        return CopyVerdict.DIFFERENT, "its leader in the source has not answered"
     if copied is None:
-        return Verdict.DIFFERENT, "the partition is not copied, or its copy cannot be read"
+        return CopyVerdict.DIFFERENT, "the partition is not copied, or its copy cannot be read"
     if copied.end < span.end:
-        return Verdict.BEHIND, f"the copy lacks {offsets_text(copied.end, span.end)}"
+        return CopyVerdict.BEHIND, f"the copy lacks {offsets_text(copied.end, span.end)}"
     if copied.end > max(span.end, copied.start):
-        return Verdict.DIFFERENT, f"the source ends at offset {span.end}, before the copy"
+        return CopyVerdict.DIFFERENT, f"the source ends at offset {span.end}, before the copy"
     if copied.start > span.start:
-        return Verdict.DIFFERENT, f"the copy lacks {offsets_text(span.start, copied.start)}"
-    return Verdict.EQUAL, ""
+        return CopyVerdict.DIFFERENT, f"the copy lacks {offsets_text(span.start, copied.start)}"
+    return CopyVerdict.EQUAL, ""
 
 
-def _delay_state(topic: Topic, copy: Topic, number: int) -> tuple[Verdict, str]:
+def _delay_state(topic: SourceTopic, copy: SourceTopic, number: int) -> tuple[CopyVerdict, str]:
     state, copied = [
         each.delay_states[number] if number < len(each.delay_states) else None
         for each in (topic, copy)
@@ -184,15 +195,17 @@ def _delay_state(topic: Topic, copy: Topic, number: int) -> tuple[Verdict, str]:
         state.data and (copied is None or not delays.includes(copied.data, state.data))
     ):
         return (
-            Verdict.BEHIND,
+            CopyVerdict.BEHIND,
             "the copy does not know all that the delay topic has delivered or cancelled",
         )
-    return Verdict.EQUAL, ""
+    return CopyVerdict.EQUAL, ""
 
 
 def _group(
-    group: Group, copy: Group | None, topics: Mapping[str, tuple[Topic, Topic]]
-) -> Iterator[Finding]:
+    group: CopiedGroup,
+    copy: CopiedGroup | None,
+    topics: Mapping[str, tuple[SourceTopic, SourceTopic]],
+) -> Iterator[ComparisonFinding]:
     copied = {(each.topic_id, each.partition): each.offset for each in copy.offsets} if copy else {}
     for each in group.offsets:
         if each.topic_id not in topics:  # the topic has its own finding
@@ -201,56 +214,62 @@ def _group(
         span = topic.partitions[each.partition]
         offset = copied.get((topic_copy.id, each.partition))
         if offset is None:
-            verdict = Verdict.DIFFERENT
+            verdict = CopyVerdict.DIFFERENT
         elif offset < min(each.offset, span.end if span else each.offset):
-            verdict = Verdict.BEHIND
+            verdict = CopyVerdict.BEHIND
         elif offset > max(each.offset, span.start if span and group.is_share else 0):
-            verdict = Verdict.NOTICE
+            verdict = CopyVerdict.NOTICE
         else:
             continue
         has = "no offset" if offset is None else f"offset {offset}"
         text = f"group {group.name} has {has} in {topic.name}-{each.partition}"
-        yield Finding(Subject.GROUP, verdict, f"{text}, and {each.offset} in the source")
+        yield ComparisonFinding(
+            CopySubject.GROUP, verdict, f"{text}, and {each.offset} in the source"
+        )
 
 
 def _entries(
-    subject: Subject,
-    wanted: Mapping[str, Entry[object]],
-    present: Mapping[str, Entry[object]],
+    subject: CopySubject,
+    wanted: Mapping[str, ClusterEntry[object]],
+    present: Mapping[str, ClusterEntry[object]],
     made: Made,
     kept: Mapping[str, str],
-) -> Iterator[Finding]:
+) -> Iterator[ComparisonFinding]:
     """A target only takes the settings that it knows and that do not act, so those are notices."""
     foreign = entries.foreign(present, made)
-    is_setting = subject in (Subject.SETTING, Subject.GROUP_SETTING)
+    is_setting = subject in (CopySubject.SETTING, CopySubject.GROUP_SETTING)
     for key, entry in wanted.items():
         if key in present and present[key].value == entry.value:
-            yield Finding(subject, Verdict.EQUAL)
+            yield ComparisonFinding(subject, CopyVerdict.EQUAL)
         elif entry.name in foreign:
-            yield Finding(subject, Verdict.NOTICE, entries.kept_text(foreign[entry.name], entry))
+            yield ComparisonFinding(
+                subject, CopyVerdict.NOTICE, entries.kept_text(foreign[entry.name], entry)
+            )
         elif key in kept:
-            yield Finding(subject, Verdict.NOTICE, kept[key])
+            yield ComparisonFinding(subject, CopyVerdict.NOTICE, kept[key])
         else:
             is_left_out = is_setting and key not in present and key not in made
             text = f"{entry.name} {entries.change_text(True, key in present)}"
-            yield Finding(subject, Verdict.NOTICE if is_left_out else Verdict.DIFFERENT, text)
+            yield ComparisonFinding(
+                subject, CopyVerdict.NOTICE if is_left_out else CopyVerdict.DIFFERENT, text
+            )
 
 
 def _surplus(
-    subject: Subject,
+    subject: CopySubject,
     wanted: Collection[str],
-    present: Mapping[str, Entry[object]],
+    present: Mapping[str, ClusterEntry[object]],
     made: Made,
     kept: Mapping[str, str],
-) -> Iterator[Finding]:
+) -> Iterator[ComparisonFinding]:
     foreign = entries.foreign(present, made)
     for key, entry in [each for each in present.items() if each[0] not in wanted]:
         if entry.name not in foreign and key in kept:
-            yield Finding(subject, Verdict.NOTICE, kept[key])
+            yield ComparisonFinding(subject, CopyVerdict.NOTICE, kept[key])
         elif entry.name not in foreign:
             text = f"{entry.name} {entries.change_text(False, True)}"
-            yield Finding(subject, Verdict.DIFFERENT, text)
-        elif subject in (Subject.ACL, Subject.USER):
-            yield Finding(
-                subject, Verdict.NOTICE, f"{entry.name} is only in this cluster, and stays"
+            yield ComparisonFinding(subject, CopyVerdict.DIFFERENT, text)
+        elif subject in (CopySubject.ACL, CopySubject.USER):
+            yield ComparisonFinding(
+                subject, CopyVerdict.NOTICE, f"{entry.name} is only in this cluster, and stays"
             )

@@ -11,7 +11,14 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterator
 from typing import Final, NamedTuple
 
-from partitions.copy.model import Cause, Chunk, Kind, Read, Span, offsets_text
+from partitions.copy.model import (
+    CopyChunk,
+    CopyFaultCause,
+    CopyFaultKind,
+    OffsetSpan,
+    Read,
+    offsets_text,
+)
 from partitions.records import iter_records, split_batches
 from raftlog.thresholds import threshold
 
@@ -35,24 +42,24 @@ class _Window(NamedTuple):
 
 
 class _Unread(Exception):
-    def __init__(self, cause: Cause) -> None:
+    def __init__(self, cause: CopyFaultCause) -> None:
         self.cause = cause
 
 
-def truncated(start: int, end: int) -> Cause:
+def truncated(start: int, end: int) -> CopyFaultCause:
     """Return the cause for a source that has lost these copied offsets."""
     text = f"the source was truncated: it has lost {offsets_text(start, end)}, which the copy has"
-    return Cause(Kind.TRUNCATED, start, end, text)
+    return CopyFaultCause(CopyFaultKind.TRUNCATED, start, end, text)
 
 
 async def diverged(
     source: Read,
     copy: Read,
-    common: Span,
+    common: OffsetSpan,
     *,
     is_compacted: bool,
     source_end: Callable[[], Awaitable[int]],
-) -> Cause | None:
+) -> CopyFaultCause | None:
     """Say why the copy cannot be continued. Both have the offsets `common`, with which the copy
     ends. `source_end` asks for the last stable offset. Raises KafkaError for malformed records."""
     comparison = _Comparison(source, copy, common, is_compacted)
@@ -67,7 +74,7 @@ async def diverged(
 
 
 class _Comparison:
-    def __init__(self, source: Read, copy: Read, common: Span, is_compacted: bool) -> None:
+    def __init__(self, source: Read, copy: Read, common: OffsetSpan, is_compacted: bool) -> None:
         self.lost_from: int | None = None
         """The lowest offset at which the two are known to contradict each other."""
         self._source = source
@@ -95,7 +102,7 @@ class _Comparison:
                     "the copy cannot be compared with the source, which has compacted more than "
                     f"{KEYS_MAX:,} keys before offset {self._end}"
                 )
-                raise _Unread(Cause(Kind.TOMBSTONES, self._end, -1, text))
+                raise _Unread(CopyFaultCause(CopyFaultKind.TOMBSTONES, self._end, -1, text))
             if len(copied.records) + len(present.records) <= WINDOW_RECORDS_MAX // 4:
                 size *= 4
 
@@ -110,14 +117,14 @@ class _Comparison:
             start, is_compacted = chunk.end, is_compacted or chunk.is_compacted
         return _Window(records, is_compacted)
 
-    async def _next(self, read: Read, start: int, end: int) -> Chunk:
+    async def _next(self, read: Read, start: int, end: int) -> CopyChunk:
         found = await read(start, end)
-        if isinstance(found, Chunk):
+        if isinstance(found, CopyChunk):
             return found
-        if found.kind is not Kind.OVERTAKEN:
+        if found.kind is not CopyFaultKind.OVERTAKEN:
             raise _Unread(found)
         self._start = max(self._start, found.end)
-        return Chunk(start, found.end, b"")
+        return CopyChunk(start, found.end, b"")
 
     def _compare(self, copied: _Window, present: _Window) -> bool:
         """Return whether the two agree before this window."""
@@ -145,7 +152,9 @@ class _Comparison:
                 self.lost_from, agree = offset, False
         return agree
 
-    async def explain_removals(self, source_end: Callable[[], Awaitable[int]]) -> Cause | None:
+    async def explain_removals(
+        self, source_end: Callable[[], Awaitable[int]]
+    ) -> CopyFaultCause | None:
         """Compaction only removes a value if a later record has its key, and a tombstone only
         after all earlier records with its key."""
         removed, at = self._removed, self._end
@@ -166,10 +175,12 @@ class _Comparison:
             "the copy has keys with other values than the source: either that has removed "
             "tombstones before they were copied, or it was truncated"
         )
-        return None if is_explained else Cause(Kind.TOMBSTONES, self._end, -1, text)
+        return (
+            None if is_explained else CopyFaultCause(CopyFaultKind.TOMBSTONES, self._end, -1, text)
+        )
 
 
-def _digests(chunk: Chunk) -> Iterator[tuple[int, _Digest]]:
+def _digests(chunk: CopyChunk) -> Iterator[tuple[int, _Digest]]:
     for _, batch in split_batches(chunk.batches):
         for each in iter_records(batch, errors="replace"):
             key = None if each.key is None else hash(each.key)
@@ -177,5 +188,5 @@ def _digests(chunk: Chunk) -> Iterator[tuple[int, _Digest]]:
             yield each.offset, _Digest(content, key, key is not None and each.value is None)
 
 
-def _keys(chunk: Chunk) -> set[int]:
+def _keys(chunk: CopyChunk) -> set[int]:
     return {digest.key for _, digest in _digests(chunk) if digest.key is not None}

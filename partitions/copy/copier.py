@@ -12,23 +12,23 @@ from msgspec.structs import replace
 from partitions.client import ClientError, Network
 from partitions.copy.model import (
     UNREADABLE,
-    Cause,
-    Chunk,
     ClusterDescription,
+    CopyChunk,
     CopyError,
-    Fault,
-    Kind,
-    Position,
-    Source,
+    CopyFault,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyPosition,
+    CopySource,
+    CopyTarget,
+    CopyUnavailable,
+    OffsetSpan,
     SourcePartition,
-    Span,
-    Target,
-    Topic,
-    Unavailable,
-    Wanted,
+    SourceTopic,
+    WantedRange,
     offsets_text,
 )
-from partitions.copy.pace import Pace
+from partitions.copy.pace import CopyPace
 from raftlog.thresholds import threshold
 
 T = TypeVar("T")
@@ -42,19 +42,23 @@ PAUSE_S: Final = 0.1
 ANEW_MAX: Final = 2
 """How often a partition is copied anew in one cycle."""
 DELETED_KEYS: Final = "its copy may have deleted keys"
-_CURED_BY_A_NEW_COPY: Final = (Kind.OVERTAKEN, Kind.TOMBSTONES, Kind.TRUNCATED)
+_CURED_BY_A_NEW_COPY: Final = (
+    CopyFaultKind.OVERTAKEN,
+    CopyFaultKind.TOMBSTONES,
+    CopyFaultKind.TRUNCATED,
+)
 
 
 class CopyCycle(NamedTuple):
     """What a cycle has done."""
 
     description: ClusterDescription
-    faults: list[Fault]
+    faults: list[CopyFault]
     """Also those for which topics were stopped in earlier cycles."""
     bytes: int
     is_finished: bool
     """The target has the groups' offsets and all else. Not so after a fault of the schemas."""
-    purges: tuple[Fault, ...] = ()
+    purges: tuple[CopyFault, ...] = ()
     """They are no faults, because no group needs these records."""
 
     @property
@@ -85,13 +89,13 @@ class CopyProgress:
 
 
 @dataclass
-class Task:
+class PartitionCopyTask:
     """What is left to copy of one partition in this cycle."""
 
-    topic: Topic
+    topic: SourceTopic
     start: int
     end: int
-    reading: Position
+    reading: CopyPosition
     """One chunk ahead of what is written."""
     is_new: bool
     """Nothing of the partition has been read, so it may as well begin later."""
@@ -99,7 +103,9 @@ class Task:
     may_have_deleted_keys: bool = False
 
 
-def may_lack_tombstones(topic: Topic, position: Position, chunk: Chunk, now_ms: int) -> bool:
+def may_lack_tombstones(
+    topic: SourceTopic, position: CopyPosition, chunk: CopyChunk, now_ms: int
+) -> bool:
     """May the source have removed a tombstone from the chunk after this position? One that the
     copier has never seen leaves a deleted key in the copy."""
     kept_ms = topic.tombstones_ms
@@ -113,25 +119,25 @@ class Copier:
 
     def __init__(
         self,
-        source: Source,
-        target: Target,
+        source: CopySource,
+        target: CopyTarget,
         *,
         network: Network,
         bytes_per_second: int | None = None,
     ) -> None:
         self.progress = CopyProgress(network.wall_ms())
-        self.positions: dict[SourcePartition, Position] = {}
+        self.positions: dict[SourcePartition, CopyPosition] = {}
         """What the target has."""
-        self.stopped: dict[str, Fault] = {}
+        self.stopped: dict[str, CopyFault] = {}
         """The topics that are not continued, by id."""
         self._source = source
         self._target = target
         self._network = network
-        self._pace = Pace(network, bytes_per_second)
+        self._pace = CopyPace(network, bytes_per_second)
         self._read_bytes = min(READ_BYTES, bytes_per_second or READ_BYTES)
-        self._faults: list[Fault] = []
-        self._purges: dict[SourcePartition, Fault] = {}
-        self._later_spans: dict[SourcePartition, Span] = {}
+        self._faults: list[CopyFault] = []
+        self._purges: dict[SourcePartition, CopyFault] = {}
+        self._later_spans: dict[SourcePartition, OffsetSpan] = {}
         """The partitions whose start has moved since the source was described, without a fault."""
         self._held_back: ClusterDescription | None = None
         """The oldest cluster description of which open transactions may still hold back records."""
@@ -144,7 +150,7 @@ class Copier:
             began_s = self._network.now_s()
             try:
                 on_cycle(await self.cycle())
-            except (ClientError, Unavailable) as error:
+            except (ClientError, CopyUnavailable) as error:
                 if isinstance(error, ClientError) and not (error.retriable or error.unknown):
                     raise
                 on_cycle(error)
@@ -159,7 +165,9 @@ class Copier:
             raise
         self._faults, self._purges = [], {}
         self.progress.cycles += 1
-        lasting = [f for f in done.faults if not f.is_copied_anew and f.kind is not Kind.DELETED]
+        lasting = [
+            f for f in done.faults if not f.is_copied_anew and f.kind is not CopyFaultKind.DELETED
+        ]
         if done.is_finished and not lasting:
             self._advance_time(done.description)
         return done
@@ -196,7 +204,7 @@ class Copier:
         refused = await self._target.begin(description, self.positions)
         for topic in description.topics:
             cause = refused.get(topic.id)
-            if cause and cause.kind is not Kind.PROMOTED and topic.id not in self.stopped:
+            if cause and cause.kind is not CopyFaultKind.PROMOTED and topic.id not in self.stopped:
                 self._report(topic, None, cause)
         unlisted = await self._report_unlisted(description)
         topics = [t for t in description.topics if t.id not in self.stopped and t.id not in refused]
@@ -209,7 +217,7 @@ class Copier:
         registry = description.registry
         await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, description)
         has_schemas = all(
-            self._goes_on_after(f) or f.kind is Kind.DELETED
+            self._goes_on_after(f) or f.kind is CopyFaultKind.DELETED
             for f in self._faults
             if f.topic == registry
         )
@@ -227,9 +235,9 @@ class Copier:
         copied, purges = self.progress.bytes - before, tuple(self._purges.values())
         return CopyCycle(description, self._faults, copied, has_schemas, purges)
 
-    def _goes_on_after(self, fault: Fault) -> bool:
+    def _goes_on_after(self, fault: CopyFault) -> bool:
         """A backup has all records in spite of lost tombstones, whereas a mirror stops at them."""
-        is_slow_copy = fault.kind is Kind.TOMBSTONES and self._target.keeps_generations
+        is_slow_copy = fault.kind is CopyFaultKind.TOMBSTONES and self._target.keeps_generations
         return fault.is_copied_anew or is_slow_copy
 
     def _with_later_spans(self, description: ClusterDescription) -> ClusterDescription:
@@ -261,20 +269,20 @@ class Copier:
         causes = {}
         if not self._target.keeps_generations:
             text = "the source has no such topic any more; delete the copy, or --exclude it"
-            causes = dict.fromkeys(sorted(unlisted), (Kind.DELETED, text))
+            causes = dict.fromkeys(sorted(unlisted), (CopyFaultKind.DELETED, text))
         text = "this user may no longer describe it, so its copy stays as it was"
-        causes |= dict.fromkeys(await self._source.hidden(unlisted), (Kind.HIDDEN, text))
-        causes |= dict.fromkeys(description.unreadable, (Kind.HIDDEN, UNREADABLE))
+        causes |= dict.fromkeys(await self._source.hidden(unlisted), (CopyFaultKind.HIDDEN, text))
+        causes |= dict.fromkeys(description.unreadable, (CopyFaultKind.HIDDEN, UNREADABLE))
         self._faults += [
-            Fault(kind=kind, topic=name, partition=None, start=0, end=-1, text=text)
+            CopyFault(kind=kind, topic=name, partition=None, start=0, end=-1, text=text)
             for name, (kind, text) in causes.items()
         ]
         self.progress.faults += len(causes)
         return len(causes)
 
     def _tasks(
-        self, topic: Topic, description: ClusterDescription
-    ) -> list[tuple[SourcePartition, Task]]:
+        self, topic: SourceTopic, description: ClusterDescription
+    ) -> list[tuple[SourcePartition, PartitionCopyTask]]:
         tasks = []
         for topic_partition, span in topic.spans():
             known = self.positions.get(topic_partition)
@@ -282,20 +290,25 @@ class Copier:
                 offset = known.offset if known else 0
                 text = f"it has no leader that answers, so offsets from {offset} on are not copied"
                 self._report(
-                    topic, topic_partition.partition, Cause(Kind.UNAVAILABLE, offset, -1, text)
+                    topic,
+                    topic_partition.partition,
+                    CopyFaultCause(CopyFaultKind.UNAVAILABLE, offset, -1, text),
                 )
                 continue
-            position = known or Position(span.start, span.start, self._network.wall_ms())
+            position = known or CopyPosition(span.start, span.start, self._network.wall_ms())
             self.progress.left[topic.name, topic_partition.partition] = max(
                 0, span.end - position.offset
             )
             tasks.append(
-                (topic_partition, Task(topic, span.start, span.end, position, known is None))
+                (
+                    topic_partition,
+                    PartitionCopyTask(topic, span.start, span.end, position, known is None),
+                )
             )
         return tasks
 
     async def _leave_out_idle(
-        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+        self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
         """A log that ends where its copy does may still have gone back and grown again."""
         known = {partition: task for partition, task in tasks.items() if not task.is_new}
@@ -305,20 +318,26 @@ class Copier:
                 continue
             if self._target.keeps_generations and task.start < task.reading.first:
                 text = f"the source has {offsets_text(task.start, task.reading.first)} again"
-                self._taken(partition, Cause(Kind.TRUNCATED, task.reading.offset, -1, text), tasks)
+                self._taken(
+                    partition,
+                    CopyFaultCause(CopyFaultKind.TRUNCATED, task.reading.offset, -1, text),
+                    tasks,
+                )
             elif task.reading.offset == task.end:
                 self._caught_up(partition, description)
                 del tasks[partition]
 
     async def _check(
-        self, some: Mapping[SourcePartition, Task], tasks: dict[SourcePartition, Task]
+        self,
+        some: Mapping[SourcePartition, PartitionCopyTask],
+        tasks: dict[SourcePartition, PartitionCopyTask],
     ) -> None:
         """Make sure that the source continues these copies, which have all that was read."""
         positions = {partition: task.reading for partition, task in some.items()}
         for partition, found in (
             await self._source.check(positions, self._target.read_back)
         ).items():
-            if isinstance(found, Cause):
+            if isinstance(found, CopyFaultCause):
                 self._taken(partition, found, tasks, of_copy=True)
             else:
                 tasks[partition].reading = self.positions[partition] = found
@@ -332,7 +351,7 @@ class Copier:
     # --- records
 
     async def _copy(
-        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+        self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
         """The two halves of the partitions do not wait for each other, so the target has work from
         one while the other waits for its last sync, or checks what it has read."""
@@ -341,10 +360,10 @@ class Copier:
         await self._both(self._copy_half(one, description), self._copy_half(other, description))
 
     async def _copy_half(
-        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+        self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
         """Write the chunks of one read while the next read is under way."""
-        chunks: dict[SourcePartition, Chunk] = {}
+        chunks: dict[SourcePartition, CopyChunk] = {}
         moved_s = self._network.now_s()
         while tasks:
             unread = (p for p, t in tasks.items() if p not in chunks or t.reading.offset < t.end)
@@ -381,30 +400,32 @@ class Copier:
         return first, second
 
     async def _read(
-        self, tasks: Mapping[SourcePartition, Task]
-    ) -> dict[SourcePartition, Chunk | Cause]:
-        found: dict[SourcePartition, Chunk | Cause] = {}
+        self, tasks: Mapping[SourcePartition, PartitionCopyTask]
+    ) -> dict[SourcePartition, CopyChunk | CopyFaultCause]:
+        found: dict[SourcePartition, CopyChunk | CopyFaultCause] = {}
         wanted = {}
         for partition, task in tasks.items():
             if task.reading.offset == task.end:  # the target learns where an empty one begins
-                found[partition] = Chunk(task.end, task.end, b"", task.reading.epoch)
+                found[partition] = CopyChunk(task.end, task.end, b"", task.reading.epoch)
             else:
-                wanted[partition] = Wanted(task.reading, task.end)
+                wanted[partition] = WantedRange(task.reading, task.end)
         if wanted:
             found |= await self._source.read(wanted, self._read_bytes)
         return found
 
     async def _write(
-        self, chunks: Mapping[SourcePartition, Chunk], tasks: Mapping[SourcePartition, Task]
-    ) -> Mapping[SourcePartition, Cause]:
+        self,
+        chunks: Mapping[SourcePartition, CopyChunk],
+        tasks: Mapping[SourcePartition, PartitionCopyTask],
+    ) -> Mapping[SourcePartition, CopyFaultCause]:
         before = {p: tasks[p].reading._replace(offset=each.start) for p, each in chunks.items()}
         return await self._target.write(chunks, before) if chunks else {}
 
     def _written(
         self,
-        chunks: Mapping[SourcePartition, Chunk],
-        failed: Mapping[SourcePartition, Cause],
-        tasks: dict[SourcePartition, Task],
+        chunks: Mapping[SourcePartition, CopyChunk],
+        failed: Mapping[SourcePartition, CopyFaultCause],
+        tasks: dict[SourcePartition, PartitionCopyTask],
         description: ClusterDescription,
     ) -> None:
         for topic_partition, chunk in chunks.items():
@@ -428,14 +449,14 @@ class Copier:
     def _taken(
         self,
         topic_partition: SourcePartition,
-        read: Chunk | Cause,
-        tasks: dict[SourcePartition, Task],
+        read: CopyChunk | CopyFaultCause,
+        tasks: dict[SourcePartition, PartitionCopyTask],
         *,
         of_copy: bool = False,
-    ) -> Chunk | None:
+    ) -> CopyChunk | None:
         """The chunk, if it continues the copy. With `of_copy`, damage may be the copy's own."""
         task = tasks[topic_partition]
-        if isinstance(read, Chunk):
+        if isinstance(read, CopyChunk):
             cause = self._may_lack_tombstones(task, read)
             if cause is not None and task.anew == ANEW_MAX:
                 self._keep_slow_copy(topic_partition, task, cause)
@@ -447,31 +468,35 @@ class Copier:
                 )
                 return read
             read = cause
-        if read.kind in (Kind.OVERTAKEN, Kind.PURGED):
+        if read.kind in (CopyFaultKind.OVERTAKEN, CopyFaultKind.PURGED):
             task.start, task.end = read.end, max(task.end, read.end)
-            if task.is_new or read.kind is Kind.PURGED:
-                self._later_spans[topic_partition] = Span(task.start, task.end)
+            if task.is_new or read.kind is CopyFaultKind.PURGED:
+                self._later_spans[topic_partition] = OffsetSpan(task.start, task.end)
         now_ms = self._network.wall_ms()
         generation = task.reading.generation
-        if read.kind is Kind.PURGED:
-            self._purges[topic_partition] = Fault(
+        if read.kind is CopyFaultKind.PURGED:
+            self._purges[topic_partition] = CopyFault(
                 topic=task.topic.name,
                 partition=topic_partition.partition,
                 is_copied_anew=True,
                 **read._asdict(),
             )
-        elif not (task.is_new and read.kind is Kind.OVERTAKEN):
-            is_cured = read.kind in _CURED_BY_A_NEW_COPY or (of_copy and read.kind is Kind.DAMAGED)
+        elif not (task.is_new and read.kind is CopyFaultKind.OVERTAKEN):
+            is_cured = read.kind in _CURED_BY_A_NEW_COPY or (
+                of_copy and read.kind is CopyFaultKind.DAMAGED
+            )
             is_cured = is_cured and self._target.keeps_generations and task.anew < ANEW_MAX
             self._report(task.topic, topic_partition.partition, read, is_copied_anew=is_cured)
             if not is_cured:
                 del tasks[topic_partition]
                 return None
             task.anew, task.is_new, generation = task.anew + 1, True, max(now_ms, generation + 1)
-        task.reading = Position(task.start, task.start, now_ms, generation=generation)
+        task.reading = CopyPosition(task.start, task.start, now_ms, generation=generation)
         return None
 
-    def _may_lack_tombstones(self, task: Task, chunk: Chunk) -> Cause | None:
+    def _may_lack_tombstones(
+        self, task: PartitionCopyTask, chunk: CopyChunk
+    ) -> CopyFaultCause | None:
         """A backup then copies the partition anew. A mirror goes on, and compares the keys."""
         if task.may_have_deleted_keys or not self._target.keeps_generations:
             return None
@@ -481,9 +506,11 @@ class Copier:
             f"{offsets_text(chunk.start, chunk.end)} may have lost tombstones: they are compacted, "
             f"and the copy is further behind than delete.retention.ms={task.topic.tombstones_ms}"
         )
-        return Cause(Kind.TOMBSTONES, chunk.start, chunk.end, text)
+        return CopyFaultCause(CopyFaultKind.TOMBSTONES, chunk.start, chunk.end, text)
 
-    def _keep_slow_copy(self, topic_partition: SourcePartition, task: Task, cause: Cause) -> None:
+    def _keep_slow_copy(
+        self, topic_partition: SourcePartition, task: PartitionCopyTask, cause: CopyFaultCause
+    ) -> None:
         """Where tombstones go faster than the partition is read, no new copy would ever end."""
         task.may_have_deleted_keys = True
         text = (
@@ -492,21 +519,26 @@ class Copier:
         )
         self._report(task.topic, topic_partition.partition, cause._replace(text=text))
 
-    def _give_up(self, tasks: dict[SourcePartition, Task]) -> None:
+    def _give_up(self, tasks: dict[SourcePartition, PartitionCopyTask]) -> None:
         for topic_partition in list(islice(tasks, READ_PARTITIONS)):
             task = tasks.pop(topic_partition)
             start = task.reading.offset
             text = f"{offsets_text(start, task.end)} could not be read within {STALL_S:g} s"
-            cause = Cause(Kind.UNAVAILABLE, start, task.end, text)
+            cause = CopyFaultCause(CopyFaultKind.UNAVAILABLE, start, task.end, text)
             self._report(task.topic, topic_partition.partition, cause)
 
     def _report(
-        self, topic: Topic, partition: int | None, cause: Cause, *, is_copied_anew: bool = False
+        self,
+        topic: SourceTopic,
+        partition: int | None,
+        cause: CopyFaultCause,
+        *,
+        is_copied_anew: bool = False,
     ) -> None:
-        fault = Fault(
+        fault = CopyFault(
             topic=topic.name, partition=partition, is_copied_anew=is_copied_anew, **cause._asdict()
         )
         self._faults.append(fault)
         self.progress.faults += 1
-        if cause.kind is not Kind.UNAVAILABLE and not self._target.keeps_generations:
+        if cause.kind is not CopyFaultKind.UNAVAILABLE and not self._target.keeps_generations:
             self.stopped.setdefault(topic.id, fault)

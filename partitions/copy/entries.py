@@ -11,18 +11,18 @@ from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec import json
 
-from metadata.cluster.acls import Operation, ResourceType
-from partitions.copy.model import AclBinding, ClusterDescription, Quota, Subject, User
+from metadata.cluster.acls import AclOperation, AclResourceType
+from partitions.copy.model import AclBinding, ClusterDescription, CopiedUser, CopySubject, Quota
 
 T_co = TypeVar("T_co", covariant=True)
 
-_RESOURCES: Final = {each.value: each.name.lower() for each in ResourceType}
-_OPERATIONS: Final = {each.value: each.name for each in Operation}
+_RESOURCES: Final = {each.value: each.name.lower() for each in AclResourceType}
+_OPERATIONS: Final = {each.value: each.name for each in AclOperation}
 _ALLOW: Final = 3
 _PREFIXED: Final = 4
 
 
-class Entry(NamedTuple, Generic[T_co]):
+class ClusterEntry(NamedTuple, Generic[T_co]):
     """One thing that a cluster has under a key."""
 
     name: str
@@ -36,10 +36,12 @@ def _key(*parts: object) -> str:
     return json.encode(parts).decode()
 
 
-def of_settings(by_group: Mapping[str, Mapping[str, str]]) -> dict[str, Entry[tuple[str, str]]]:
+def of_settings(
+    by_group: Mapping[str, Mapping[str, str]],
+) -> dict[str, ClusterEntry[tuple[str, str]]]:
     """The cluster's own settings are those of the group without a name."""
     return {
-        _key(group, key): Entry(
+        _key(group, key): ClusterEntry(
             f"group {group}: {key}" if group else f"cluster: {key}", value, (group, key)
         )
         for group, own in by_group.items()
@@ -47,9 +49,9 @@ def of_settings(by_group: Mapping[str, Mapping[str, str]]) -> dict[str, Entry[tu
     }
 
 
-def of_acls(acls: Iterable[AclBinding]) -> dict[str, Entry[AclBinding]]:
+def of_acls(acls: Iterable[AclBinding]) -> dict[str, ClusterEntry[AclBinding]]:
     """An ACL is its own key, and has no value."""
-    return {_key(acl): Entry(_acl_name(acl), "", acl) for acl in acls}
+    return {_key(acl): ClusterEntry(_acl_name(acl), "", acl) for acl in acls}
 
 
 def _acl_name(acl: AclBinding) -> str:
@@ -61,36 +63,38 @@ def _acl_name(acl: AclBinding) -> str:
     return f"the ACL that {verb} {acl.principal} {operation} on {kind} {name}{host}"
 
 
-def of_quotas(quotas: Iterable[Quota]) -> dict[str, Entry[Quota]]:
+def of_quotas(quotas: Iterable[Quota]) -> dict[str, ClusterEntry[Quota]]:
     """Each limit of an entity is an entry."""
     return {
-        _key(each.entity, each.name): Entry(
+        _key(each.entity, each.name): ClusterEntry(
             f"quota {each.name} of {dict(each.entity)}", str(each.value), each
         )
         for each in quotas
     }
 
 
-def of_users(users: Iterable[User]) -> dict[str, Entry[User]]:
+def of_users(users: Iterable[CopiedUser]) -> dict[str, ClusterEntry[CopiedUser]]:
     """Each mechanism of a user is an entry."""
     return {
-        _key(each.user, each.mechanism): Entry(
+        _key(each.user, each.mechanism): ClusterEntry(
             f"user {each.user}", sha256(json.encode(each)).hexdigest(), each
         )
         for each in users
     }
 
 
-def of_description(description: ClusterDescription) -> dict[Subject, Mapping[str, Entry[object]]]:
+def of_description(
+    description: ClusterDescription,
+) -> dict[CopySubject, Mapping[str, ClusterEntry[object]]]:
     """Return all entries of a cluster."""
     return {
-        Subject.SETTING: of_settings({"": description.settings}),
-        Subject.GROUP_SETTING: of_settings(
+        CopySubject.SETTING: of_settings({"": description.settings}),
+        CopySubject.GROUP_SETTING: of_settings(
             {each.name: each.settings for each in description.groups}
         ),
-        Subject.USER: of_users(description.users),
-        Subject.QUOTA: of_quotas(description.quotas),
-        Subject.ACL: of_acls(description.acls),
+        CopySubject.USER: of_users(description.users),
+        CopySubject.QUOTA: of_quotas(description.quotas),
+        CopySubject.ACL: of_acls(description.acls),
     }
 
 
@@ -98,7 +102,7 @@ Made = Mapping[str, Collection[str]]
 """The values that a mirror may have written, by key."""
 
 
-def foreign(present: Mapping[str, Entry[T_co]], made: Made) -> dict[str, Entry[T_co]]:
+def foreign(present: Mapping[str, ClusterEntry[T_co]], made: Made) -> dict[str, ClusterEntry[T_co]]:
     """Return by name the entries that no mirror has made. All mechanisms of a user have one name,
     so a user who was there does not get a second password either."""
     return {each.name: each for key, each in present.items() if each.value not in made.get(key, ())}
@@ -117,8 +121,8 @@ def change_text(is_in_source: bool, is_present: bool) -> str:
     return "has changed in the source" if is_in_source else "is revoked in the source"
 
 
-def kept_text(kept: Entry[object], wanted: Entry[object]) -> str:
+def kept_text(kept: ClusterEntry[object], wanted: ClusterEntry[object]) -> str:
     """Return the sentence for an entry that the target has with a value of its own."""
-    if isinstance(kept.thing, User):
+    if isinstance(kept.thing, CopiedUser):
         return f"{kept.name} exists, and keeps the password that it has here"
     return f"{kept.name} stays {kept.value}; the source has {wanted.value}"

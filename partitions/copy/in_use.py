@@ -10,13 +10,13 @@ from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
-from metadata.cluster.acls import WILDCARD, PatternType, Permission, ResourceType
+from metadata.cluster.acls import WILDCARD, AclPermission, AclResourceType, PatternType
 from partitions.copy import entries
-from partitions.copy.entries import Entry, Made
-from partitions.copy.model import AclBinding, Quota, Subject, User
+from partitions.copy.entries import ClusterEntry, Made
+from partitions.copy.model import AclBinding, CopiedUser, CopySubject, Quota
 
 _EVERYBODY: Final = f"User:{WILDCARD}"
-_SETTINGS: Final = (Subject.SETTING, Subject.GROUP_SETTING, Subject.QUOTA)
+_SETTINGS: Final = (CopySubject.SETTING, CopySubject.GROUP_SETTING, CopySubject.QUOTA)
 
 
 class InUse:
@@ -37,15 +37,17 @@ class InUse:
         matching = [(acl, topic) for acl in acls if (topic := self._matched_by(acl))]
         self._principals = {acl.principal: topic for acl, topic in matching}
         """Has a promoted topic for each principal that the ACLs of one name."""
-        allowed = {r.principal: topic for r, topic in matching if r.permission == Permission.ALLOW}
+        allowed = {
+            r.principal: topic for r, topic in matching if r.permission == AclPermission.ALLOW
+        }
         self._open_to_all = allowed.get(_EVERYBODY)
         """A promoted topic to which an ACL admits every user."""
 
     def kept(
         self,
-        subject: Subject,
-        source: Mapping[str, Entry[object]],
-        present: Mapping[str, Entry[object]],
+        subject: CopySubject,
+        source: Mapping[str, ClusterEntry[object]],
+        present: Mapping[str, ClusterEntry[object]],
         made: Made,
     ) -> dict[str, str]:
         """Return a sentence for each key whose entry must not follow the source."""
@@ -60,33 +62,33 @@ class InUse:
                 found[key] = f"{what}, because it was removed in this cluster"
             elif topic := self._reached_by(subject, entry.thing, is_new, key in present):
                 found[key] = f"{what}; it stays as it is here, because topic {topic} is promoted"
-            elif subject is Subject.SETTING and key in present and self._has_open_topics:
+            elif subject is CopySubject.SETTING and key in present and self._has_open_topics:
                 found[key] = f"{what}; it stays as it is here, because there are other topics"
         return found
 
     def _reached_by(
-        self, subject: Subject, thing: object, is_new: bool, is_present: bool
+        self, subject: CopySubject, thing: object, is_new: bool, is_present: bool
     ) -> str | None:
         """Return a promoted topic that adding, changing or removing this may affect."""
         if not self._promoted:
             return None
         any_topic = self._promoted[0]
         match thing:
-            case AclBinding() if thing.resource_type == ResourceType.TOPIC:
+            case AclBinding() if thing.resource_type == AclResourceType.TOPIC:
                 return self._matched_by(thing)
-            case AclBinding() if not is_present and thing.permission == Permission.ALLOW:
+            case AclBinding() if not is_present and thing.permission == AclPermission.ALLOW:
                 return None
             case AclBinding():  # Clients also need their groups and transactional ids.
                 if thing.principal == _EVERYBODY and self._principals:
                     return any_topic
                 return self._principals.get(thing.principal) or self._principals.get(_EVERYBODY)
-            case User() if is_new:
+            case CopiedUser() if is_new:
                 return self._principals.get(f"User:{thing.user}") or self._open_to_all
             case Quota() if is_new and all(name is not None for _, name in thing.entity):
                 # Any client may have the client id or the address of a quota without a user.
                 if (user := dict(thing.entity).get("user")) is not None:
                     return self._principals.get(f"User:{user}") or self._open_to_all
-            case (str(group), _) if subject is Subject.GROUP_SETTING and (
+            case (str(group), _) if subject is CopySubject.GROUP_SETTING and (
                 is_new or group in self._groups
             ):
                 return next(filter(self._is_promoted, self._groups.get(group, ())), None)
@@ -94,7 +96,7 @@ class InUse:
 
     def _matched_by(self, acl: AclBinding) -> str | None:
         name = acl.resource_name
-        if acl.resource_type != ResourceType.TOPIC:
+        if acl.resource_type != AclResourceType.TOPIC:
             return None
         if acl.pattern_type == PatternType.PREFIXED:
             return self._first_with_prefix(name)

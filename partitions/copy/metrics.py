@@ -6,47 +6,49 @@ from typing import Final
 
 from partitions.copy.copier import CopyProgress
 from raftlog.metrics.exposition import Row, family
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
 SECTION: Final = Section(
     "Metrics",
     (
         Metric(
             "quorate_copy_lag_seconds",
-            Kind.GAUGE,
+            MetricKind.GAUGE,
             (),
             "The age of the last state of the source that is copied completely. Before the first "
             "one, the time since the start.",
         ),
         Metric(
             "quorate_copy_offsets_left",
-            Kind.GAUGE,
+            MetricKind.GAUGE,
             ("topic",),
             "Offsets that the present cycle has not copied yet.",
         ),
-        Metric("quorate_copy_bytes_total", Kind.COUNTER, (), "Bytes of batches that were copied."),
-        Metric("quorate_copy_rounds_total", Kind.COUNTER, (), "Cycles that have ended."),
+        Metric(
+            "quorate_copy_bytes_total", MetricKind.COUNTER, (), "Bytes of batches that were copied."
+        ),
+        Metric("quorate_copy_rounds_total", MetricKind.COUNTER, (), "Cycles that have ended."),
         Metric(
             "quorate_copy_failed_rounds_total",
-            Kind.COUNTER,
+            MetricKind.COUNTER,
             (),
             "Cycles that an error of the source or the target has cut short.",
         ),
         Metric(
             "quorate_copy_faults_total",
-            Kind.COUNTER,
+            MetricKind.COUNTER,
             (),
             "Times that a partition could not be continued. The log names the offsets.",
         ),
         Metric(
             "quorate_copy_stopped_topics",
-            Kind.GAUGE,
+            MetricKind.GAUGE,
             (),
             "Topics that a mirror does not continue.",
         ),
         Metric(
             "quorate_copy_refused_changes",
-            Kind.GAUGE,
+            MetricKind.GAUGE,
             (),
             "Changes of groups, settings, ACLs, quotas or users that a mirror's target refuses.",
         ),

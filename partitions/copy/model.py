@@ -26,27 +26,27 @@ class CopyError(Exception):
     """A copy cannot begin, or cannot go on. `str` gives a sentence."""
 
 
-class Refused(CopyError):
+class CopyRefused(CopyError):
     """The copy would overwrite something, or is impossible as it was asked for."""
 
 
-class Exists(Refused):
+class Exists(CopyRefused):
     """The target has a topic of that name."""
 
 
-class Missing(Refused):
+class BackupMissing(CopyRefused):
     """There is no such backup, or no such topic in it."""
 
 
-class Unavailable(CopyError):
+class CopyUnavailable(CopyError):
     """The same may succeed later."""
 
 
-class Damaged(CopyError):
+class BackupDamaged(CopyError):
     """An object of a backup is missing, or is not as it was written."""
 
 
-class Selection(Struct, frozen=True):
+class TopicSelection(Struct, frozen=True):
     """Chooses topics by patterns as in a shell. Without `topics`, all are chosen."""
 
     topics: Collection[str] = ()
@@ -70,7 +70,7 @@ class Selection(Struct, frozen=True):
         return any(fnmatchcase(name, each) for each in self.excluded)
 
 
-class Subject(StrEnum):
+class CopySubject(StrEnum):
     """The kinds of things that a cluster has. Schemas are the records of a topic."""
 
     TOPIC = "topics"
@@ -90,7 +90,7 @@ class SourcePartition(NamedTuple):
     partition: int
 
 
-class Span(Struct, frozen=True):
+class OffsetSpan(Struct, frozen=True):
     """The offsets of a partition: from `start` to before `end`."""
 
     start: int
@@ -107,7 +107,7 @@ class DelayState(Struct, frozen=True):
     delivered."""
 
 
-class Topic(Struct, frozen=True, kw_only=True):
+class SourceTopic(Struct, frozen=True, kw_only=True):
     """A topic of the source."""
 
     id: str
@@ -118,7 +118,7 @@ class Topic(Struct, frozen=True, kw_only=True):
     """Those that are set for this topic."""
     inherited: dict[str, str]
     """The values of all others, which the topic has from the brokers."""
-    partitions: list[Span | None]
+    partitions: list[OffsetSpan | None]
     """None: its leader has not answered."""
     watermarks: dict[int, int] = {}
     """The high watermarks of the partitions in which an open transaction holds back records."""
@@ -153,13 +153,13 @@ class Topic(Struct, frozen=True, kw_only=True):
             return None
         return int(effective.get("delete.retention.ms", 0))
 
-    def spans(self) -> Iterator[tuple[SourcePartition, Span | None]]:
+    def spans(self) -> Iterator[tuple[SourcePartition, OffsetSpan | None]]:
         """Each partition, with its offsets."""
         for number, span in enumerate(self.partitions):
             yield SourcePartition(self.id, number), span
 
 
-class Committed(Struct, frozen=True, omit_defaults=True):
+class CopiedOffset(Struct, frozen=True, omit_defaults=True):
     """Where a group continues in a partition."""
 
     topic_id: str
@@ -178,12 +178,12 @@ class Committed(Struct, frozen=True, omit_defaults=True):
         )
 
 
-class Group(Struct, frozen=True, omit_defaults=True):
+class CopiedGroup(Struct, frozen=True, omit_defaults=True):
     """A group of any kind that has offsets or settings."""
 
     name: str
     is_share: bool = False
-    offsets: list[Committed] = []
+    offsets: list[CopiedOffset] = []
     settings: dict[str, str] = {}
 
 
@@ -208,7 +208,7 @@ class Quota(Struct, frozen=True):
     value: float
 
 
-class User(Struct, frozen=True):
+class CopiedUser(Struct, frozen=True):
     """What checks a user's password with one mechanism of SCRAM."""
 
     user: str
@@ -225,18 +225,18 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     cluster_id: str
     taken_ms: int
     """Every record that consumers could see at this time is below the ends of the partitions."""
-    topics: list[Topic]
-    groups: list[Group] = []
+    topics: list[SourceTopic]
+    groups: list[CopiedGroup] = []
     acls: list[AclBinding] = field(default_factory=list, name="rules")
     quotas: list[Quota] = []
     settings: dict[str, str] = {}
     """The dynamic defaults of all brokers."""
-    users: list[User] = []
+    users: list[CopiedUser] = []
     omitted: list[str] = []
     """A sentence for each thing that the source has, and that is not here."""
     denied: list[str] = []
     """Those of the `omitted` without which a copy is not complete. The others are notices."""
-    unseen: list[Subject] = []
+    unseen: list[CopySubject] = []
     """Of these the source may have more than is here, so what is absent need not be deleted."""
     left_out: list[str] = []
     """The topics that were not chosen."""
@@ -248,7 +248,7 @@ class ClusterDescription(Struct, frozen=True, kw_only=True):
     """The name of the schema registry's topic, which need not exist."""
 
 
-class Position(NamedTuple):
+class CopyPosition(NamedTuple):
     """How far a partition is copied."""
 
     first: int
@@ -266,30 +266,30 @@ class Position(NamedTuple):
     the source has this batch, no records need to be compared with the copy's."""
 
 
-class Wanted(NamedTuple):
+class WantedRange(NamedTuple):
     """What is to be read of a partition."""
 
-    position: Position
+    position: CopyPosition
     end: int
 
 
-class Chunk(NamedTuple):
+class CopyChunk(NamedTuple):
     """The offsets from `start` to before `end` have exactly these batches."""
 
     start: int
     end: int
     batches: bytes
     epoch: int = -1
-    """As in the `Position` after it."""
+    """As in the `CopyPosition` after it."""
     is_compacted: bool = False
     """The source has removed records between these offsets."""
     times: tuple[int, int] = (-1, -1)
     """The lowest and the highest of its batches' latest timestamps."""
     last_batch: tuple[int, int] | None = None
-    """As in the `Position` after it."""
+    """As in the `CopyPosition` after it."""
 
 
-class Kind(StrEnum):
+class CopyFaultKind(StrEnum):
     """Why a partition cannot be continued."""
 
     OVERTAKEN = "overtaken"
@@ -304,33 +304,33 @@ class Kind(StrEnum):
     PURGED = "purged"
     """The source has deleted records that all its groups were past, so the copy goes on."""
     PROMOTED = "promoted"
-    """The copy has ended as it should, so this never becomes a `Fault`."""
+    """The copy has ended as it should, so this never becomes a `CopyFault`."""
 
 
 OVERTAKEN_ENDING: Final = " before they were copied"
-"""The sentence of `Kind.OVERTAKEN` ends so, and no other. A stopped mirror stores only its
+"""The sentence of `CopyFaultKind.OVERTAKEN` ends so, and no other. A stopped mirror stores only its
 sentence, by which this and earlier releases recognize the kind. So the words must not change."""
 
 
-class Cause(NamedTuple):
+class CopyFaultCause(NamedTuple):
     """Why the offsets from `start` to before `end` are not copied. The end is -1 if it is open."""
 
-    kind: Kind
+    kind: CopyFaultKind
     start: int
     end: int
     text: str
 
 
-Read = Callable[[int, int], Awaitable[Chunk | Cause]]
+Read = Callable[[int, int], Awaitable[CopyChunk | CopyFaultCause]]
 """Reads one partition from an offset on: at least one offset, and at most to before an end."""
-ReadBack = Callable[[SourcePartition, Position], Read]
+ReadBack = Callable[[SourcePartition, CopyPosition], Read]
 """Gives the `Read` of a copy that has come as far as this position."""
 
 
-class Fault(Struct, frozen=True, kw_only=True):
-    """A `Cause`, with its topic. `str` gives a sentence."""
+class CopyFault(Struct, frozen=True, kw_only=True):
+    """A `CopyFaultCause`, with its topic. `str` gives a sentence."""
 
-    kind: Kind
+    kind: CopyFaultKind
     topic: str
     partition: int | None
     """None: the whole topic."""
@@ -348,7 +348,10 @@ class Fault(Struct, frozen=True, kw_only=True):
     @property
     def is_cured(self) -> bool:
         """The new copy makes up for it, so users only get a notice."""
-        return self.is_copied_anew and self.kind in (Kind.TOMBSTONES, Kind.TRUNCATED)
+        return self.is_copied_anew and self.kind in (
+            CopyFaultKind.TOMBSTONES,
+            CopyFaultKind.TRUNCATED,
+        )
 
 
 def pages(items: Iterable[T], size: int = 200) -> list[list[T]]:
@@ -362,7 +365,7 @@ def offsets_text(start: int, end: int) -> str:
     return f"offset {start}" if end <= start + 1 else f"offsets {start} to {end - 1}"
 
 
-class Source(Protocol):
+class CopySource(Protocol):
     """What is copied. Its methods raise ClientError and CopyError."""
 
     async def describe(self) -> ClusterDescription:
@@ -372,46 +375,48 @@ class Source(Protocol):
         """Those of these topics of which this user may not know whether they exist."""
 
     async def check(
-        self, positions: Mapping[SourcePartition, Position], read_back: ReadBack
-    ) -> Mapping[SourcePartition, Position | Cause]:
+        self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
+    ) -> Mapping[SourcePartition, CopyPosition | CopyFaultCause]:
         """Compare copies with the source, unless it is known to be the log that they were made of.
         Each that is compared gets its position with `last_batch`, or why it cannot go on."""
 
     async def read(
-        self, wanted: Mapping[SourcePartition, Wanted], bytes_max: int
-    ) -> Mapping[SourcePartition, Chunk | Cause]:
+        self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int
+    ) -> Mapping[SourcePartition, CopyChunk | CopyFaultCause]:
         """The next chunk of some of these partitions, the first ones by preference, with about
         `bytes_max` in all. A position beyond its end gets an empty chunk, if the source has it.
         A partition that needs a `check` gets no chunk."""
 
 
-class Target(Protocol):
+class CopyTarget(Protocol):
     """Where it is copied to. Its methods raise ClientError and CopyError."""
 
     keeps_generations: bool
     """A partition that cannot be continued can be copied anew, beside the copy so far."""
 
     async def begin(
-        self, description: ClusterDescription, positions: dict[SourcePartition, Position]
-    ) -> Mapping[str, Cause]:
+        self, description: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
+    ) -> Mapping[str, CopyFaultCause]:
         """Prepare for the topics, and put into `positions` what is there and not yet known.
         Returns why topics cannot be written, by their ids."""
 
     async def held(self) -> Collection[str]:
         """After `begin`: the names of the topics that earlier cycles have copied."""
 
-    def read_back(self, partition: SourcePartition, position: Position) -> Read:
+    def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
         """See `ReadBack`."""
 
     async def write(
-        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
-    ) -> Mapping[SourcePartition, Cause]:
+        self,
+        chunks: Mapping[SourcePartition, CopyChunk],
+        positions: Mapping[SourcePartition, CopyPosition],
+    ) -> Mapping[SourcePartition, CopyFaultCause]:
         """Make chunks durable that begin at these positions. Returns why some are not."""
 
     async def finish(
         self,
         description: ClusterDescription,
-        positions: Mapping[SourcePartition, Position],
-        faults: list[Fault],
+        positions: Mapping[SourcePartition, CopyPosition],
+        faults: list[CopyFault],
     ) -> None:
         """The records up to `positions` are written: write all else."""

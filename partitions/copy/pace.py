@@ -5,7 +5,7 @@ from __future__ import annotations
 from partitions.client import Network
 
 
-class Pace:
+class CopyPace:
     """Lets bytes pass at a rate. An idle time saves up at most a second."""
 
     def __init__(self, network: Network, bytes_per_second: int | None) -> None:

@@ -68,7 +68,7 @@ class DeliveryStep(NamedTuple):
     """The target may or may not have its batches, of which the last one has the `number`."""
 
 
-class Refusal(NamedTuple):
+class DeliveryRefusal(NamedTuple):
     """A record that the target does not accept."""
 
     offset: int
@@ -130,18 +130,18 @@ def decode_cancelled(kind: int, data: bytes | None) -> dict[int, int]:
     return dict(zip(numbers[:count], numbers[count:], strict=True))
 
 
-def encode_kept(rows: Iterable[Refusal]) -> bytes:
+def encode_kept(rows: Iterable[DeliveryRefusal]) -> bytes:
     """Encode one of the KEPT_PAGES."""
     return zlib.compress(cbor2.dumps([list(row) for row in rows]), 1)
 
 
-def decode_kept(kind: int, data: bytes | None) -> list[Refusal]:
+def decode_kept(kind: int, data: bytes | None) -> list[DeliveryRefusal]:
     """Decode a control entry of one of the KEPT_KINDS."""
     if data is None:
         return []
     if kind == REFUSED:
-        return [Refusal(at, due_ms, reason, at) for at, due_ms, reason in _decoded(data)[1]]
-    return [Refusal(*row) for row in _decoded(zlib.decompress(data))]
+        return [DeliveryRefusal(at, due_ms, reason, at) for at, due_ms, reason in _decoded(data)[1]]
+    return [DeliveryRefusal(*row) for row in _decoded(zlib.decompress(data))]
 
 
 def _encode_numbers(numbers: list[int]) -> bytes:

@@ -21,12 +21,12 @@ from typing import Final
 
 from metadata.settings.kinds import FILLING
 from partitions.delays import control_entries
-from partitions.delays.control_entries import DeliveryPlan, DeliveryStep, Refusal
-from partitions.delays.index import Due, DueIndex, Waiting
+from partitions.delays.control_entries import DeliveryPlan, DeliveryRefusal, DeliveryStep
+from partitions.delays.index import Due, DueIndex, WaitingRecord
 from partitions.delays.moving import READ_RECORDS_MAX, read_kept
-from partitions.delays.packing import Packed, fitting, pack, pack_apart, whole_batches
+from partitions.delays.packing import PackedBatch, fitting, pack, pack_apart, whole_batches
 from partitions.delays.state import LeaderState
-from partitions.delays.targets import NotAppended, Target, Targets
+from partitions.delays.targets import DeliveryTarget, NotAppended, Targets
 from partitions.errors import KafkaError
 from raftlog.backoff import Backoff
 from raftlog.errors import ReadFailed
@@ -69,7 +69,7 @@ class Retry:
     """This is None until it was tried, and then empty if the record has arrived."""
 
 
-class Delivery:
+class PartitionDelivery:
     """The deliveries of one leadership of one partition."""
 
     def __init__(
@@ -89,7 +89,7 @@ class Delivery:
         self._totals = totals
         self._unsent = state.step.plan
         """The plan, until the target has its batches."""
-        self._batches: dict[int, Packed] | None = None
+        self._batches: dict[int, PackedBatch] | None = None
         """These are the plan's batches, by number."""
         self._may_have_arrived = True
         """Unless this is set, no call has appended anything of the plan, or ever will."""
@@ -243,7 +243,7 @@ class Delivery:
             ask = partial(self._targets.send, group, self._replica.topic_id, {}, 0)
             self._last_sequences = {group: await Call[int](ask)}
 
-    def _take_due(self, target: Target, now_ms: int) -> Due | None:
+    def _take_due(self, target: DeliveryTarget, now_ms: int) -> Due | None:
         # One further record shows whether the last batch is whole.
         due = self._index.due(now_ms, STEP_RECORDS_MAX + 1, STEP_BYTES_MAX)
         if due is None or not due.records:
@@ -258,17 +258,19 @@ class Delivery:
         self._not_before_us = 0 if is_behind else self._began_us + GAP_US
         return due._replace(records=records)
 
-    def _not_cancelled(self, records: list[Waiting]) -> list[Waiting]:
+    def _not_cancelled(self, records: list[WaitingRecord]) -> list[WaitingRecord]:
         if not self.state.has_cancellations:
             return records
         return [each for each in records if not self.state.is_cancelled(each.offset)]
 
-    def _plan(self, target: Target, due: Due, now_ms: int, reasons: dict[int, str]) -> DeliveryStep:
+    def _plan(
+        self, target: DeliveryTarget, due: Due, now_ms: int, reasons: dict[int, str]
+    ) -> DeliveryStep:
         start = self._replica.log_start_offset
         wanted = [each for each in self._not_cancelled(due.records) if each.offset >= start]
         batches, reasons = self._pack(target, wanted, reasons)
         refused = [
-            Refusal(each.offset, each.due_ms, reasons[each.offset], each.offset)
+            DeliveryRefusal(each.offset, each.due_ms, reasons[each.offset], each.offset)
             for each in wanted
             if each.offset in reasons
         ]
@@ -281,8 +283,8 @@ class Delivery:
         return self._numbered(DeliveryStep(0, due.before, plan), batches)
 
     def _pack(
-        self, target: Target, records: list[Waiting], reasons: dict[int, str]
-    ) -> tuple[list[Packed], dict[int, str]]:
+        self, target: DeliveryTarget, records: list[WaitingRecord], reasons: dict[int, str]
+    ) -> tuple[list[PackedBatch], dict[int, str]]:
         """Return the batches of the records that the target takes, and why it takes no others."""
         accepted, limit = [each for each in records if each.offset not in reasons], target.bytes_max
         is_apart = self.state.has_new_formats or not accepted
@@ -296,7 +298,7 @@ class Delivery:
                 reasons |= dict.fromkeys(offsets, f"{text} (max.message.bytes)")
         return [batch for batch in batches if len(batch.data) <= limit], reasons
 
-    def _numbered(self, step: DeliveryStep, batches: list[Packed]) -> DeliveryStep:
+    def _numbered(self, step: DeliveryStep, batches: list[PackedBatch]) -> DeliveryStep:
         """Complete a step, and make these batches the ones to send."""
         # The log may have lost all control entries to retention, but its indices never begin anew.
         last = max(
@@ -310,7 +312,7 @@ class Delivery:
             )
         return DeliveryStep(last + max(1, len(batches)), step.done, plan)
 
-    def _refuse(self, refused: list[Refusal], accepted: list[int]) -> None:
+    def _refuse(self, refused: list[DeliveryRefusal], accepted: list[int]) -> None:
         known = self.state.kept.undecided
         new = [each for each in refused if each.offset not in known]
         self.state.keep(refused, accepted)
@@ -333,7 +335,7 @@ class Delivery:
 
     # --- retrying kept records
 
-    async def _plan_retries(self, target: Target) -> None:
+    async def _plan_retries(self, target: DeliveryTarget) -> None:
         offsets = list(islice(self._retries, READ_RECORDS_MAX))
         found = await self._read_kept(offsets)
         records = [each for each in found.values() if each is not None]
@@ -350,7 +352,7 @@ class Delivery:
             plan = DeliveryPlan(target.group, self._reactor.wall_ms(), done, (), is_retry=True)
             await self._commit(self._numbered(DeliveryStep(0, done, plan), batches))
 
-    async def _read_kept(self, offsets: list[int]) -> dict[int, Waiting | None]:
+    async def _read_kept(self, offsets: list[int]) -> dict[int, WaitingRecord | None]:
         rows = self.state.kept.rows
         gone = dict.fromkeys([offset for offset in offsets if offset not in rows])
         wanted = [rows[offset] for offset in offsets if offset in rows]
@@ -363,7 +365,7 @@ class Delivery:
 
     # --- carrying a plan out
 
-    async def _batches_of(self, plan: DeliveryPlan, last: int) -> dict[int, Packed]:
+    async def _batches_of(self, plan: DeliveryPlan, last: int) -> dict[int, PackedBatch]:
         """Make the batches of an earlier leader's plan. A trim may have deleted records since, but
         the others keep their numbers."""
         if plan.is_retry:
@@ -384,7 +386,7 @@ class Delivery:
             if (left := [records[offset] for offset in offsets if offset in records])
         }
 
-    async def _send(self, plan: DeliveryPlan, batches: dict[int, Packed]) -> int:
+    async def _send(self, plan: DeliveryPlan, batches: dict[int, PackedBatch]) -> int:
         """Return the target's last sequence number."""
         delay_topic_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
         data = {number: batch.data for number, batch in batches.items()}

@@ -13,7 +13,7 @@ from heapq import nsmallest
 from typing import Final
 
 from partitions.delays import control_entries
-from partitions.delays.control_entries import Refusal
+from partitions.delays.control_entries import DeliveryRefusal
 from partitions.delays.progress import LAST_KEY, DeliveryProgress
 from raftlog.thresholds import threshold
 
@@ -29,12 +29,12 @@ class KeptRecords:
     """The rows as one leadership has found and changed them."""
 
     def __init__(self, committed: Mapping[int, bytes], write: Callable[[int, bytes], None]) -> None:
-        self.rows: dict[int, Refusal] = {}
+        self.rows: dict[int, DeliveryRefusal] = {}
         """These are the rows that count, by offset."""
-        self.undecided: dict[int, Refusal] = {}
+        self.undecided: dict[int, DeliveryRefusal] = {}
         """The records of these rows still wait."""
         self._write = write
-        self._pages: dict[int, dict[int, Refusal]] = {}
+        self._pages: dict[int, dict[int, DeliveryRefusal]] = {}
         self._page_of: dict[int, int] = {}
         self._log_start = 0
         for kind in control_entries.KEPT_KINDS:
@@ -56,13 +56,13 @@ class KeptRecords:
             for row in [row for row in self.rows.values() if row.stored_at < log_start]:
                 del self.rows[row.offset], self._pages[self._page_of.pop(row.offset)][row.offset]
 
-    def listed(self, after: int, count: int) -> list[Refusal]:
+    def listed(self, after: int, count: int) -> list[DeliveryRefusal]:
         """Return the next rows, in the order of their offsets."""
         return nsmallest(count, [row for row in self.rows.values() if row.offset > after])
 
-    def change(self, stored: Iterable[Refusal] = (), removed: Iterable[int] = ()) -> None:
+    def change(self, stored: Iterable[DeliveryRefusal] = (), removed: Iterable[int] = ()) -> None:
         """Add, replace and remove rows. Raises KafkaError, maybe after some pages were written."""
-        changes: dict[int, dict[int, Refusal | None]] = {}
+        changes: dict[int, dict[int, DeliveryRefusal | None]] = {}
         former, free = self._pages[control_entries.REFUSED], self._page_with_space()
         stored, removed = list(stored), list(removed)
         if former and (stored or removed):
@@ -89,7 +89,7 @@ class KeptRecords:
         self._write(control_entries.REFUSED, control_entries.NO_REFUSALS)
         self._pages[control_entries.REFUSED] = {}
 
-    def _change_page(self, kind: int, changed: Mapping[int, Refusal | None]) -> None:
+    def _change_page(self, kind: int, changed: Mapping[int, DeliveryRefusal | None]) -> None:
         page = {at: row for at, row in {**self._pages[kind], **changed}.items() if row is not None}
         self._write(kind, control_entries.encode_kept(page.values()))
         self._pages[kind] = page

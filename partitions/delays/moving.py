@@ -11,10 +11,10 @@ from contextlib import suppress
 from functools import partial
 from typing import Final
 
-from metadata.settings.kinds import Writer
+from metadata.settings.kinds import PartitionWriter
 from partitions.delays.batches import stamp_kept
-from partitions.delays.control_entries import Refusal
-from partitions.delays.index import DueIndex, Waiting
+from partitions.delays.control_entries import DeliveryRefusal
+from partitions.delays.index import DueIndex, WaitingRecord
 from partitions.delays.packing import pack
 from partitions.delays.state import LeaderState
 from partitions.errors import KafkaError
@@ -29,13 +29,13 @@ READ_BYTES_MAX: Final = 512 * 1024
 
 
 async def read_kept(
-    reactor: Reactor, state: LeaderState, index: DueIndex, rows: Sequence[Refusal]
-) -> dict[int, Waiting | None]:
+    reactor: Reactor, state: LeaderState, index: DueIndex, rows: Sequence[DeliveryRefusal]
+) -> dict[int, WaitingRecord | None]:
     """Read the records of the first rows, at least one, by the offsets under which they are known.
     None stands for a record that the log does not have. Raises KafkaError and ReadFailed."""
     replica = state.replica
 
-    async def read(row: Refusal) -> Waiting | None:
+    async def read(row: DeliveryRefusal) -> WaitingRecord | None:
         state.check_current()
         try:
             record = index.stored_at(state.kept.rows.get(row.offset, row).stored_at)
@@ -44,7 +44,7 @@ async def read_kept(
             raise storage_error(replica.topic, replica.partition) from error
         return None if record is None else record._replace(due_ms=row.due_ms, offset=row.offset)
 
-    found: dict[int, Waiting | None] = {}
+    found: dict[int, WaitingRecord | None] = {}
     size = 0
     for row in rows[:READ_RECORDS_MAX]:
         record = await unblocked(partial(read, row))
@@ -73,12 +73,12 @@ async def move_kept(reactor: Reactor, state: LeaderState, index: DueIndex, limit
         replica.trim_to(min(limit, replica.kept_from()))
 
 
-async def _move(reactor: Reactor, state: LeaderState, records: list[Waiting]) -> None:
+async def _move(reactor: Reactor, state: LeaderState, records: list[WaitingRecord]) -> None:
     replica, first = state.replica, state.replica.end_offset
     batches = [pack([record], replica.max_message_bytes).data for record in records]
     for batch in batches:
         stamp_kept(batch, reactor.wall_ms())
-    append = partial(replica.append_imported, batches, writer=Writer.DELIVERY)
+    append = partial(replica.append_imported, batches, writer=PartitionWriter.DELIVERY)
     outcome = await Call[AppendOutcome](append)
     if outcome.error:
         raise KafkaError(outcome.error, "the copies of kept records are not committed")

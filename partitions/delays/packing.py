@@ -13,7 +13,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from partitions.delays.batches import delivery_batch
-from partitions.delays.index import Waiting
+from partitions.delays.index import WaitingRecord
 from partitions.records import HEADER_BYTES, Codec
 
 _RECORD_BYTES: Final = 9
@@ -23,7 +23,7 @@ _STRONGER: Final = ((Codec.GZIP, None), (Codec.ZSTD, 9))
 _origin_of = attrgetter("origin")
 
 
-class Packed(NamedTuple):
+class PackedBatch(NamedTuple):
     """A batch that has no time and no producer yet."""
 
     offsets: list[int]
@@ -31,7 +31,7 @@ class Packed(NamedTuple):
     data: bytearray
 
 
-def pack(records: Sequence[Waiting], bytes_max: int) -> Packed:
+def pack(records: Sequence[WaitingRecord], bytes_max: int) -> PackedBatch:
     """Make one batch. It gets another codec only if it would be too large otherwise."""
     bodies = [each.body for each in records]
     data = delivery_batch(bodies, 0, records[0].codec)
@@ -40,26 +40,28 @@ def pack(records: Sequence[Waiting], bytes_max: int) -> Packed:
     for codec, level in _STRONGER:
         if len(data) > bytes_max:
             data = min(data, delivery_batch(bodies, 0, codec, level), key=len)
-    return Packed([each.offset for each in records], data)
+    return PackedBatch([each.offset for each in records], data)
 
 
-def pack_apart(records: Sequence[Waiting], bytes_max: int) -> list[Packed]:
+def pack_apart(records: Sequence[WaitingRecord], bytes_max: int) -> list[PackedBatch]:
     """Make as many batches as the records came in. Only one of a single record can be too large."""
     groups = [list(group) for _, group in groupby(records, _origin_of)]
     return [batch for group in groups for batch in _pack_or_halve(group, bytes_max)]
 
 
-def _pack_or_halve(records: Sequence[Waiting], bytes_max: int) -> list[Packed]:
+def _pack_or_halve(records: Sequence[WaitingRecord], bytes_max: int) -> list[PackedBatch]:
     if len(records) == 1:
         return [pack(records, bytes_max)]
     data = delivery_batch([each.body for each in records], 0, records[0].codec)
     if len(data) <= bytes_max:
-        return [Packed([each.offset for each in records], data)]
+        return [PackedBatch([each.offset for each in records], data)]
     half = len(records) // 2
     return _pack_or_halve(records[:half], bytes_max) + _pack_or_halve(records[half:], bytes_max)
 
 
-def whole_batches(records: list[Waiting], batches_max: int, *, has_more: bool) -> list[Waiting]:
+def whole_batches(
+    records: list[WaitingRecord], batches_max: int, *, has_more: bool
+) -> list[WaitingRecord]:
     """Return the records of the first batches. If more are due, the last batch may be incomplete,
     and is left for the next step unless it is the only one."""
     sizes = [len(list(group)) for _, group in groupby(records, _origin_of)]
@@ -67,7 +69,7 @@ def whole_batches(records: list[Waiting], batches_max: int, *, has_more: bool) -
     return records[: sum(sizes[: min(count, batches_max)])]
 
 
-def fitting(records: list[Waiting], bytes_max: int) -> list[Waiting]:
+def fitting(records: list[WaitingRecord], bytes_max: int) -> list[WaitingRecord]:
     """Return as many records as one batch of this size has space for, and at least one."""
     size = HEADER_BYTES
     for count, record in enumerate(records):

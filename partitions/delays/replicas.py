@@ -11,15 +11,15 @@ from functools import partial
 
 from metadata.cluster.feature_levels import DELAY_TOPIC_STATE
 from metadata.settings import TopicConfig
-from metadata.settings.kinds import FILLING, Writer
+from metadata.settings.kinds import FILLING, PartitionWriter
 from partitions.delays.batches import stamp_times
-from partitions.delays.delivery import Delivery, Totals
+from partitions.delays.delivery import PartitionDelivery, Totals
 from partitions.delays.index import Indexes
 from partitions.delays.kept import KEPT_MAX, FirstKept
 from partitions.delays.moving import move_kept
 from partitions.delays.state import LeaderState
 from partitions.delays.targets import Targets
-from partitions.delays.waiting import Backlog, WaitingRecords
+from partitions.delays.waiting import DelayBacklog, WaitingRecords
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.replica import PartitionReplica
 from raftlog.boundary import PeriodicTask
@@ -50,12 +50,12 @@ class DelayPartition:
         self._targets = targets
         self._totals = totals
         self._on_close = on_close
-        self._delivery: Delivery | None = None
+        self._delivery: PartitionDelivery | None = None
         self._is_moving = False
         self._opened_at = replica.log.last().index
         self._first_waiting = 0
         self._first_kept = FirstKept()
-        self._backlog = Backlog()
+        self._backlog = DelayBacklog()
         self._task = PeriodicTask(reactor, _TASK_NAME, self._follow)
         self._is_closed = False
         self.index = indexes.open(
@@ -84,7 +84,7 @@ class DelayPartition:
         self.waiting.follow()
         if self._delivery is None and replica.is_leader and not replica.log.states.controls:
             level = self._targets.feature_level
-            self._delivery = Delivery(
+            self._delivery = PartitionDelivery(
                 reactor=self._reactor,
                 state=LeaderState(replica=replica, waiting=self.waiting, level=level),
                 index=self.index,
@@ -98,25 +98,25 @@ class DelayPartition:
             self._delivery.wake()
 
     @property
-    def delivery(self) -> Delivery | None:
+    def delivery(self) -> PartitionDelivery | None:
         """None unless this replica leads."""
         delivery = self._delivery
         return delivery if delivery is not None and delivery.state.is_current else None
 
-    def leading(self) -> Delivery:
+    def leading(self) -> PartitionDelivery:
         """The same for a request. Raises NOT_LEADER_OR_FOLLOWER."""
         if (delivery := self.delivery) is None:
             text = f"this node does not deliver {self.replica.topic}-{self.replica.partition} now"
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, text)
         return delivery
 
-    def count(self) -> Backlog | None:
+    def count(self) -> DelayBacklog | None:
         """On the leader; None while the index is loaded. Raises WouldBlock."""
         backlog = self.waiting.count(self._reactor.wall_ms())
         if backlog is None:
             return None
         # Nothing is late in a copy, whose original delivers.
-        self._backlog = Backlog(backlog.waiting) if self.replica.state is FILLING else backlog
+        self._backlog = DelayBacklog(backlog.waiting) if self.replica.state is FILLING else backlog
         return self._backlog
 
     def kept_count(self) -> int:
@@ -134,7 +134,7 @@ class DelayPartition:
             return self._targets.find(self.replica).extra_partitions > 0
         return False
 
-    def backlog(self) -> Backlog:
+    def backlog(self) -> DelayBacklog:
         """The last count, which is a new one unless that needs the disk."""
         self._refresh(self.count)
         return self._backlog
@@ -174,7 +174,7 @@ class DelayPartition:
     def rules(self) -> TopicConfig:
         return self._targets.rules(self.replica)
 
-    def stamp(self, batch: memoryview, writer: Writer) -> int:
+    def stamp(self, batch: memoryview, writer: PartitionWriter) -> int:
         replica, now_ms = self.replica, self._reactor.wall_ms()
         if (count := self.kept_count()) >= KEPT_MAX:
             raise KafkaError(
@@ -183,7 +183,8 @@ class DelayPartition:
                 f"refused, and takes new ones below {KEPT_MAX}: `quorate delay retry` or `drop`",
             )
         past_is_served = (
-            writer is Writer.DELIVERY and self._targets.feature_level() >= DELAY_TOPIC_STATE
+            writer is PartitionWriter.DELIVERY
+            and self._targets.feature_level() >= DELAY_TOPIC_STATE
         )
         stamp_times(batch, now_ms, replica.config.delay_default_ms, past_is_served)
         return now_ms

@@ -14,7 +14,7 @@ from metadata.cluster.feature_levels import DELAY_TOPIC_STATE
 from metadata.settings.kinds import FILLING
 from partitions.delays import control_entries
 from partitions.delays.cancellations import CANCELLED_MAX, FORMER_CANCELLED_MAX, CancellationWriter
-from partitions.delays.control_entries import DeliveryStep, Refusal
+from partitions.delays.control_entries import DeliveryRefusal, DeliveryStep
 from partitions.delays.kept import ROWS_MAX, KeptRecords
 from partitions.delays.progress import STORED_STEPS_MAX, DeliveryProgress
 from partitions.delays.waiting import WaitingRecords
@@ -158,7 +158,7 @@ class LeaderState:
 
     # --- refused records
 
-    def keep(self, refused: Sequence[Refusal], accepted: Iterable[int] = ()) -> None:
+    def keep(self, refused: Sequence[DeliveryRefusal], accepted: Iterable[int] = ()) -> None:
         """Store the rows of refused records, and remove those of the offsets in `accepted`."""
         kept = self.kept
         if len(kept.rows) >= ROWS_MAX and any(row.offset not in kept.rows for row in refused):
@@ -168,7 +168,9 @@ class LeaderState:
 
     # --- the state of another delay topic, of which this one is a copy
 
-    def merge_kept(self, theirs: Sequence[Refusal], offsets: range, done: DeliveryProgress) -> None:
+    def merge_kept(
+        self, theirs: Sequence[DeliveryRefusal], offsets: range, done: DeliveryProgress
+    ) -> None:
         """Take the rows that the original had among `offsets` when it had come as far as `done`.
         An older state than this copy has seen brings back no record that was retried or dropped."""
         kept = self.kept

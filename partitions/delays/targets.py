@@ -6,12 +6,12 @@ from collections.abc import Callable, Mapping
 from typing import NamedTuple, Protocol
 
 from metadata.settings import TopicConfig
-from partitions.delays.index import Waiting
+from partitions.delays.index import WaitingRecord
 from partitions.errors import KafkaError
 from partitions.replicas.replica import PartitionReplica
 
 
-class Target(NamedTuple):
+class DeliveryTarget(NamedTuple):
     """A partition to which records can be sent."""
 
     group: int
@@ -34,7 +34,7 @@ class Targets(Protocol):
     def rules(self, delay_topic: PartitionReplica) -> TopicConfig:
         """Return the delay topic's settings, with the target's rules for records added."""
 
-    def find(self, delay_topic: PartitionReplica) -> Target:
+    def find(self, delay_topic: PartitionReplica) -> DeliveryTarget:
         """Raises KafkaError with a reason that tells an operator what to do."""
 
     def bytes_max(self, group: int) -> int:
@@ -43,7 +43,7 @@ class Targets(Protocol):
     def is_deleted(self, group: int) -> bool:
         """This is False if the broker's metadata may only be too old to have the group."""
 
-    async def screen(self, group: int, records: list[Waiting]) -> dict[int, str]:
+    async def screen(self, group: int, records: list[WaitingRecord]) -> dict[int, str]:
         """Find the records that the target refuses, their size aside. Returns the reasons by
         offset, and raises KafkaError."""
 

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from partitions.delays import control_entries
 from partitions.delays.cancellations import Cancellations
-from partitions.delays.index import DueIndex, Waiting
-from partitions.delays.index.log_reader import LogReader
+from partitions.delays.index import DueIndex, WaitingRecord
+from partitions.delays.index.log_reader import DelayLogReader
 from partitions.delays.progress import (
     FIRST_KEY,
     LAST_KEY,
@@ -34,17 +34,17 @@ _TURN_RECORDS: Final = 256
 _TURN_BYTES: Final = 128 * 1024
 
 
-class Backlog(NamedTuple):
+class DelayBacklog(NamedTuple):
     """The numbers of records that wait in a partition."""
 
     waiting: int = 0
     overdue: int = 0
 
 
-class Page(NamedTuple):
+class WaitingPage(NamedTuple):
     """Some waiting records, in the order of their delivery."""
 
-    records: list[Waiting]
+    records: list[WaitingRecord]
     last: Key | None
     """The next page begins after this key. It is None at the end."""
 
@@ -83,7 +83,7 @@ class WaitingRecords:
         """The leader knows that a step is done before a control entry says so."""
         return self.done.union(self._index.progress)
 
-    def count(self, now_ms: int) -> Backlog | None:
+    def count(self, now_ms: int) -> DelayBacklog | None:
         """Count the waiting records, and those whose time has come."""
         self.follow()
         held, counts = self._read_held(), self._index.counts(now_ms)
@@ -92,12 +92,12 @@ class WaitingRecords:
         now, unread = (now_ms, UNBOUNDED), self._replica.high_watermark - self._held_end
         waiting = counts.waiting + counts.unread + len(held) + unread
         overdue = counts.overdue + bisect_right(held, now)
-        return Backlog(
+        return DelayBacklog(
             max(0, waiting - self.cancellations.count(self._delivered)),
             max(0, overdue - self.cancellations.count(self._delivered, now)),
         )
 
-    def listed(self, after: Key | None, max_records: int, max_bytes: int) -> Page | None:
+    def listed(self, after: Key | None, max_records: int, max_bytes: int) -> WaitingPage | None:
         """Return the records after a key. A page may be empty although further ones follow."""
         self.follow()
         held, cancelled = self._read_held(), self.cancellations.due_by_offset
@@ -115,7 +115,7 @@ class WaitingRecords:
                 break
         records = sorted([each for each in records if each[:2] <= last])[:max_records]
         waiting = [each for each in records if each.offset not in cancelled]
-        return Page(waiting, records[-1][:2] if records else None)
+        return WaitingPage(waiting, records[-1][:2] if records else None)
 
     def due_ms(self, offset: int) -> int | None:
         """Return the time of the record at an offset, or None unless it waits. This reads the log,
@@ -163,7 +163,7 @@ class WaitingRecords:
 
     def _read_keys(self, offset: int, max_bytes: int) -> tuple[list[Key], int]:
         """Return the keys of the next committed records, and the offset after them."""
-        reader = LogReader(self._replica.log, offset)
+        reader = DelayLogReader(self._replica.log, offset)
         with self._replica.nowait():
             reader.fetch(self._replica.high_watermark, max_bytes)
         return [entry[:2] for entry in reader.take(_TURN_RECORDS, max_bytes)], reader.offset

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol
 
-from partitions.object_stores.seam import Listing
+from partitions.object_stores.seam import ObjectListing
 
 
-class Backend(Protocol):
+class ObjectStoreBackend(Protocol):
     """Many threads call it at the same time. Methods raise ObjectStoreError, and otherwise do what
     `ObjectStore` promises."""
 
@@ -26,7 +26,7 @@ class Backend(Protocol):
     def copy(self, source: str, key: str) -> None:
         """A second object."""
 
-    def list(self, folder: str, after: str) -> Listing:
+    def list(self, folder: str, after: str) -> ObjectListing:
         """A page."""
 
     def folders(self, folder: str) -> tuple[str, ...]:

@@ -38,8 +38,8 @@ from partitions.object_stores.cloud_errors import (
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
-    Listing,
     ObjectInfo,
+    ObjectListing,
     ObjectMissing,
     ObjectStoreDenied,
     ObjectStoreStalled,
@@ -80,7 +80,7 @@ Store = S3Store | GCSStore | AzureStore
 
 
 class Cloud:
-    """A `Backend`."""
+    """An `ObjectStoreBackend`."""
 
     def __init__(
         self,
@@ -226,7 +226,7 @@ class Cloud:
                 )
             time.sleep(backoff.next())
 
-    def list(self, folder: str, after: str) -> Listing:
+    def list(self, folder: str, after: str) -> ObjectListing:
         """The library follows the store's pages, also short and empty ones, until ours is full."""
         offset = self._start + after if after else None
         found: list[ObjectInfo] = []
@@ -243,7 +243,7 @@ class Cloud:
                 if len(found) > PAGE_OBJECTS_MAX:
                     break
         found.sort()
-        return Listing(tuple(found[:PAGE_OBJECTS_MAX]), len(found) > PAGE_OBJECTS_MAX)
+        return ObjectListing(tuple(found[:PAGE_OBJECTS_MAX]), len(found) > PAGE_OBJECTS_MAX)
 
     def folders(self, folder: str) -> tuple[str, ...]:
         """Return the common prefixes. A server that ignores the delimiter sends all objects."""

@@ -21,8 +21,8 @@ from typing import NamedTuple
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
     PART_BYTES,
-    Listing,
     ObjectInfo,
+    ObjectListing,
     ObjectMissing,
     ObjectStoreDenied,
     ObjectStoreUnavailable,
@@ -53,7 +53,7 @@ class _Scan(NamedTuple):
 
 
 class Folder:
-    """A `Backend`."""
+    """An `ObjectStoreBackend`."""
 
     def __init__(self, root: str, *, sync: bool = True) -> None:
         self._root = Path(root)
@@ -127,11 +127,11 @@ class Folder:
             size = os.fstat(file.fileno()).st_size
             self.put(key, size, iter(partial(file.read, PART_BYTES), b""))
 
-    def list(self, folder: str, after: str) -> Listing:
+    def list(self, folder: str, after: str) -> ObjectListing:
         """A page of files."""
         with self._errors():
             found = tuple(islice(self._walk(folder, after), PAGE_OBJECTS_MAX + 1))
-        return Listing(found[:PAGE_OBJECTS_MAX], len(found) > PAGE_OBJECTS_MAX)
+        return ObjectListing(found[:PAGE_OBJECTS_MAX], len(found) > PAGE_OBJECTS_MAX)
 
     def _walk(self, folder: str, after: str) -> Iterator[ObjectInfo]:
         """In the order of keys, in which `a.b` is before `a/b`."""

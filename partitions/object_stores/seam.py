@@ -105,7 +105,7 @@ class ObjectInfo(NamedTuple):
     """By the store's clock."""
 
 
-class Listing(NamedTuple):
+class ObjectListing(NamedTuple):
     """A page of objects, ordered by key."""
 
     objects: tuple[ObjectInfo, ...]
@@ -115,11 +115,11 @@ class Listing(NamedTuple):
 
 Done = Callable[[ObjectStoreError | None], None]
 OnBytes = Callable[[bytes | ObjectStoreError], None]
-OnListing = Callable[[Listing | ObjectStoreError], None]
+OnListing = Callable[[ObjectListing | ObjectStoreError], None]
 OnFolders = Callable[[tuple[str, ...] | ObjectStoreError], None]
 
 
-class Upload(Protocol):
+class ObjectUpload(Protocol):
     """A `put` that has not ended."""
 
     def cancel(self) -> None:
@@ -129,7 +129,7 @@ class Upload(Protocol):
 class ObjectStore(Protocol):
     """A bucket, or a part of one."""
 
-    def put(self, key: str, content: Content, done: Done) -> Upload:
+    def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
         """Write an object, part by part. It replaces one with the same key."""
 
     def get(
@@ -153,12 +153,12 @@ class ObjectStore(Protocol):
 
 
 class DeferredUpload:
-    """An `Upload` that begins after a check, and can be cancelled before that."""
+    """An `ObjectUpload` that begins after a check, and can be cancelled before that."""
 
     def __init__(self, key: str, content: Content, done: Done) -> None:
         self._request = key, content, done
         self._is_cancelled = False
-        self._begun: Upload | None = None
+        self._begun: ObjectUpload | None = None
 
     def begin(self, store: ObjectStore) -> None:
         """The check has passed."""
@@ -169,7 +169,7 @@ class DeferredUpload:
             self._begun = store.put(key, content, done)
 
     def cancel(self) -> None:
-        """See `Upload`."""
+        """See `ObjectUpload`."""
         self._is_cancelled = True
         if self._begun is not None:
             self._begun.cancel()
@@ -177,5 +177,5 @@ class DeferredUpload:
 
 async def page_of(store: ObjectStore, folder: str, after: str) -> tuple[list[str], bool]:
     """The keys of a page of a listing, and whether there are more."""
-    page = await Call[Listing](partial(store.list, folder, after))
+    page = await Call[ObjectListing](partial(store.list, folder, after))
     return [each.key for each in page.objects], page.more

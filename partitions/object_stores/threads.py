@@ -22,7 +22,7 @@ import trio
 from metadata.cluster.live_settings import LiveSettings
 from metadata.settings.tiering import READS_MAX, UPLOADS_MAX
 from metadata.settings.tiering.url import ObjectStoreUrl
-from partitions.object_stores.backend import Backend
+from partitions.object_stores.backend import ObjectStoreBackend
 from partitions.object_stores.folder import Folder
 from partitions.object_stores.seam import (
     PART_BYTES,
@@ -32,10 +32,10 @@ from partitions.object_stores.seam import (
     ObjectStoreDenied,
     ObjectStoreError,
     ObjectStoreUnavailable,
+    ObjectUpload,
     OnBytes,
     OnFolders,
     OnListing,
-    Upload,
     is_key,
     read_part,
 )
@@ -192,7 +192,7 @@ class ObjectStoreThreads:
 
 def connector(
     url: ObjectStoreUrl, live: LiveSettings, *, sync: bool = True
-) -> Callable[[], Backend]:
+) -> Callable[[], ObjectStoreBackend]:
     """A function that makes the backend for `url`. It blocks, and raises ObjectStoreError."""
     if url.scheme == "file":
         return partial(_folder, url.path, live.optional_text("log.dirs"), sync)
@@ -203,13 +203,13 @@ def connector(
     return partial(_cloud, url, given, live.integer("remote.log.storage.request.timeout.ms"))
 
 
-def _folder(path: str, data: str | None, sync: bool) -> Backend:
+def _folder(path: str, data: str | None, sync: bool) -> ObjectStoreBackend:
     if data and Path(os.path.realpath(path)).is_relative_to(os.path.realpath(data)):
         raise ObjectStoreDenied(f"the folder {path} is inside log.dirs, and would be lost with it")
     return Folder(path, sync=sync)
 
 
-def _cloud(url: ObjectStoreUrl, given: dict[str, str], timeout_ms: int) -> Backend:
+def _cloud(url: ObjectStoreUrl, given: dict[str, str], timeout_ms: int) -> ObjectStoreBackend:
     try:
         from partitions.object_stores.cloud import Cloud
     except ImportError as error:
@@ -220,13 +220,13 @@ def _cloud(url: ObjectStoreUrl, given: dict[str, str], timeout_ms: int) -> Backe
 
 
 class ThreadedObjectStore:
-    """An `ObjectStore` on a `Backend`, which the first request makes, on its thread."""
+    """An `ObjectStore` on an `ObjectStoreBackend`, which the first request makes, on its thread."""
 
     def __init__(
         self,
         reactor: Reactor,
         threads: ObjectStoreThreads,
-        connect: Callable[[], Backend],
+        connect: Callable[[], ObjectStoreBackend],
         limit_us: int,
         readers: Callable[[], int],
     ) -> None:
@@ -236,9 +236,9 @@ class ThreadedObjectStore:
         self._limit_us = limit_us
         self._readers = readers
         self._connecting = threading.Lock()
-        self._connected: Backend | None = None
+        self._connected: ObjectStoreBackend | None = None
 
-    def put(self, key: str, content: Content, done: Done) -> Upload:
+    def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
         """See `ObjectStore`. What fits into a part does not wait behind whole segments."""
         threads = self._threads
         pool = threads.writers if content.size > PART_BYTES else threads.small_writers
@@ -283,7 +283,7 @@ class ThreadedObjectStore:
     ) -> None:
         _Request[Result](self._reactor, self._threads.others, self._limit_us, done).start(work)
 
-    def _for(self, *keys: str) -> Backend:
+    def _for(self, *keys: str) -> ObjectStoreBackend:
         """On a thread. No key leads out of the cluster's URL."""
         for key in keys:
             if not is_key(key):

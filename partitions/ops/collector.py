@@ -10,7 +10,7 @@ from heapq import nlargest
 from metadata.cluster.racks import has_majority_in_one_rack
 from metadata.store.metrics.table import SECTIONS as STORE_SECTIONS
 from partitions.errors import ErrorCode
-from partitions.health_causes import Cause
+from partitions.health_causes import HealthCause
 from partitions.ops import (
     compaction,
     delays,
@@ -24,12 +24,12 @@ from partitions.ops import (
 from partitions.ops.exported_metrics import KAFKA_QUOTAS, SECTIONS, THROTTLES_MAX
 from partitions.ops.health import readiness
 from partitions.ops.sources import PartitionTotals, ReplicaStatistics, Sources, scan_partitions
-from partitions.security.quotas import Throttle
+from partitions.security.quotas import QuotaThrottle
 from raftlog.metrics import process
-from raftlog.metrics.exposition import Row, Rows, Table, one, pieces
+from raftlog.metrics.exposition import MetricRows, MetricTable, Row, one, pieces
 from raftlog.types import METADATA_GROUP
 
-TABLE = Table(*SECTIONS, *STORE_SECTIONS)
+TABLE = MetricTable(*SECTIONS, *STORE_SECTIONS)
 
 
 def prepare(sources: Sources, on_done: Callable[[], None]) -> Iterator[None]:
@@ -49,7 +49,7 @@ def scrape(sources: Sources, *, openmetrics: bool) -> Iterator[bytes]:
     return pieces(TABLE, collect(sources), openmetrics=openmetrics)
 
 
-def collect(sources: Sources) -> Iterator[Rows | None]:
+def collect(sources: Sources) -> Iterator[MetricRows | None]:
     """Every metric's rows; None where other tasks may run."""
     seen, seen_groups, shares = (
         PartitionTotals(),
@@ -68,7 +68,7 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from _traffic(seen)
     yield from _counts(sources, seen)
     left_out = {**seen.left_out, **seen_groups.left_out, "share_groups": shares.left_out}
-    yield Rows(
+    yield MetricRows(
         "quorate_metrics_rows_left_out",
         lambda: [((what,), count) for what, count in left_out.items()],
     )
@@ -97,14 +97,14 @@ def collect(sources: Sources) -> Iterator[Rows | None]:
     yield from process.rows(sources.cluster_id, sources.node)
 
 
-def _requests(sources: Sources) -> Iterator[Rows]:
+def _requests(sources: Sources) -> Iterator[MetricRows]:
     apis = sources.requests.statistics()
 
     def of_each(value: str) -> list[Row]:
         return [((api,), getattr(counters, value)) for api, counters in apis.items()]
 
-    yield Rows("quorate_requests_total", lambda: of_each("requests"))
-    yield Rows(
+    yield MetricRows("quorate_requests_total", lambda: of_each("requests"))
+    yield MetricRows(
         "quorate_request_errors_total",
         lambda: [
             ((api, error_name(code)), count)
@@ -112,14 +112,14 @@ def _requests(sources: Sources) -> Iterator[Rows]:
             for code, count in sorted(counters.errors.items())
         ],
     )
-    yield Rows(
+    yield MetricRows(
         "quorate_request_duration_seconds",
         lambda: [((api,), counters.latency_us.statistics()) for api, counters in apis.items()],
     )
-    yield Rows("quorate_request_bytes_total", lambda: of_each("bytes_in"))
-    yield Rows("quorate_response_bytes_total", lambda: of_each("bytes_out"))
-    yield Rows("quorate_throttled_requests_total", lambda: of_each("throttled_requests"))
-    yield Rows(
+    yield MetricRows("quorate_request_bytes_total", lambda: of_each("bytes_in"))
+    yield MetricRows("quorate_response_bytes_total", lambda: of_each("bytes_out"))
+    yield MetricRows("quorate_throttled_requests_total", lambda: of_each("throttled_requests"))
+    yield MetricRows(
         "quorate_throttle_seconds_total",
         lambda: [((api,), counters.throttled_ms / 1000) for api, counters in apis.items()],
     )
@@ -130,21 +130,21 @@ def _requests(sources: Sources) -> Iterator[Rows]:
         yield one(name.format("failed"), sum(counters.errors.values()) if counters else 0)
 
 
-def _throttles(sources: Sources) -> Iterator[Rows]:
+def _throttles(sources: Sources) -> Iterator[MetricRows]:
     longest = nlargest(THROTTLES_MAX, sources.throttles(), key=lambda each: each.wait_us)
-    yield Rows(
+    yield MetricRows(
         "quorate_client_throttle_seconds",
         lambda: [((t.quota, t.user, t.client_id), t.wait_us / 1e6) for t in longest],
     )
     for kind, quota in KAFKA_QUOTAS.items():
         some = [t for t in longest if t.quota == quota]
-        yield Rows(
+        yield MetricRows(
             f"kafka_server_{kind}_throttle_time",
             partial(_milliseconds, some),
         )
 
 
-def _milliseconds(throttles: list[Throttle]) -> list[Row]:
+def _milliseconds(throttles: list[QuotaThrottle]) -> list[Row]:
     return [((each.user, each.client_id), each.wait_us // 1000) for each in throttles]
 
 
@@ -156,7 +156,7 @@ def error_name(code: int) -> str:
         return str(code)
 
 
-def _front(sources: Sources) -> Iterator[Rows]:
+def _front(sources: Sources) -> Iterator[MetricRows]:
     clients = sources.clients()
     yield one("quorate_connections", clients.connections)
     yield one("quorate_connections_accepted_total", clients.accepted)
@@ -175,27 +175,27 @@ def _front(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_dead_letters_stuck_seconds", clients.dead_letters_stuck_s)
 
 
-def _refusals(sources: Sources) -> Iterator[Rows]:
+def _refusals(sources: Sources) -> Iterator[MetricRows]:
     clients = sources.clients()
     refused: list[Row] = [
         (("limit",), clients.over_limit),
         (("tls",), clients.failed_handshakes),
         (("peer",), clients.refused_peers),
     ]
-    yield Rows("quorate_connections_refused_total", lambda: refused)
+    yield MetricRows("quorate_connections_refused_total", lambda: refused)
     failed = [((listener,), count) for listener, count in sources.failed_authentications().items()]
-    yield Rows("quorate_logins_failed_total", lambda: failed)
+    yield MetricRows("quorate_logins_failed_total", lambda: failed)
 
 
-def _certificates(sources: Sources) -> Iterator[Rows]:
+def _certificates(sources: Sources) -> Iterator[MetricRows]:
     ports = list(sources.certificates())
     own = [((port.listener,), port.own) for port in ports if port.own is not None]
-    yield Rows("quorate_certificate_expiry_timestamp_seconds", lambda: own)
+    yield MetricRows("quorate_certificate_expiry_timestamp_seconds", lambda: own)
     trusted = [((port.listener,), port.trusted) for port in ports if port.trusted is not None]
-    yield Rows("quorate_truststore_expiry_timestamp_seconds", lambda: trusted)
+    yield MetricRows("quorate_truststore_expiry_timestamp_seconds", lambda: trusted)
 
 
-def _traffic(seen: PartitionTotals) -> Iterator[Rows]:
+def _traffic(seen: PartitionTotals) -> Iterator[MetricRows]:
     def by_topic(counter: str) -> list[Row]:
         return [((topic,), getattr(t, counter)) for topic, t in seen.topics.items()]
 
@@ -205,19 +205,19 @@ def _traffic(seen: PartitionTotals) -> Iterator[Rows]:
     for counter in ("batches_in", "bytes_in", "bytes_out", "messages_in", "reads"):
         name = counter.replace("bytes", "batch_bytes")
         yield one(f"quorate_{name}_total", getattr(seen.total, counter))
-        yield Rows(f"quorate_topic_{name}_total", partial(by_topic, counter))
+        yield MetricRows(f"quorate_topic_{name}_total", partial(by_topic, counter))
     for name, counter in (
         ("messagesin", "messages_in"),
         ("bytesin", "bytes_in"),
         ("bytesout", "bytes_out"),
     ):
-        yield Rows(
+        yield MetricRows(
             f"kafka_server_brokertopicmetrics_{name}_total",
             partial(with_total, counter),
         )
 
 
-def _counts(sources: Sources, seen: PartitionTotals) -> Iterator[Rows]:
+def _counts(sources: Sources, seen: PartitionTotals) -> Iterator[MetricRows]:
     yield one("quorate_partitions", seen.held + len(sources.manager.offline))
     yield one("quorate_partitions_size_bytes", seen.size)
     yield one("quorate_partitions_led", seen.led)
@@ -230,13 +230,13 @@ def _counts(sources: Sources, seen: PartitionTotals) -> Iterator[Rows]:
         yield one(f"quorate_reassignment_bytes_{name}_total", total)
 
 
-def _of_copies(name: str, copies: list[ReplicaStatistics], value: str) -> Rows:
-    return Rows(
+def _of_copies(name: str, copies: list[ReplicaStatistics], value: str) -> MetricRows:
+    return MetricRows(
         name, lambda: (((c.topic, str(c.partition)), int(getattr(c, value))) for c in copies)
     )
 
 
-def _copies(seen: PartitionTotals) -> Iterator[Rows]:
+def _copies(seen: PartitionTotals) -> Iterator[MetricRows]:
     for name, value in (
         ("quorate_partition_leader", "leads"),
         ("quorate_partition_leader_epoch", "epoch"),
@@ -250,9 +250,9 @@ def _copies(seen: PartitionTotals) -> Iterator[Rows]:
         yield _of_copies(name, seen.copies, value)
 
 
-def _led(sources: Sources, seen: PartitionTotals) -> Iterator[Rows]:
+def _led(sources: Sources, seen: PartitionTotals) -> Iterator[MetricRows]:
     led = [copy for copy in seen.copies if copy.leads]
-    yield Rows(
+    yield MetricRows(
         "quorate_replica_lag_entries",
         lambda: (
             ((c.topic, str(c.partition), str(node)), lag) for c in led for node, lag in c.lags
@@ -261,25 +261,27 @@ def _led(sources: Sources, seen: PartitionTotals) -> Iterator[Rows]:
     name = "kafka_topic_partition_{}".format
     yield _of_copies(name("current_offset"), led, "high_watermark")
     yield _of_copies(name("oldest_offset"), led, "start")
-    yield Rows(name("leader"), lambda: (((c.topic, str(c.partition)), sources.node) for c in led))
+    yield MetricRows(
+        name("leader"), lambda: (((c.topic, str(c.partition)), sources.node) for c in led)
+    )
     yield _of_copies(name("leader_is_preferred"), led, "preferred")
     yield _of_copies(name("replicas"), led, "assigned")
     yield _of_copies(name("in_sync_replica"), led, "in_sync")
-    yield Rows(
+    yield MetricRows(
         name("under_replicated_partition"),
         lambda: (((c.topic, str(c.partition)), int(c.in_sync < c.assigned)) for c in led),
     )
 
 
-def _transactions(sources: Sources) -> Iterator[Rows]:
+def _transactions(sources: Sources) -> Iterator[MetricRows]:
     known = sources.transactions.statistics()
     states = [((status.label,), count) for status, count in known.by_status.items()]
-    yield Rows("quorate_transactions", lambda: states)
+    yield MetricRows("quorate_transactions", lambda: states)
     yield one("quorate_transactions_timed_out_total", known.timed_out)
     yield one("quorate_transaction_markers_missing", known.markers_missing)
 
 
-def _consensus(sources: Sources) -> Iterator[Rows]:
+def _consensus(sources: Sources) -> Iterator[MetricRows]:
     engine = sources.engine.statistics()
     yield one("quorate_raft_groups", engine.groups)
     yield one("quorate_raft_groups_led", engine.leading)
@@ -291,11 +293,11 @@ def _consensus(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_engine_passes_total", engine.passes)
     pauses = sources.pauses()
     yield one("quorate_event_loop_pause_seconds", pauses.all_us)
-    yield Rows(
+    yield MetricRows(
         "quorate_event_loop_pause_max_seconds",
         lambda: [((window,), longest / 1e6) for window, longest in pauses.longest_us],
     )
-    yield Rows(
+    yield MetricRows(
         "quorate_event_loop_pause_cpu_max_seconds",
         lambda: [((window,), most / 1e6) for window, most in pauses.most_processor_us],
     )
@@ -303,7 +305,7 @@ def _consensus(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_wal_rounds_synced_in_place_total", engine.rounds_in_place)
 
 
-def _wal(sources: Sources) -> Iterator[Rows]:
+def _wal(sources: Sources) -> Iterator[MetricRows]:
     wal = sources.engine.wal.statistics()
     yield one("quorate_wal_rounds_total", wal.rounds)
     yield one("quorate_wal_written_bytes_total", wal.bytes)
@@ -317,22 +319,24 @@ def _wal(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_wal_rolls_without_spare_total", wal.rolls_without_spare)
 
 
-def _warnings(sources: Sources) -> Iterator[Rows]:
+def _warnings(sources: Sources) -> Iterator[MetricRows]:
     counts = Counter([each.cause for each in sources.warnings()])
     image = sources.metadata.image
     racks = {node: rack for node, b in image.brokers.items() if (rack := b.registration.rack)}
     if racks and sources.controller_active():
         partitions = [each for topic in image.topics.values() for each in topic.partitions]
         layouts = Counter([each.replicas for each in partitions])
-        counts[Cause.RACK] = has_majority_in_one_rack(image.voters, racks) + sum(
+        counts[HealthCause.RACK] = has_majority_in_one_rack(image.voters, racks) + sum(
             count
             for replicas, count in layouts.items()
             if has_majority_in_one_rack([each.node for each in replicas], racks)
         )
-    yield Rows("quorate_health_warnings", lambda: [((c.value,), counts[c]) for c in Cause])
+    yield MetricRows(
+        "quorate_health_warnings", lambda: [((c.value,), counts[c]) for c in HealthCause]
+    )
 
 
-def _cluster(sources: Sources) -> Iterator[Rows]:
+def _cluster(sources: Sources) -> Iterator[MetricRows]:
     image = sources.metadata.image
     unfenced, hears = len(image.unfenced()), sources.engine.reachability.hears
     live = {b.node for b in image.brokers.values() if not b.fenced or hears(b.replica)}
@@ -347,7 +351,7 @@ def _cluster(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_cluster_partitions_offline", missing)
     yield one("quorate_metadata_applied_index", sources.metadata.applied)
     log = sources.engine.groups.get(METADATA_GROUP)
-    yield Rows(
+    yield MetricRows(
         "quorate_metadata_last_index", lambda: [] if log is None else [((), log.node.last_index)]
     )
     state = sources.metadata.state
@@ -355,7 +359,7 @@ def _cluster(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_metadata_controller", -1 if state.leader is None else state.leader.node)
 
 
-def _state(sources: Sources) -> Iterator[Rows]:
+def _state(sources: Sources) -> Iterator[MetricRows]:
     facts = sources.facts()
     yield one("quorate_ready", int(readiness(facts).ready))
     yield one("quorate_disk_nearly_full", int(facts.disk_nearly_full))
@@ -364,4 +368,4 @@ def _state(sources: Sources) -> Iterator[Rows]:
     yield one("quorate_disk_free_bytes", space.free)
     yield one("quorate_disk_free_min_bytes", space.minimum)
     faults = [((each.place,), each.total) for each in sources.engine.boundary.faults()]
-    yield Rows("quorate_contained_exceptions_total", lambda: faults)
+    yield MetricRows("quorate_contained_exceptions_total", lambda: faults)

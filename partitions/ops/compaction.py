@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterator
 
 from partitions.replicas.compaction import CompactedPartition, Compactions
-from raftlog.metrics.exposition import Rows, Value, one
+from raftlog.metrics.exposition import MetricRows, Value, one
 
 PARTITIONS_MAX = 2000
 """Partitions with rows of their own."""
 REASON_MAX = 200
 
 
-def rows(compactions: Compactions, running: Container[int]) -> Iterator[Rows]:
+def rows(compactions: Compactions, running: Container[int]) -> Iterator[MetricRows]:
     """The metrics of one broker. `running` has the groups of its replicas: `compactions` knows
     deleted ones until it looks again."""
     sums = compactions.statistics
@@ -28,7 +28,7 @@ def rows(compactions: Compactions, running: Container[int]) -> Iterator[Rows]:
     yield one("kafka_log_logcleanermanager_max_dirty_percent", int(100 * dirtiest))
     uncleanable = sum([each.found.dirty_bytes for each in failed])
     yield one("kafka_log_logcleanermanager_uncleanable_bytes", uncleanable)
-    yield Rows(
+    yield MetricRows(
         "quorate_partition_uncleanable",
         lambda: [
             ((*_name(each), each.failure[:REASON_MAX]), 1) for each in failed[:PARTITIONS_MAX]
@@ -48,8 +48,8 @@ def rows(compactions: Compactions, running: Container[int]) -> Iterator[Rows]:
 
 def _of_partitions(
     name: str, partitions: list[CompactedPartition], value: Callable[[CompactedPartition], Value]
-) -> Rows:
-    return Rows(name, lambda: [(_name(each), value(each)) for each in partitions])
+) -> MetricRows:
+    return MetricRows(name, lambda: [(_name(each), value(each)) for each in partitions])
 
 
 def _name(each: CompactedPartition) -> tuple[str, str]:

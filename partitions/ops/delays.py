@@ -7,13 +7,13 @@ from collections.abc import Iterator
 from typing import Final
 
 from partitions.delays.replicas import DelayPartitions
-from raftlog.metrics.exposition import Rows, one
+from raftlog.metrics.exposition import MetricRows, one
 
 TOPICS_MAX: Final = 1000
 """Delay topics with rows of their own."""
 
 
-def rows(delay_partitions: DelayPartitions) -> Iterator[Rows | None]:
+def rows(delay_partitions: DelayPartitions) -> Iterator[MetricRows | None]:
     """None where other tasks may run."""
     waiting, overdue, kept = Counter[str](), Counter[str](), Counter[str]()
     for delay_partition in delay_partitions.led():
@@ -23,8 +23,8 @@ def rows(delay_partitions: DelayPartitions) -> Iterator[Rows | None]:
         kept[delay_partition.replica.topic] += delay_partition.kept_count()
         yield None
     topics = sorted(waiting)[:TOPICS_MAX]
-    yield Rows("quorate_delay_waiting_records", lambda: [((t,), waiting[t]) for t in topics])
-    yield Rows("quorate_delay_overdue_records", lambda: [((t,), overdue[t]) for t in topics])
-    yield Rows("quorate_delay_kept_records", lambda: [((t,), kept[t]) for t in topics])
+    yield MetricRows("quorate_delay_waiting_records", lambda: [((t,), waiting[t]) for t in topics])
+    yield MetricRows("quorate_delay_overdue_records", lambda: [((t,), overdue[t]) for t in topics])
+    yield MetricRows("quorate_delay_kept_records", lambda: [((t,), kept[t]) for t in topics])
     yield one("quorate_delay_delivered_records_total", delay_partitions.totals.delivered)
     yield one("quorate_delay_refused_records_total", delay_partitions.totals.refused)

@@ -5,34 +5,38 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from partitions.storage.readers.pool import ReadPool
-from raftlog.metrics.exposition import Rows, one
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.exposition import MetricRows, one
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
 _READS = Metric(
     "quorate_disk_reads_total",
-    Kind.COUNTER,
+    MetricKind.COUNTER,
     ("kind",),
     "Reads of partitions' files by `num.io.threads`: `asked` for, or `ahead`.",
 )
-_BYTES = Metric("quorate_disk_read_bytes_total", Kind.COUNTER, (), "Bytes of these reads.")
+_BYTES = Metric("quorate_disk_read_bytes_total", MetricKind.COUNTER, (), "Bytes of these reads.")
 _FAILURES = Metric(
     "quorate_disk_read_failures_total",
-    Kind.COUNTER,
+    MetricKind.COUNTER,
     (),
     "Waits for a read that took longer than `log.read.timeout.ms`, or lacked a descriptor or "
     "memory. They are repeated.",
 )
-_QUEUED = Metric("quorate_disk_reads_queued", Kind.GAUGE, (), "Reads that have not begun yet.")
+_QUEUED = Metric(
+    "quorate_disk_reads_queued", MetricKind.GAUGE, (), "Reads that have not begun yet."
+)
 _BUFFER = Metric(
-    "quorate_disk_read_buffer_bytes", Kind.GAUGE, (), "Used part of `log.read.buffer.bytes`."
+    "quorate_disk_read_buffer_bytes", MetricKind.GAUGE, (), "Used part of `log.read.buffer.bytes`."
 )
 DISK_READS = Section("Reads from the disk", (_READS, _BYTES, _FAILURES, _QUEUED, _BUFFER))
 
 
-def rows(pool: ReadPool) -> Iterator[Rows]:
+def rows(pool: ReadPool) -> Iterator[MetricRows]:
     """The metrics of one broker."""
     sums = pool.counters
-    yield Rows(_READS.name, lambda: [(("asked",), sums.reads), (("ahead",), sums.reads_ahead)])
+    yield MetricRows(
+        _READS.name, lambda: [(("asked",), sums.reads), (("ahead",), sums.reads_ahead)]
+    )
     yield one(_BYTES.name, sums.read_bytes)
     yield one(_FAILURES.name, sums.failures)
     yield one(_QUEUED.name, pool.queued)

@@ -5,31 +5,31 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from raftlog.engine.pacing.write_back import WriteBack
-from raftlog.metrics.exposition import Rows, one
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.exposition import MetricRows, one
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
 _UNSYNCED = Metric(
     "quorate_disk_unsynced_bytes",
-    Kind.GAUGE,
+    MetricKind.GAUGE,
     (),
     "Bytes that were written to the partitions' files since these were last synced.",
 )
 _LIMIT = Metric(
     "quorate_disk_unsynced_limit_bytes",
-    Kind.GAUGE,
+    MetricKind.GAUGE,
     (),
     "The unsynced bytes at which producers wait: a 32nd of the memory, at least 16 MiB.",
 )
 _BEHIND = Metric(
     "quorate_disk_behind_seconds_total",
-    Kind.COUNTER,
+    MetricKind.COUNTER,
     (),
     "Time in which producers or other leaders were held back, by that limit or by `wal.max.bytes`.",
 )
 DISK_WRITES = Section("Writes to the disk", (_UNSYNCED, _LIMIT, _BEHIND))
 
 
-def rows(write_back: WriteBack) -> Iterator[Rows]:
+def rows(write_back: WriteBack) -> Iterator[MetricRows]:
     """The metrics of one broker."""
     yield one(_UNSYNCED.name, write_back.unsynced_bytes)
     yield one(_LIMIT.name, write_back.limit_bytes)

@@ -7,13 +7,13 @@ from typing import NamedTuple
 
 from partitions.ops import health, http, membership, stopping
 from partitions.ops.sources import Sources
-from partitions.replicas.redundancy import Risk
+from partitions.replicas.redundancy import StopRisk
 from raftlog.metrics import exposition
 
 PATHS = ("/metrics", "/livez", "/readyz", "/cluster")
 
 
-class Answer(NamedTuple):
+class AdminResponse(NamedTuple):
     """A response. Other tasks may run between two pieces of the body."""
 
     status: int
@@ -21,14 +21,14 @@ class Answer(NamedTuple):
     body: Iterator[bytes]
 
 
-def answer(sources: Sources, request: http.Request) -> Answer:
+def answer(sources: Sources, request: http.HttpRequest) -> AdminResponse:
     """The response to a GET. Its body is made lazily, as it is sent."""
     if request.path == "/metrics":
         from partitions.ops.collector import scrape  # not every broker is scraped
 
         wanted = "application/openmetrics-text" in request.accept
         kind = exposition.OPENMETRICS if wanted else exposition.TEXT
-        return Answer(200, kind, scrape(sources, openmetrics=wanted))
+        return AdminResponse(200, kind, scrape(sources, openmetrics=wanted))
     if request.path == "/livez":
         if sources.facts().engine_stuck:
             return text_answer(503, "the engine is stuck\n")
@@ -37,28 +37,30 @@ def answer(sources: Sources, request: http.Request) -> Answer:
         found = health.readiness(sources.facts())
         status = 200 if found.ready else 503
         if http.JSON in request.accept:
-            return Answer(status, http.JSON, iter((health.as_json(found).encode(),)))
+            return AdminResponse(status, http.JSON, iter((health.as_json(found).encode(),)))
         return text_answer(status, health.as_text(found))
     if request.path == "/cluster" and sources.properties is not None:
         own = membership.of_broker(sources.properties, sources.facts().controller)
-        return Answer(200, http.JSON, iter((membership.encode(own),)))
+        return AdminResponse(200, http.JSON, iter((membership.encode(own),)))
     return text_answer(404, f"there are {', '.join(PATHS)}, {stopping.PATH}\n")
 
 
-def stop_answer(node: int, request: http.Request, risks: list[Risk]) -> Answer:
+def stop_answer(node: int, request: http.HttpRequest, risks: list[StopRisk]) -> AdminResponse:
     """The response at `stopping.PATH`, for which the host first asks the other brokers."""
     verdict = stopping.can_stop(risks, request.query)
     status = 200 if verdict else 503
     if http.JSON in request.accept:
-        return Answer(status, http.JSON, iter((stopping.as_json(node, verdict, risks).encode(),)))
+        return AdminResponse(
+            status, http.JSON, iter((stopping.as_json(node, verdict, risks).encode(),))
+        )
     return text_answer(status, stopping.as_text(verdict, risks))
 
 
-def refusal(error: http.Refused) -> Answer:
+def refusal(error: http.HttpRefused) -> AdminResponse:
     """The response to an invalid request."""
     return text_answer(error.status, f"{error.text}\n")
 
 
-def text_answer(status: int, text: str) -> Answer:
+def text_answer(status: int, text: str) -> AdminResponse:
     """A response of plain text."""
-    return Answer(status, http.PLAIN, iter((text.encode(),)))
+    return AdminResponse(status, http.PLAIN, iter((text.encode(),)))

@@ -15,7 +15,7 @@ from partitions.ops.group_metrics import GROUPS, SHARE_GROUPS
 from partitions.ops.stored_data import STORED_DATA
 from partitions.ops.tiering import TIERS
 from raftlog.metrics.metric import PARTITION as _PARTITION
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.metric import Metric, MetricKind, Section
 from raftlog.metrics.metric import alias as _alias
 from raftlog.metrics.process import PROCESS
 
@@ -29,7 +29,7 @@ KAFKA_QUOTAS = {
 THROTTLES_MAX = 100
 """Clients over their quota that have rows of their own."""
 
-_C, _G, _H = Kind.COUNTER, Kind.GAUGE, Kind.HISTOGRAM
+_C, _G, _H = MetricKind.COUNTER, MetricKind.GAUGE, MetricKind.HISTOGRAM
 
 _REQUESTS = Metric(
     "quorate_requests_total", _C, ("api",), "Requests received, including those without a response."

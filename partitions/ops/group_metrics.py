@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from partitions.coordinators.groups.share.traffic import GROUPS_MAX
-from raftlog.metrics.metric import PARTITION, Kind, Metric, Section, alias
+from raftlog.metrics.metric import PARTITION, Metric, MetricKind, Section, alias
 
 KAFKA_COUNTS = "kafka_server_group_coordinator_metrics_{}group_count"
 """Kafka's names for the numbers of groups."""
 
-_C, _G = Kind.COUNTER, Kind.GAUGE
+_C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 
 _MEMBERS = Metric(
     "quorate_group_members", _G, ("group",), "Members of the group; 0 if it only has offsets."

@@ -11,13 +11,13 @@ from itertools import chain
 from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage, Topic
-from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import ASSIGNED_KINDS
-from partitions.coordinators.runtime.coordinator import State
+from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.lag import lag, uncommitted
 from partitions.ops.group_metrics import KAFKA_COUNTS
 from partitions.ops.sources import Sources
-from raftlog.metrics.exposition import Row, Rows, one
+from raftlog.metrics.exposition import MetricRows, Row, one
 from raftlog.time_slices import slices
 
 GROUPS_MAX = 1000
@@ -74,7 +74,7 @@ def find_partitions(
     some group has not committed. Yields where others may run."""
     partitions: dict[tuple[str, int], bool] = {}
     image, work = sources.metadata.image, 0
-    for coordinator in sources.groups.by_state()[State.ACTIVE]:
+    for coordinator in sources.groups.by_state()[CoordinatorState.ACTIVE]:
         for group_id in list(coordinator.ids()):
             own = _offsets_of(image, coordinator, group_id)
             for topic_partition, offset in own.items():
@@ -95,7 +95,7 @@ def find_partitions(
 
 
 def _offsets_of(
-    image: MetadataImage, coordinator: Coordinator, group_id: str
+    image: MetadataImage, coordinator: GroupCoordinator, group_id: str
 ) -> dict[tuple[str, int], int | None]:
     """Return the partitions that count for a group's lag, with the committed offsets."""
     committed = coordinator.offsets(group_id)
@@ -123,9 +123,11 @@ def raft_group(topic: Topic | None, partition: int) -> int | None:
 def scan_groups(sources: Sources, into: GroupTotals) -> Iterator[None]:
     """Read every coordinator here; yields where other tasks may run."""
     by_state = sources.groups.by_state()
-    into.coordinators = {s.value: len(c) for s, c in by_state.items() if s is not State.CLOSED}
-    first: list[tuple[str, Coordinator]] = []
-    for coordinator in by_state[State.ACTIVE]:
+    into.coordinators = {
+        s.value: len(c) for s, c in by_state.items() if s is not CoordinatorState.CLOSED
+    }
+    first: list[tuple[str, GroupCoordinator]] = []
+    for coordinator in by_state[CoordinatorState.ACTIVE]:
         yield
         into.groups += len(coordinator)
         yield from _count_states(coordinator, into)
@@ -136,15 +138,17 @@ def scan_groups(sources: Sources, into: GroupTotals) -> Iterator[None]:
         group = coordinator.groups.get(group_id)
         into.members[group_id] = 0 if group is None else group.machine.size
         into.rebalances[group_id] = 0 if group is None else group.rebalances
-    for number, _ in enumerate(_read_offsets(sources, first, by_state[State.ACTIVE], into)):
+    for number, _ in enumerate(
+        _read_offsets(sources, first, by_state[CoordinatorState.ACTIVE], into)
+    ):
         if number % PAUSE_OFFSETS == 0:
             yield
 
 
 def _read_offsets(
     sources: Sources,
-    first: list[tuple[str, Coordinator]],
-    coordinators: list[Coordinator],
+    first: list[tuple[str, GroupCoordinator]],
+    coordinators: list[GroupCoordinator],
     into: GroupTotals,
 ) -> Iterator[None]:
     """Yields after each group and each offset. The groups with rows come first, by name."""
@@ -175,7 +179,7 @@ def _read_offsets(
         yield
 
 
-def _count_states(coordinator: Coordinator, into: GroupTotals) -> Iterator[None]:
+def _count_states(coordinator: GroupCoordinator, into: GroupTotals) -> Iterator[None]:
     for some in slices(list(coordinator.groups.values()), PAUSE_EVERY):
         for group in some:
             if group.name in into.states and not group.gone:
@@ -183,21 +187,21 @@ def _count_states(coordinator: Coordinator, into: GroupTotals) -> Iterator[None]
         yield
 
 
-def _by_name(found: tuple[str, Coordinator]) -> str:
+def _by_name(found: tuple[str, GroupCoordinator]) -> str:
     return found[0]
 
 
-def rows(seen: GroupTotals) -> Iterator[Rows]:
+def rows(seen: GroupTotals) -> Iterator[MetricRows]:
     """The section's rows."""
     states = [((state,), count) for state, count in seen.coordinators.items()]
-    yield Rows("quorate_group_coordinators", lambda: states)
+    yield MetricRows("quorate_group_coordinators", lambda: states)
     yield one("quorate_groups", seen.groups)
-    yield Rows(KAFKA_COUNTS.format(""), lambda: _by_protocol(seen))
+    yield MetricRows(KAFKA_COUNTS.format(""), lambda: _by_protocol(seen))
     for kind, counts in seen.states.items():
-        yield Rows(KAFKA_COUNTS.format(f"{kind}_"), partial(_by_state, counts))
-    yield Rows("quorate_group_members", partial(_by_group, seen.members))
-    yield Rows("quorate_group_rebalances_total", partial(_by_group, seen.rebalances))
-    yield Rows("quorate_group_lag_records", partial(_by_group, seen.lags))
+        yield MetricRows(KAFKA_COUNTS.format(f"{kind}_"), partial(_by_state, counts))
+    yield MetricRows("quorate_group_members", partial(_by_group, seen.members))
+    yield MetricRows("quorate_group_rebalances_total", partial(_by_group, seen.rebalances))
+    yield MetricRows("quorate_group_lag_records", partial(_by_group, seen.lags))
     yield _of(seen, "quorate_group_committed_offset", lambda position: position.offset)
     yield _of(seen, "quorate_group_lag", lambda position: position.lag)
 
@@ -216,11 +220,11 @@ def _by_state(counts: Counter[str]) -> list[Row]:
     return [((state,), count) for state, count in sorted(counts.items())]
 
 
-def _of(seen: GroupTotals, name: str, value: Callable[[Position], int | None]) -> Rows:
+def _of(seen: GroupTotals, name: str, value: Callable[[Position], int | None]) -> MetricRows:
     def make() -> Iterator[Row]:
         for each in seen.positions:
             found = value(each)
             if found is not None:
                 yield (each.group, each.topic, str(each.partition)), found
 
-    return Rows(name, make)
+    return MetricRows(name, make)

@@ -12,7 +12,7 @@ from functools import partial
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.watermark_calls import (
     GROUPS,
@@ -109,7 +109,7 @@ class HighWatermarks:
         groups: tuple[int, ...],
         on_answer: OnAnswer,
     ) -> None:
-        on_answer(Answer([offset(group) for group in groups]))
+        on_answer(RpcAnswer([offset(group) for group in groups]))
 
     def _start_here(self, group: int) -> int:
         replica = self._manager.replicas.get(group)

@@ -39,7 +39,7 @@ _HEADER = re.compile(rb"([!#$%&'*+\-.^_`|~0-9A-Za-z]+):([\t -~\x80-\xff]*)")
 """No two parts of it can match the same bytes: a hostile header is refused in linear time."""
 
 
-class Request(NamedTuple):
+class HttpRequest(NamedTuple):
     """A parsed GET request."""
 
     path: str
@@ -49,7 +49,7 @@ class Request(NamedTuple):
     query: str = ""
 
 
-class Refused(Exception):
+class HttpRefused(Exception):
     """An invalid or unsupported request; `status` says why."""
 
     def __init__(self, status: int, text: str) -> None:
@@ -61,50 +61,50 @@ class Refused(Exception):
 def head_length(data: bytes | bytearray) -> int:
     """Bytes of the request's head at the start of `data`; 0 while it is incomplete.
 
-    Raises Refused when it cannot become one within the bounds.
+    Raises HttpRefused when it cannot become one within the bounds.
     """
     end = data.find(_END, 0, HEAD_BYTES_MAX)
     line_end = data.find(b"\r\n", 0, LINE_BYTES_MAX + 2)
     if line_end < 0 and len(data) >= LINE_BYTES_MAX + 2:
-        raise Refused(414, f"the request line has more than {LINE_BYTES_MAX} bytes")
+        raise HttpRefused(414, f"the request line has more than {LINE_BYTES_MAX} bytes")
     if end < 0 and len(data) >= HEAD_BYTES_MAX:
-        raise Refused(431, f"the request has more than {HEAD_BYTES_MAX} bytes before its end")
+        raise HttpRefused(431, f"the request has more than {HEAD_BYTES_MAX} bytes before its end")
     return end + len(_END) if end >= 0 else 0
 
 
-def parse(head: bytes) -> Request:
-    """A whole head, its empty line included. Raises Refused."""
+def parse(head: bytes) -> HttpRequest:
+    """A whole head, its empty line included. Raises HttpRefused."""
     line, *headers = head.removesuffix(_END).split(b"\r\n")
     match = _LINE.fullmatch(line)
     if match is None:
-        raise Refused(400, "the first line is not that of an HTTP request")
+        raise HttpRefused(400, "the first line is not that of an HTTP request")
     method, target, major, minor = match.groups()
     if major != b"1":
-        raise Refused(505, "only HTTP/1.1 is supported")
+        raise HttpRefused(505, "only HTTP/1.1 is supported")
     if method != b"GET":
-        raise Refused(405, "only GET is supported")
+        raise HttpRefused(405, "only GET is supported")
     if not target.startswith(b"/"):
-        raise Refused(400, "the target is not a path")
+        raise HttpRefused(400, "the target is not a path")
     fields = _headers(headers)
     if minor != b"0" and "host" not in fields:
-        raise Refused(400, "there is no Host header")
+        raise HttpRefused(400, "there is no Host header")
     if fields.get("content-length", "0") != "0" or "transfer-encoding" in fields:
-        raise Refused(400, "a GET must not have a body")
+        raise HttpRefused(400, "a GET must not have a body")
     path, _, query = target.decode("ascii").partition("?")
-    return Request(path, fields.get("accept", "").lower(), query)
+    return HttpRequest(path, fields.get("accept", "").lower(), query)
 
 
 def _headers(lines: list[bytes]) -> dict[str, str]:
     if len(lines) > HEADERS_MAX:
-        raise Refused(431, f"there are more than {HEADERS_MAX} headers")
+        raise HttpRefused(431, f"there are more than {HEADERS_MAX} headers")
     fields: dict[str, str] = {}
     for line in lines:
         match = _HEADER.fullmatch(line)
         if match is None:
-            raise Refused(400, "a header is malformed")
+            raise HttpRefused(400, "a header is malformed")
         name, value = match[1].decode("ascii").lower(), match[2].strip(b" \t").decode("latin-1")
         if name in fields and name in ("host", "content-length"):
-            raise Refused(400, f"there are two {name} headers")
+            raise HttpRefused(400, f"there are two {name} headers")
         fields[name] = f"{fields[name]}, {value}" if name in fields else value
     return fields
 

@@ -7,7 +7,7 @@ import msgspec
 from raftlog.disk.properties import Properties
 
 
-class Membership(msgspec.Struct, frozen=True):
+class BrokerMembership(msgspec.Struct, frozen=True):
     """A broker's response, or that of a container that waits with an empty volume."""
 
     node_id: int
@@ -21,9 +21,9 @@ class Membership(msgspec.Struct, frozen=True):
     """If one is known and connected."""
 
 
-def of_broker(properties: Properties, controller: int | None) -> Membership:
+def of_broker(properties: Properties, controller: int | None) -> BrokerMembership:
     """That of the broker with this directory."""
-    return Membership(
+    return BrokerMembership(
         properties.node_id,
         properties.directory_id.hex(),
         properties.cluster_id,
@@ -33,14 +33,14 @@ def of_broker(properties: Properties, controller: int | None) -> Membership:
     )
 
 
-def encode(membership: Membership) -> bytes:
+def encode(membership: BrokerMembership) -> bytes:
     """As a line of JSON."""
     return msgspec.json.encode(membership) + b"\n"
 
 
-def decode(body: bytes) -> Membership | None:
+def decode(body: bytes) -> BrokerMembership | None:
     """None if this is something else."""
     try:
-        return msgspec.json.decode(body, type=Membership)
+        return msgspec.json.decode(body, type=BrokerMembership)
     except (msgspec.DecodeError, RecursionError):
         return None

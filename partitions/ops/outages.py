@@ -5,16 +5,21 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 
 from metadata.cluster.image import MetadataImage
-from partitions.health_causes import Cause, HealthWarning, of_partitions
+from partitions.health_causes import HealthCause, HealthWarning, of_partitions
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from partitions.replicas.min_insync import Isr, above_majority
 from partitions.replicas.replica import PartitionReplica
 from raftlog.addresses import is_loopback, join
 
 _COORDINATORS = (
-    (CONSUMER_OFFSETS, "offsets.topic", "consumer groups", Cause.NO_GROUPS),
-    (TRANSACTION_STATE, "transaction.state.log", "transactions", Cause.NO_COORDINATOR),
-    (SHARE_GROUP_STATE, "share.coordinator.state.topic", "share groups", Cause.NO_COORDINATOR),
+    (CONSUMER_OFFSETS, "offsets.topic", "consumer groups", HealthCause.NO_GROUPS),
+    (TRANSACTION_STATE, "transaction.state.log", "transactions", HealthCause.NO_COORDINATOR),
+    (
+        SHARE_GROUP_STATE,
+        "share.coordinator.state.topic",
+        "share groups",
+        HealthCause.NO_COORDINATOR,
+    ),
 )
 
 
@@ -25,10 +30,10 @@ def of_storage(
     leaderships, so clients only notice those that nobody else can take."""
     if is_low:
         text = f"broker {node}: its disk is nearly full (log.dirs.free.bytes.min)"
-        yield HealthWarning(Cause.DISK_FULL, text)
+        yield HealthWarning(HealthCause.DISK_FULL, text)
     if (is_low or is_blocked) and (led := [each for each in replicas if each.is_leader]):
         text = f"broker {node} refuses writes because of its disk"
-        yield of_partitions(Cause.WRITES_REFUSED, text, _topic_partitions(led))
+        yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(led))
 
 
 def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[HealthWarning]:
@@ -41,7 +46,7 @@ def of_minimums(replicas: Iterable[PartitionReplica], isr: Isr) -> Iterator[Heal
                 short.append(replica)
     if short:
         text = "writes with acks=all fail below min.insync.replicas"
-        yield of_partitions(Cause.WRITES_REFUSED, text, _topic_partitions(short))
+        yield of_partitions(HealthCause.WRITES_REFUSED, text, _topic_partitions(short))
 
 
 def of_coordinators(image: MetadataImage, setting: Callable[[str], int]) -> Iterator[HealthWarning]:
@@ -66,7 +71,7 @@ def of_listeners(image: MetadataImage) -> Iterator[HealthWarning]:
     for (host, port), sharing in nodes.items():
         if len(sharing) > 1 and not is_loopback(host):
             yield HealthWarning(
-                Cause.SHARED_ADDRESS,
+                HealthCause.SHARED_ADDRESS,
                 f"brokers {', '.join(map(str, sorted(sharing)))} advertise {join(host, port)}, "
                 "where clients reach only one; correct advertised.listeners",
             )

@@ -13,10 +13,10 @@ from typing import NamedTuple
 from partitions.coordinators.groups.share.share_partition import AcknowledgeType
 from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey
 from partitions.coordinators.groups.share.traffic import GroupTraffic, ShareTraffic
-from partitions.coordinators.runtime.coordinator import State
+from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.ops.groups import raft_group
 from partitions.ops.sources import Sources
-from raftlog.metrics.exposition import Row, Rows
+from raftlog.metrics.exposition import MetricRows, Row
 
 PARTITIONS_MAX = 2000
 """Partitions of groups with rows of their own, by group; five rows each."""
@@ -48,7 +48,7 @@ class ShareGroupTotals:
 
 def find_partitions(sources: Sources, into: set[int]) -> Iterator[None]:
     """The Raft groups of the partitions with states here; yields where other tasks may run."""
-    for coordinator in sources.share_states.by_state()[State.ACTIVE]:
+    for coordinator in sources.share_states.by_state()[CoordinatorState.ACTIVE]:
         topics = sources.metadata.image.topics
         partitions = {(key.topic_id, key.partition) for key in coordinator.committed}
         found = [raft_group(topics.get(topic_id), partition) for topic_id, partition in partitions]
@@ -60,7 +60,7 @@ def scan_share_groups(sources: Sources, into: ShareGroupTotals) -> Iterator[None
     """Read all states; yields where other tasks may run."""
     first: list[tuple[ShareKey, int, int]] = []
     total = 0
-    for coordinator in sources.share_states.by_state()[State.ACTIVE]:
+    for coordinator in sources.share_states.by_state()[CoordinatorState.ACTIVE]:
         yield
         done = [
             (key, value.state.start + value.done, max(value.leader_epoch, 0))
@@ -99,19 +99,19 @@ def _scan_led(sources: Sources, into: ShareGroupTotals) -> Iterator[None]:
             into.backoffs[key.group_id, topic.name, str(key.partition)] = rests.in_backoff(now_us)
 
 
-def rows(seen: ShareGroupTotals, traffic: GroupTraffic) -> Iterator[Rows]:
+def rows(seen: ShareGroupTotals, traffic: GroupTraffic) -> Iterator[MetricRows]:
     """The section's rows."""
-    yield Rows("quorate_share_group_lag", seen.lags.items)
-    yield Rows("quorate_share_group_backoff_records", seen.backoffs.items)
+    yield MetricRows("quorate_share_group_lag", seen.lags.items)
+    yield MetricRows("quorate_share_group_backoff_records", seen.backoffs.items)
     for name, value in (
         ("quorate_share_group_locked_records", lambda window: window.locked),
         ("quorate_share_group_redelivered_records", lambda window: window.redelivered),
         ("kafka_server_sharepartitionmetrics_inflightmessagecount", lambda window: window.length),
     ):
-        yield Rows(name, partial(_of_each, seen.windows, value))
+        yield MetricRows(name, partial(_of_each, seen.windows, value))
 
     groups = traffic.groups.items()
-    yield Rows(
+    yield MetricRows(
         "quorate_share_group_acknowledgements_total",
         lambda: [((group, kind), n) for group, each in groups for kind, n in _by_type(each)],
     )
@@ -121,11 +121,11 @@ def rows(seen: ShareGroupTotals, traffic: GroupTraffic) -> Iterator[Rows]:
         ("deleted_offsets", attrgetter("deleted")),
         ("given_up", attrgetter("given_up")),
     ):
-        yield Rows(f"quorate_share_group_{name}_total", partial(_counted, traffic, counter))
+        yield MetricRows(f"quorate_share_group_{name}_total", partial(_counted, traffic, counter))
     total = ShareTraffic()
     for each in (*traffic.groups.values(), traffic.others):
         total.acknowledged.update(each.acknowledged)
-    yield Rows(
+    yield MetricRows(
         "kafka_server_sharegroupmetrics_recordacknowledgements_total",
         lambda: [((kind,), count) for kind, count in _by_type(total)],
     )

@@ -22,15 +22,15 @@ from partitions.replicas.compaction import Compactions
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.redundancy import is_in_sync
 from partitions.replicas.replica import PartitionReplica
-from partitions.replicas.traffic import Traffic
-from partitions.security.quotas import Throttle
+from partitions.replicas.traffic import ReplicaTraffic
+from partitions.security.quotas import QuotaThrottle
 from partitions.tiering.service import Tiering
 from raftlog.disk.properties import Properties
 from raftlog.engine import Engine
 from raftlog.metrics.pauses import PauseStatistics
 
 if TYPE_CHECKING:
-    from metadata.store.member import Member
+    from metadata.store.member import StoreMember
 
 PARTITIONS_MAX = 2000
 """Partitions with rows of their own, by topic and number; some fifteen rows each."""
@@ -83,7 +83,7 @@ class Sources:
     requests: RequestCounters
     clients: Callable[[], ConnectionStatistics]
     facts: Callable[[], ReadinessFacts]
-    throttles: Callable[[], Iterable[Throttle]]
+    throttles: Callable[[], Iterable[QuotaThrottle]]
     """The clients that are over their quotas."""
     high_watermarks: HighWatermarks
     failed_authentications: Callable[[], Mapping[str, int]]
@@ -92,7 +92,7 @@ class Sources:
     delay_partitions: DelayPartitions
     properties: Properties | None = None
     """Of the broker's directory."""
-    store: Callable[[], Member | None] = lambda: None
+    store: Callable[[], StoreMember | None] = lambda: None
     """Its member of the embedded store."""
     pauses: Callable[[], PauseStatistics] = PauseStatistics
     """Those of its event loop."""
@@ -131,9 +131,9 @@ class PartitionTotals:
 
     copies: list[ReplicaStatistics] = field(default_factory=list)
     """At most PARTITIONS_MAX."""
-    topics: dict[str, Traffic] = field(default_factory=dict)
+    topics: dict[str, ReplicaTraffic] = field(default_factory=dict)
     """At most TOPICS_MAX."""
-    total: Traffic = field(default_factory=Traffic)
+    total: ReplicaTraffic = field(default_factory=ReplicaTraffic)
     held: int = 0
     size: int = 0
     led: int = 0
@@ -162,7 +162,7 @@ def scan_partitions(sources: Sources, into: PartitionTotals) -> Iterator[None]:
             into.copies.append(copy)
         into.total.add(replica.traffic)
         if replica.topic in into.topics or len(into.topics) < TOPICS_MAX:
-            into.topics.setdefault(replica.topic, Traffic()).add(replica.traffic)
+            into.topics.setdefault(replica.topic, ReplicaTraffic()).add(replica.traffic)
         else:
             skipped.add(replica.topic)
     into.left_out = {"partitions": into.held - len(into.copies), "topics": len(skipped)}

@@ -7,7 +7,7 @@ import re
 from collections.abc import Container
 from typing import Final
 
-from partitions.replicas.redundancy import NODES_MAX, Cause, Risk
+from partitions.replicas.redundancy import NODES_MAX, RiskCause, StopRisk
 from partitions.stop_risks import by_reason
 
 PATH: Final = "/can-stop"
@@ -45,19 +45,19 @@ def ticket_of(query: str) -> int | None:
     return None
 
 
-def can_stop(risks: list[Risk], query: str) -> bool:
+def can_stop(risks: list[StopRisk], query: str) -> bool:
     """Is no risk left that counts?"""
     is_lenient = not {IGNORE, f"{IGNORE}=true"}.isdisjoint(query.split("&"))
-    return all(is_lenient and risk.cause is Cause.TOO_FEW_REPLICAS for risk in risks)
+    return all(is_lenient and risk.cause is RiskCause.TOO_FEW_REPLICAS for risk in risks)
 
 
-def as_text(verdict: bool, risks: list[Risk]) -> str:
+def as_text(verdict: bool, risks: list[StopRisk]) -> str:
     """The verdict, and a line for each reason."""
     lines = by_reason([(risk.topic, risk.partition, risk.reason) for risk in risks])
     return "\n".join(["can be stopped" if verdict else "cannot be stopped", *lines, ""])
 
 
-def as_json(node: int, verdict: bool, risks: list[Risk]) -> str:
+def as_json(node: int, verdict: bool, risks: list[StopRisk]) -> str:
     """The same document as that of `quorate broker can-stop`."""
     rows = [
         {

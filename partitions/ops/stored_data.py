@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from partitions.storage.tables.cache import TableCache
-from raftlog.metrics.exposition import Rows, one
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.exposition import MetricRows, one
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
-_C, _G = Kind.COUNTER, Kind.GAUGE
+_C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 
 
 class ScrubStatistics(NamedTuple):
@@ -43,7 +43,7 @@ _INDEXES = (
 STORED_DATA = Section("Scrub and indexes", (*_SCRUB, *_INDEXES))
 
 
-def rows(scrub: ScrubStatistics, tables: TableCache) -> Iterator[Rows]:
+def rows(scrub: ScrubStatistics, tables: TableCache) -> Iterator[MetricRows]:
     """The metrics of one broker."""
     scrubbed = (*scrub[:-1], scrub.finished_ms / 1000)
     indexes = tables.size_bytes, tables.hits, tables.misses, tables.rebuilt

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from raftlog.metrics.exposition import Row, Rows, one
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.exposition import MetricRows, Row, one
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
 if TYPE_CHECKING:
     from partitions.storage.remote.reader import RemoteReader
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 PARTITIONS_MAX = 2000
 """Partitions with rows of their own."""
 PAUSE_EVERY = 100
-_C, _G = Kind.COUNTER, Kind.GAUGE
+_C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 _KAFKA = "kafka_server_brokertopicmetrics_remote"
 _PARTITION = ("topic", "partition")
 
@@ -119,7 +119,9 @@ TIERS = Section(
 )
 
 
-def rows(tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]) -> Iterator[Rows | None]:
+def rows(
+    tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]
+) -> Iterator[MetricRows | None]:
     """The metrics of one broker; None where other tasks may run."""
     led = []
     for topic_id in topics:
@@ -141,11 +143,11 @@ def rows(tiering: Tiering, reader: RemoteReader, topics: Iterable[bytes]) -> Ite
         yield one(metric.name, sum([getattr(tiers, field) for _, tiers in led]))
     yield one(_OLDEST.name, max([tiers.pending_seconds for _, tiers in led], default=0))
     requests: list[Row] = [((kind,), count) for kind, count in tiering.queues.requests.items()]
-    yield Rows(_REQUESTS.name, lambda: requests)
+    yield MetricRows(_REQUESTS.name, lambda: requests)
     shown = sorted(led, key=lambda each: each[0])[:PARTITIONS_MAX]
 
     def of_each(field: str) -> list[Row]:
         return [(labels, getattr(tiers, field)) for labels, tiers in shown]
 
     for field, metric in _EACH.items():
-        yield Rows(metric.name, partial(of_each, field))
+        yield MetricRows(metric.name, partial(of_each, field))

@@ -8,17 +8,17 @@ from functools import partial
 from heapq import nsmallest
 
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.reconciling.situation import Disk
+from metadata.cluster.reconciling.situation import DiskState
 from metadata.cluster.records import OperationKind
 from metadata.input.text import shell_word
 from partitions.coordinators.groups.share import bounds
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
-from partitions.coordinators.runtime.coordinator import State
-from partitions.health_causes import Cause, HealthWarning, two_replicas_text
+from partitions.coordinators.runtime.coordinator import CoordinatorState
+from partitions.health_causes import HealthCause, HealthWarning, two_replicas_text
 from partitions.ops.health import CertificateExpiry
 from raftlog.engine.network.certificates import EXPIRES_SOON
-from raftlog.engine.network.refusals import Refusal
+from raftlog.engine.network.refusals import PeerRefusal
 
 DELAY_TOPICS_MAX = 20
 """Warnings about delay topics that a broker tells."""
@@ -29,7 +29,7 @@ def of_idle_delays(topics: Iterable[str]) -> Iterator[HealthWarning]:
     """For the ordinary topics that producers take for delay topics."""
     for topic in topics:
         yield HealthWarning(
-            Cause.IDLE_DELAY,
+            HealthCause.IDLE_DELAY,
             f"{topic} gets records with a delay, but is not a delay topic, so they are not "
             "delivered; save them, delete the topic, and run `quorate delay create`",
             [topic],
@@ -49,14 +49,14 @@ def of_certificates(
                 listeners.setdefault((what, when), []).append(port.listener)
     for (what, when), names in listeners.items():
         text = f"broker {node}: {what} of {', '.join(names)} {when}; replace its file"
-        yield HealthWarning(Cause.CERTIFICATE, text)
+        yield HealthWarning(HealthCause.CERTIFICATE, text)
 
 
 def of_addresses(node: int, former: Mapping[int, str]) -> Iterator[HealthWarning]:
     """`former` has the addresses in the settings of `node` that brokers have left."""
     for moved, address in sorted(former.items()):
         yield HealthWarning(
-            Cause.FORMER_ADDRESS,
+            HealthCause.FORMER_ADDRESS,
             f"broker {node}: its settings have broker {moved} at the former address {address}; "
             "correct controller.quorum.voters or controller.quorum.bootstrap.servers",
         )
@@ -66,16 +66,16 @@ def of_disk(node: int, *, hangs: bool, is_behind: bool) -> Iterator[HealthWarnin
     """For a disk whose syncs do not return, or do not keep up."""
     if hangs:
         text = f"broker {node}: its disk hangs, so it stores nothing; check the volume of log.dirs"
-        yield HealthWarning(Cause.DISK, text)
+        yield HealthWarning(HealthCause.DISK, text)
     elif is_behind:
         yield HealthWarning(
-            Cause.DISK_BEHIND,
+            HealthCause.DISK_BEHIND,
             f"broker {node}: its disk does not keep up, so writers are held back; move partitions "
             "away, or use a faster volume",
         )
 
 
-def of_space(node: int, disk: Disk, percent_max: int) -> Iterator[HealthWarning]:
+def of_space(node: int, disk: DiskState, percent_max: int) -> Iterator[HealthWarning]:
     """For a disk that automatic balancing would relieve. A full one has a cause of its own."""
     if disk.available_bytes(percent_max) < 0 and not disk.is_full and disk.total > 0:
         used = 100 - 100 * disk.free // disk.total
@@ -83,7 +83,7 @@ def of_space(node: int, disk: Disk, percent_max: int) -> Iterator[HealthWarning]
         if used <= percent_max:
             limit = "log.dirs.free.bytes.min is near"
         yield HealthWarning(
-            Cause.DISK_FILLING,
+            HealthCause.DISK_FILLING,
             f"broker {node}: its disk is {used}% full ({limit}); enlarge it, add a broker, or "
             "lower the retention",
         )
@@ -103,14 +103,14 @@ def of_two_replicas(image: MetadataImage) -> Iterator[HealthWarning]:
     ]
     if topics:
         text = partial(two_replicas_text, topics)
-        yield HealthWarning(Cause.TWO_REPLICAS, text(), reworded=text)
+        yield HealthWarning(HealthCause.TWO_REPLICAS, text(), reworded=text)
 
 
 def of_delay_topics(problems: Iterable[tuple[str, str, str]]) -> Iterator[HealthWarning]:
     """For the delay topics that cannot deliver, each with its target and the reason."""
     for topic, target, problem in sorted(set(problems))[:DELAY_TOPICS_MAX]:
         text = f"the records of {topic} wait, because {problem}"
-        yield HealthWarning(Cause.DELAY_TOPIC_STUCK, text, [topic, target])
+        yield HealthWarning(HealthCause.DELAY_TOPIC_STUCK, text, [topic, target])
 
 
 def of_delay_topic_contents(
@@ -119,14 +119,14 @@ def of_delay_topic_contents(
     """For the delay topics that keep refused records, and those that lack partitions."""
     for topic in sorted(keeping)[:DELAY_TOPICS_MAX]:
         yield HealthWarning(
-            Cause.DELAY_TOPIC_KEEPS,
+            HealthCause.DELAY_TOPIC_KEEPS,
             f"{topic} keeps records that its target has refused; see them with `quorate delay list "
             f"{shell_word(topic)} --refused`, and retry or drop them",
             [topic],
         )
     for topic in sorted(narrow)[:DELAY_TOPICS_MAX]:
         yield HealthWarning(
-            Cause.DELAY_TOPIC_SPLITS_KEYS,
+            HealthCause.DELAY_TOPIC_SPLITS_KEYS,
             f"{topic} has fewer partitions than its target, so a key's delayed records reach "
             f"another partition than its others; add partitions to {topic}",
             [topic],
@@ -140,44 +140,44 @@ def of_share_groups(
     for key, reason in nsmallest(SHARE_GROUPS_MAX, bounds.reached(leader)):
         if (topic := image.topics.get(key.topic_id)) is not None:
             text = f"share group {key.group_id} gets no new records of {topic.name}-{key.partition}"
-            yield HealthWarning(Cause.SHARE_GROUP_FULL, f"{text}: {reason}", [topic.name])
-    if any(each.is_full for each in states.by_state()[State.ACTIVE]):
-        yield HealthWarning(Cause.SHARE_GROUP_FULL, f"broker {node}: {bounds.STORED_STATE}")
+            yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"{text}: {reason}", [topic.name])
+    if any(each.is_full for each in states.by_state()[CoordinatorState.ACTIVE]):
+        yield HealthWarning(HealthCause.SHARE_GROUP_FULL, f"broker {node}: {bounds.STORED_STATE}")
 
 
 def of_moves(stuck: Mapping[str, str], incomplete: Mapping[str, str]) -> Iterator[HealthWarning]:
     """For the moves that cannot end, and the partitions with fewer replicas than wanted. Both have
     sentences, with the topic that each names, if any."""
-    for cause, found in (Cause.MOVE, stuck), (Cause.TOO_FEW_REPLICAS, incomplete):
+    for cause, found in (HealthCause.MOVE, stuck), (HealthCause.TOO_FEW_REPLICAS, incomplete):
         for text, topic in found.items():
             yield HealthWarning(cause, text, [topic] if topic else [])
 
 
-def of_refusals(refusals: Iterable[tuple[int, Refusal]]) -> Iterator[HealthWarning]:
+def of_refusals(refusals: Iterable[tuple[int, PeerRefusal]]) -> Iterator[HealthWarning]:
     """For the processes that this broker keeps out."""
     for node, refusal in refusals:
-        if refusal is Refusal.STALE_DIRECTORY:
+        if refusal is PeerRefusal.STALE_DIRECTORY:
             yield HealthWarning(
-                Cause.STALE_DIRECTORY,
+                HealthCause.STALE_DIRECTORY,
                 f"broker {node} was started on a stale copy of its directory, which counts as a "
                 f"lost disk; format a new one, and run `quorate broker re-replicate {node:d}`",
             )
-        elif refusal is Refusal.FORK:
+        elif refusal is PeerRefusal.FORK:
             yield HealthWarning(
-                Cause.STALE_DIRECTORY,
+                HealthCause.STALE_DIRECTORY,
                 f"broker {node} was refused in the last minute, because it is in another history "
                 "of this cluster, as after a restore from snapshots; see its log, and `quorate "
                 "cluster recover --restored-as` in the manual",
             )
-        elif refusal is Refusal.ACCUSER:
+        elif refusal is PeerRefusal.ACCUSER:
             yield HealthWarning(
-                Cause.STALE_DIRECTORY,
+                HealthCause.STALE_DIRECTORY,
                 f"a duplicate or stale copy of broker {node} was refused in the last minute, "
                 "which has run with copies of other brokers; stop that process, and format nothing",
             )
         else:
             yield HealthWarning(
-                Cause.DUPLICATE_NODE,
+                HealthCause.DUPLICATE_NODE,
                 f"a second process with node.id {node} was refused in the last minute; the log "
                 f"of broker {node} says where it runs",
             )

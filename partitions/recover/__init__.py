@@ -26,23 +26,23 @@ a member. `restoring` prepares each directory of a cluster that is restored from
 from __future__ import annotations
 
 from partitions.recover.audit import LOG_NAME, keep_report
-from partitions.recover.comparing import Comparison, compare
-from partitions.recover.copies import Copy, Directory, examine, opened
+from partitions.recover.comparing import ReplicaComparison, compare
+from partitions.recover.copies import ExaminedDirectory, LocalReplica, examine, opened
 from partitions.recover.following import Following, follow, plan_follow
 from partitions.recover.forcing import Forced, force, plan, plan_salvages
 from partitions.recover.object_store import Bucket
-from partitions.recover.report import Report, decode_report, encode_report
+from partitions.recover.report import RecoveryReport, decode_report, encode_report
 from partitions.recover.salvage import Salvage
 
 __all__ = [
     "LOG_NAME",
     "Bucket",
-    "Comparison",
-    "Copy",
-    "Directory",
+    "ExaminedDirectory",
     "Following",
     "Forced",
-    "Report",
+    "LocalReplica",
+    "RecoveryReport",
+    "ReplicaComparison",
     "Salvage",
     "compare",
     "decode_report",

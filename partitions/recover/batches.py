@@ -35,14 +35,14 @@ _SECTOR_BYTES = 512
 _UNCOVERED = Struct(">qiib")
 
 
-class Batch(NamedTuple):
+class IntactBatch(NamedTuple):
     """An intact batch."""
 
     header: BatchHeader
     data: bytes
 
 
-class Damage(NamedTuple):
+class DamagedBytes(NamedTuple):
     """Bytes that are no intact batch."""
 
     path: str
@@ -52,12 +52,12 @@ class Damage(NamedTuple):
     """The first bytes, if the length in them shows that this is one batch; otherwise empty."""
 
 
-def stamped(data: bytes, offset: int, epoch: int) -> Batch:
+def stamped(data: bytes, offset: int, epoch: int) -> IntactBatch:
     """The batch with the right values in the fields that its CRC does not cover."""
     head = _UNCOVERED.pack(offset, len(data) - LENGTH_PREFIX_BYTES, epoch, MAGIC)
     if not data.startswith(head):
         data = head + data[len(head) :]
-    return Batch(parse_header(data), data)
+    return IntactBatch(parse_header(data), data)
 
 
 def read(file: File, length: int, position: int) -> bytes:
@@ -85,7 +85,7 @@ class FileScan:
         self._due = base
         self._end = end
 
-    def __iter__(self) -> Iterator[Batch | Damage]:
+    def __iter__(self) -> Iterator[IntactBatch | DamagedBytes]:
         at = 0
         while at < self._size and self._due < self._end:
             header = self._header(at)
@@ -100,7 +100,7 @@ class FileScan:
             else:
                 is_one = header is not None and header.size == size
                 head = read(self._file, min(size, KEPT_BYTES), at) if is_one else b""
-                yield Damage(self._path, at, size, head)
+                yield DamagedBytes(self._path, at, size, head)
                 if header is not None and self._is_followed(at, header):
                     self._due += header.span
             at += size
@@ -117,7 +117,7 @@ class FileScan:
         is_intact = crc32c(memoryview(data)[ATTRIBUTES_AT:]) == parse_header(data).crc
         return data if is_intact else None
 
-    def _batch(self, at: int, size: int) -> Batch | None:
+    def _batch(self, at: int, size: int) -> IntactBatch | None:
         data = self._covered(at, size)
         if data is None:
             return None

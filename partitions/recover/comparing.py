@@ -6,18 +6,18 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from metadata.quorum.groups import STORE_GROUP
-from partitions.recover.copies import Copy
-from partitions.recover.report import Report
+from partitions.recover.copies import LocalReplica
+from partitions.recover.report import RecoveryReport
 from raftlog.core.membership import voters_of
-from raftlog.core.quorum import Outcome, majority, outcome
+from raftlog.core.quorum import ElectionOutcome, majority, outcome
 from raftlog.errors import Misconfigured
 from raftlog.types import METADATA_GROUP, Configuration, ReplicaId
 
 
-class Comparison(NamedTuple):
+class ReplicaComparison(NamedTuple):
     """The comparison of one group over several directories."""
 
-    copy: Copy
+    copy: LocalReplica
     """This directory's."""
     best: tuple[int, ...]
     """Nodes with the most up-to-date replica, this one first if it is among them."""
@@ -48,13 +48,13 @@ class Comparison(NamedTuple):
         During a change of voters, this requires a majority of the old ones as well.
         """
         votes = dict.fromkeys(self.present, True)
-        return outcome(self.configuration, votes) is Outcome.WON
+        return outcome(self.configuration, votes) is ElectionOutcome.WON
 
 
 def compare(
-    mine: Report, others: Sequence[tuple[str, Report]], groups: Sequence[int]
-) -> list[Comparison]:
-    """One Comparison per group of `groups`; `others` are (file name, report).
+    mine: RecoveryReport, others: Sequence[tuple[str, RecoveryReport]], groups: Sequence[int]
+) -> list[ReplicaComparison]:
+    """One ReplicaComparison per group of `groups`; `others` are (file name, report).
 
     Raises Misconfigured for a report of this directory, of another cluster or another side of a
     recovery, or of a directory with a forced recovery.
@@ -71,10 +71,12 @@ def compare(
     return found
 
 
-def _compare(own: Copy, held: Sequence[tuple[ReplicaId, Copy]]) -> Comparison:
+def _compare(
+    own: LocalReplica, held: Sequence[tuple[ReplicaId, LocalReplica]]
+) -> ReplicaComparison:
     best = max([copy for _, copy in held], key=lambda copy: copy.rank, default=own)
     voters = voters_of(best.configuration)
-    return Comparison(
+    return ReplicaComparison(
         own,
         tuple([replica.node for replica, copy in held if copy.rank == best.rank]),
         best.rank,
@@ -83,11 +85,11 @@ def _compare(own: Copy, held: Sequence[tuple[ReplicaId, Copy]]) -> Comparison:
     )
 
 
-def _preferred(own: Copy, reports: Sequence[Report]) -> int | None:
+def _preferred(own: LocalReplica, reports: Sequence[RecoveryReport]) -> int | None:
     """Of equal replicas, every survivor chooses the same one: a voter's, on the lowest node id. The
     metadata and the store are forced together, so a tie of one is decided by the other."""
 
-    def merit(report: Report) -> tuple[bool, list[tuple[int, int]], int]:
+    def merit(report: RecoveryReport) -> tuple[bool, list[tuple[int, int]], int]:
         together = (METADATA_GROUP, STORE_GROUP) if own.topic is None else ()
         copies, me = [_intact(report, group) for group in together], report.properties.replica
         return own.votes(me), [each.rank if each else (0, 0) for each in copies], -me.node
@@ -98,11 +100,11 @@ def _preferred(own: Copy, reports: Sequence[Report]) -> int | None:
     return None if first is reports[0] else first.properties.node_id
 
 
-def _intact(report: Report, group: int) -> Copy | None:
+def _intact(report: RecoveryReport, group: int) -> LocalReplica | None:
     return next((c for c in report.copies if c.group == group and not c.offline), None)
 
 
-def _check(mine: Report, name: str, other: Report) -> None:
+def _check(mine: RecoveryReport, name: str, other: RecoveryReport) -> None:
     if other.properties.cluster_id != mine.properties.cluster_id:
         raise Misconfigured(
             f"{name} belongs to cluster {other.properties.cluster_id!r}, not to this one"

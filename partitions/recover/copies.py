@@ -1,4 +1,4 @@
-"""Inspects a stopped broker's data directory: one `Copy` per Raft group."""
+"""Inspects a stopped broker's data directory: one `LocalReplica` per Raft group."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from random import Random
 from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.machine import MetadataMachine
+from metadata.cluster.machine import MetadataStateMachine
 from metadata.quorum.groups import STATE_DIRECTORIES, directory_of, first_members
 from partitions.replicas.creation import Creation
 from partitions.replicas.reopening import PartitionReopener
@@ -15,7 +15,7 @@ from partitions.storage import FileCache, LogConfig, PartitionLog
 from partitions.storage.files import OPEN_FILES_MAX, FileLimits
 from partitions.storage.scrub import verify
 from raftlog.core import members_of
-from raftlog.core.membership import Membership, voters_of
+from raftlog.core.membership import RaftMembership, voters_of
 from raftlog.disk.forced_recovery import precedes_recovery
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import Properties, read_properties
@@ -47,7 +47,7 @@ AHEAD_OF_ITS_LOG = (
 )
 
 
-class Copy(NamedTuple):
+class LocalReplica(NamedTuple):
     """This directory's replica of one group."""
 
     group: int
@@ -100,11 +100,11 @@ class Copy(NamedTuple):
         return tuple([member for member in members_of(self.configuration) if member != me])
 
 
-class Directory(NamedTuple):
+class ExaminedDirectory(NamedTuple):
     """The result of `examine`."""
 
     properties: Properties
-    copies: tuple[Copy, ...]
+    copies: tuple[LocalReplica, ...]
     """By group."""
 
 
@@ -114,7 +114,7 @@ class Opened(NamedTuple):
     wal: Wal
     logs: dict[int, GroupLog]
     """Logs of the intact replicas."""
-    copies: dict[int, Copy]
+    copies: dict[int, LocalReplica]
     known: Mapping[int, RecoveredGroup] = {}
     """All groups, as the write-ahead log had them."""
 
@@ -131,7 +131,7 @@ class Opened(NamedTuple):
 
 def examine(
     fs: FileSystem, part_bytes: int = WAL_SEGMENT_BYTES, verified: Iterable[int] = ()
-) -> Directory:
+) -> ExaminedDirectory:
     """Inspect everything, without changing the disk. The partitions in `verified` are read whole.
 
     Raises Misconfigured for a directory that is not formatted, CorruptLog if its write-ahead log is
@@ -140,7 +140,7 @@ def examine(
     properties = read_properties(fs)
     overlay = OverlayFileSystem(fs)
     if not overlay.exists(WAL_DIRECTORY) and not overlay.exists(WAL_DIRECTORY + MARKER_SUFFIX):
-        return Directory(properties, ())
+        return ExaminedDirectory(properties, ())
     found = opened(overlay, properties, part_bytes, None, Random(0))
     for group in verified:
         try:
@@ -151,13 +151,13 @@ def examine(
                 settled=ZERO_POSITION, last=ZERO_POSITION, offline=str(error)
             )
     found.close(clean=False)
-    return Directory(properties, tuple(found.copies.values()))
+    return ExaminedDirectory(properties, tuple(found.copies.values()))
 
 
 def last_image(fs: FileSystem, part_bytes: int) -> MetadataImage:
     """The metadata after all entries that the directory has, committed or not; empty if its copy is
     damaged. The disk is not changed."""
-    wanted, machine = (METADATA_GROUP,), MetadataMachine()
+    wanted, machine = (METADATA_GROUP,), MetadataStateMachine()
     found = opened(OverlayFileSystem(fs), read_properties(fs), part_bytes, wanted, Random(0))
     try:
         if isinstance(log := found.logs.get(METADATA_GROUP), SegmentLog):
@@ -272,7 +272,7 @@ class _Copies:
             self._broken[group] = reason
             self.logs.pop(group).close()
 
-    def copy(self, group: int) -> Copy:
+    def copy(self, group: int) -> LocalReplica:
         """The result for one group."""
         creation = self._creations.get(group)
         log = self.logs.get(group)
@@ -281,11 +281,11 @@ class _Copies:
         if log is not None:
             snapshot = log.snapshot()
             settled, last = snapshot.position, log.last()
-            configuration = Membership(snapshot.configuration, log.configurations()).active
+            configuration = RaftMembership(snapshot.configuration, log.configurations()).active
         broken = self._broken.get(group, "")
         if isinstance(log, PartitionLog) and log.tier.index > last.index:
             broken = AHEAD_OF_ITS_LOG
-        return Copy(
+        return LocalReplica(
             group,
             None if creation is None else creation.topic,
             -1 if creation is None else creation.partition,

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from metadata.quorum.groups import STATE_DIRECTORIES
 from partitions.recover import audit
-from partitions.recover.copies import WAL_DIRECTORY, Copy, Directory, opened
-from partitions.recover.report import Report
+from partitions.recover.copies import WAL_DIRECTORY, ExaminedDirectory, LocalReplica, opened
+from partitions.recover.report import RecoveryReport
 from raftlog.disk.peer_rounds import forget_rounds
 from raftlog.disk.properties import Properties, replace_properties
 from raftlog.engine.network.known_timelines import forget_timelines
@@ -23,11 +23,11 @@ class Following(NamedTuple):
 
     properties: Properties
     """The properties after the change."""
-    retired: tuple[Copy, ...]
+    retired: tuple[LocalReplica, ...]
     """Replicas of groups that continue without them: they go offline."""
 
 
-def plan_follow(here: Directory, report: Report) -> Following:
+def plan_follow(here: ExaminedDirectory, report: RecoveryReport) -> Following:
     """Plan to follow the broker of `report`; raises Misconfigured if it is not possible."""
     mine, theirs = here.properties, report.properties
     if mine.cluster_id != theirs.cluster_id:
@@ -56,7 +56,7 @@ def plan_follow(here: Directory, report: Report) -> Following:
 def follow(
     fs: FileSystem,
     wanted: Following,
-    leader: Report,
+    leader: RecoveryReport,
     wall_ms: int,
     *,
     part_bytes: int,
@@ -89,7 +89,7 @@ def follow(
 
 
 def _retire(
-    fs: FileSystem, wanted: Following, leader: Report, part_bytes: int, random: Random
+    fs: FileSystem, wanted: Following, leader: RecoveryReport, part_bytes: int, random: Random
 ) -> None:
     found = opened(fs, wanted.properties, part_bytes, (), random)
     forget_timelines(found.wal, wanted.properties.replica)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from metadata.quorum.groups import STORE_GROUP
 from metadata.store.snapshots import RECOVERED
 from partitions.recover import audit
-from partitions.recover.copies import Copy, Opened, opened
+from partitions.recover.copies import LocalReplica, Opened, opened
 from partitions.recover.object_store import NO_BUCKET, Bucket
 from partitions.recover.salvage import Rebuild, Salvage, assess, remains_of, set_aside
 from partitions.recover.store import NO_COPY, recovered_state, replace_log
@@ -49,7 +49,7 @@ class Forced(NamedTuple):
 
     properties: Properties
     """The properties after the change."""
-    copies: tuple[Copy, ...]
+    copies: tuple[LocalReplica, ...]
     """The forced groups, before the change."""
     terms: tuple[int, ...]
     """Terms of their forced entries."""
@@ -58,7 +58,7 @@ class Forced(NamedTuple):
 
 
 def plan_salvages(
-    fs: FileSystem, copies: Sequence[Copy], bucket: Bucket, part_bytes: int
+    fs: FileSystem, copies: Sequence[LocalReplica], bucket: Bucket, part_bytes: int
 ) -> list[Salvage]:
     """Find what can be saved of the damaged partitions among `copies`, without changing the disk.
 
@@ -89,7 +89,7 @@ def plan_salvages(
     return salvages
 
 
-def _mark(found: Opened, damaged: Iterable[Copy]) -> None:
+def _mark(found: Opened, damaged: Iterable[LocalReplica]) -> None:
     for copy in damaged:
         found.wal.stage_offline(copy.group, HALF_RECOVERED, replace=True)
     found.write()
@@ -97,7 +97,7 @@ def _mark(found: Opened, damaged: Iterable[Copy]) -> None:
 
 def plan(
     properties: Properties,
-    copies: Sequence[Copy],
+    copies: Sequence[LocalReplica],
     survivors: Iterable[ReplicaId],
     *,
     accept_worse: bool,
@@ -138,19 +138,19 @@ def plan(
     return Forced(after, tuple(copies), terms, tuple(salvages))
 
 
-def _term(copy: Copy, before: Properties) -> int:
+def _term(copy: LocalReplica, before: Properties) -> int:
     """An interrupted run has raised the number of the recovery, but not the metadata's term."""
     lowest = lowest_term(before.recovery) if copy.group == METADATA_GROUP else 0
     return forced_term(max(copy.hard_state.term, lowest), copy.last.term)
 
 
-def _at_stake(copy: Copy) -> tuple[ReplicaId, ...]:
+def _at_stake(copy: LocalReplica) -> tuple[ReplicaId, ...]:
     """The members whose data may contradict the forced one. Learners of the store get its new
     state."""
     return (voters_of if copy.is_store else members_of)(copy.configuration)
 
 
-def _check_intact(copy: Copy, properties: Properties) -> None:
+def _check_intact(copy: LocalReplica, properties: Properties) -> None:
     if copy.offline:
         raise Misconfigured(
             f"{copy.name}: this replica is offline and must not lead: {copy.offline}"
@@ -161,7 +161,7 @@ def _check_intact(copy: Copy, properties: Properties) -> None:
         )
 
 
-def _check(copy: Copy, me: ReplicaId, *, accept_worse: bool) -> None:
+def _check(copy: LocalReplica, me: ReplicaId, *, accept_worse: bool) -> None:
     if copy.group == METADATA_GROUP and not copy.last.index:
         raise Misconfigured(f"{copy.name}: this replica is empty, there is nothing to recover")
     if not copy.votes(me) and not accept_worse:

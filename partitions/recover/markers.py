@@ -20,8 +20,8 @@ from partitions.records import (
     crc_matches,
     parse_header,
 )
-from partitions.recover.batches import Batch
-from partitions.recover.remains import Gap, Remains
+from partitions.recover.batches import IntactBatch
+from partitions.recover.remains import OffsetGap, Remains
 from partitions.storage.states.transactions import is_abort, marker_of
 
 _MARKER_BYTES = len(
@@ -42,12 +42,12 @@ class Abort(NamedTuple):
 
 
 class _Doubt(NamedTuple):
-    gaps: tuple[Gap, ...]
+    gaps: tuple[OffsetGap, ...]
     """Those in which it may have ended."""
     producer_id: int
     first_offset: int
     is_certain: bool
-    last_batch: Gap | None
+    last_batch: OffsetGap | None
     """The offsets of its last batch before them."""
 
 
@@ -61,11 +61,11 @@ class LostMarkers:
         self._doubts: dict[int, _Doubt] = {}
         self._followed: list[_Doubt] = []
         """Lost markers whose producers have written again."""
-        self._last_batches: dict[int, Gap] = {}
-        self.replaced: list[Gap] = []
+        self._last_batches: dict[int, OffsetGap] = {}
+        self.replaced: list[OffsetGap] = []
         """After `aborts`, the intact batches that have to make space for markers."""
 
-    def batch(self, batch: Batch) -> None:
+    def batch(self, batch: IntactBatch) -> None:
         """An intact batch."""
         header = batch.header
         if not header.transactional:
@@ -79,7 +79,9 @@ class LostMarkers:
             self._last_batches.pop(header.producer_id, None)
         elif not header.control:
             self._open.setdefault(header.producer_id, header.base_offset)
-            self._last_batches[header.producer_id] = Gap(header.base_offset, header.next_offset, ())
+            self._last_batches[header.producer_id] = OffsetGap(
+                header.base_offset, header.next_offset, ()
+            )
 
     def _is_its_marker(self, doubt: _Doubt, marker: EndTxnMarker | None) -> bool:
         """The gaps may also have had an abort, and all records of the transaction that this marker
@@ -89,12 +91,12 @@ class LostMarkers:
         lost = sum(gap.end - gap.base for gap in doubt.gaps)
         return is_abort(marker) or lost == 1 or all(map(self._has_sidecar, doubt.gaps))
 
-    def _has_sidecar(self, gap: Gap) -> bool:
+    def _has_sidecar(self, gap: OffsetGap) -> bool:
         segment = self._remains.segment_of(gap.base)
         is_one_file = segment == self._remains.segment_of(gap.end - 1)
         return bool(gap.damages) and is_one_file and segment not in self._remains.unsure
 
-    def gap(self, gap: Gap) -> None:
+    def gap(self, gap: OffsetGap) -> None:
         """Lost offsets."""
         owners = self._owners(gap)
         later = (base for base in self._remains.bases if base >= gap.end)
@@ -114,7 +116,7 @@ class LostMarkers:
             elif is_possible and doubt is not None:
                 self._doubts[producer] = doubt._replace(gaps=(*doubt.gaps, gap))
 
-    def _owners(self, gap: Gap) -> set[int] | None:
+    def _owners(self, gap: OffsetGap) -> set[int] | None:
         """The producers whose markers the gap had; None if its bytes do not tell."""
         if not gap.damages or not all(each.head for each in gap.damages):
             return None

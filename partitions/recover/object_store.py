@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from partitions.object_stores.seam import ObjectStoreDenied, ObjectStoreError
 from partitions.records.header import HEADER_BYTES, parse_header
-from partitions.recover.batches import Batch
-from partitions.recover.remains import Gap, Remains
+from partitions.recover.batches import IntactBatch
+from partitions.recover.remains import OffsetGap, Remains
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.segments import RemoteSegment
 from raftlog.errors import Misconfigured
@@ -30,7 +30,7 @@ class Bucket(NamedTuple):
 NO_BUCKET = Bucket()
 
 
-class Fetched(NamedTuple):
+class FetchedRange(NamedTuple):
     """The batches of the offsets `base` to `end` - 1, were taken from this object."""
 
     base: int
@@ -39,24 +39,26 @@ class Fetched(NamedTuple):
 
 
 def filled(
-    items: Iterator[Batch | Gap], remains: Remains, bucket: Bucket
-) -> Iterator[Batch | Gap | Fetched]:
+    items: Iterator[IntactBatch | OffsetGap], remains: Remains, bucket: Bucket
+) -> Iterator[IntactBatch | OffsetGap | FetchedRange]:
     """The same items, with the store's batches in place of gaps; each run of these is followed by
-    its `Fetched`. Raises Misconfigured if the store fails."""
+    its `FetchedRange`. Raises Misconfigured if the store fails."""
     for item in items:
-        if isinstance(item, Gap) and item.base < item.end:
+        if isinstance(item, OffsetGap) and item.base < item.end:
             yield from _fill(item, remains, bucket)
         else:
             yield item
 
 
-def _fill(gap: Gap, remains: Remains, bucket: Bucket) -> Iterator[Batch | Gap | Fetched]:
+def _fill(
+    gap: OffsetGap, remains: Remains, bucket: Bucket
+) -> Iterator[IntactBatch | OffsetGap | FetchedRange]:
     offset = gap.base
     for segment in remains.remote(gap.base, gap.end):
         if segment.end <= offset:
             continue
         if offset < segment.base:
-            yield Gap(offset, segment.base, ())
+            yield OffsetGap(offset, segment.base, ())
         begin = offset = max(offset, segment.base)
         try:
             for batch in _batches(segment, offset, gap.end, bucket):
@@ -72,12 +74,12 @@ def _fill(gap: Gap, remains: Remains, bucket: Bucket) -> Iterator[Batch | Gap | 
                     "--accept-missing-objects"
                 ) from error
         if begin < offset:
-            yield Fetched(begin, offset, segment.data_key)
+            yield FetchedRange(begin, offset, segment.data_key)
     if offset < gap.end:
-        yield gap if offset == gap.base else Gap(offset, gap.end, ())
+        yield gap if offset == gap.base else OffsetGap(offset, gap.end, ())
 
 
-def _batches(segment: RemoteSegment, base: int, end: int, bucket: Bucket) -> Iterator[Batch]:
+def _batches(segment: RemoteSegment, base: int, end: int, bucket: Bucket) -> Iterator[IntactBatch]:
     """The log vouches for the index, and the index for each chunk."""
     index = RemoteIndex(segment, bucket.get(segment.index_key, 0, segment.index_size))
     first, skipped = divmod(index.points.floor_offset(base - segment.base).position, CHUNK_BYTES)
@@ -94,6 +96,6 @@ def _batches(segment: RemoteSegment, base: int, end: int, bucket: Bucket) -> Ite
             if at + header.size > len(data):
                 break
             if header.base_offset >= base:
-                yield Batch(header, data[at : at + header.size])
+                yield IntactBatch(header, data[at : at + header.size])
             at += header.size
         data = data[at:]

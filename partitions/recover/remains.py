@@ -13,7 +13,14 @@ from contextlib import closing, suppress
 from typing import NamedTuple
 
 from partitions.records import parse_header
-from partitions.recover.batches import Batch, CompactedScan, Damage, FileScan, read, stamped
+from partitions.recover.batches import (
+    CompactedScan,
+    DamagedBytes,
+    FileScan,
+    IntactBatch,
+    read,
+    stamped,
+)
 from partitions.replicas.creation import Creation
 from partitions.storage import LogConfig, PartitionLog, sidecar
 from partitions.storage.compaction.index import decode_index, index_name
@@ -24,7 +31,7 @@ from partitions.storage.remote.tier import DropRemote, TierControl, Uploaded
 from partitions.storage.sidecar import Aborted, Record, Seal, Start, Term, Truncate, ZeroEntry
 from partitions.storage.snapshot_manifest import (
     MANIFEST_NAME,
-    Manifest,
+    SnapshotManifest,
     decode_manifest,
     decode_states,
 )
@@ -37,7 +44,7 @@ from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.errors import CorruptLog, Misconfigured
 from raftlog.seams import FileSystem
 from raftlog.types import Configuration, Entry, EntryKind, LogPosition, SnapshotMeta
-from raftlog.wal.kept_entries import Tail
+from raftlog.wal.kept_entries import WalTail
 from raftlog.wal.wal import RecoveredGroup
 
 _SEGMENT = re.compile(r"(\d{20})\.(log|raft|producers)")
@@ -45,12 +52,12 @@ _COMPACTED = re.compile(r"(\d{20})\.(\d+)\.log")
 _NO_END = 2**63 - 1
 
 
-class Gap(NamedTuple):
+class OffsetGap(NamedTuple):
     """The offsets `base` to `end` - 1 have no intact batch."""
 
     base: int
     end: int
-    damages: tuple[Damage, ...]
+    damages: tuple[DamagedBytes, ...]
     """Empty if the file is missing or ends before."""
 
 
@@ -58,7 +65,7 @@ class Remains:
     """Raises Misconfigured if they cannot be made a log, and OSError."""
 
     def __init__(
-        self, fs: FileSystem, path: str, creation: Creation, known: RecoveredGroup, tail: Tail
+        self, fs: FileSystem, path: str, creation: Creation, known: RecoveredGroup, tail: WalTail
     ) -> None:
         self.path = path
         self._fs = fs
@@ -151,7 +158,7 @@ class Remains:
             return decode_states(self._content(f"{segment_name(base)}.producers"), "")
         return None
 
-    def _manifest(self, creation: Creation) -> Manifest:
+    def _manifest(self, creation: Creation) -> SnapshotManifest:
         data = self._content(MANIFEST_NAME)
         with suppress(CorruptLog):
             return decode_manifest(data, "")
@@ -179,7 +186,7 @@ class Remains:
             )
         return self._guessed(first, compacted)
 
-    def _guessed(self, first: Manifest, compacted: list[re.Match[str]]) -> Manifest:
+    def _guessed(self, first: SnapshotManifest, compacted: list[re.Match[str]]) -> SnapshotManifest:
         """A manifest from the names of the files. The oldest compaction is the one in use, since a
         later one would have removed it."""
         base, start = self.bases[0], self._starts.get(self.bases[0])
@@ -198,7 +205,7 @@ class Remains:
             segments=tuple(segments),
         )
 
-    def _join(self, known: RecoveredGroup, tail: Tail, start: LogPosition) -> None:
+    def _join(self, known: RecoveredGroup, tail: WalTail, start: LogPosition) -> None:
         """Decide where the files end, and the write-ahead log goes on."""
         entries = tail.entries
         if any(entry.index == start.index and entry.term != start.term for entry in entries):
@@ -265,7 +272,7 @@ class Remains:
 
     # --- the batches
 
-    def compacted(self, segment: CompactedSegment) -> Iterator[Batch | Gap]:
+    def compacted(self, segment: CompactedSegment) -> Iterator[IntactBatch | OffsetGap]:
         """The batches of a compacted file. A gap may be wider than what was lost."""
         index, size, offset, damages = None, 0, segment.base, []
         with suppress(CorruptLog):
@@ -275,36 +282,36 @@ class Remains:
             with suppress(IsADirectoryError), closing(self._fs.open(path)) as file:
                 size = file.size()
                 for found in CompactedScan(file, path, segment.base, segment.end, index):
-                    if isinstance(found, Damage):
+                    if isinstance(found, DamagedBytes):
                         damages.append(found)
                         continue
                     if damages and offset < found.header.base_offset:
-                        yield Gap(offset, found.header.base_offset, tuple(damages))
+                        yield OffsetGap(offset, found.header.base_offset, tuple(damages))
                     offset, damages = found.header.next_offset, []
                     yield found
         if (damages or size < segment.size) and offset < segment.end:
-            yield Gap(offset, segment.end, tuple(damages))
+            yield OffsetGap(offset, segment.end, tuple(damages))
 
-    def batches(self) -> Iterator[Batch | Gap]:
+    def batches(self) -> Iterator[IntactBatch | OffsetGap]:
         """All offsets after the manifest's position, in order. Leader epochs never fall."""
         position = self.manifest.meta.position
         offset, epoch, damages = position.offset, position.term, []
         for found in self._found():
-            if isinstance(found, Damage):
+            if isinstance(found, DamagedBytes):
                 damages.append(found)
             elif (header := found.header).base_offset >= offset:
                 if header.base_offset > offset:
-                    yield Gap(offset, header.base_offset, tuple(damages))
+                    yield OffsetGap(offset, header.base_offset, tuple(damages))
                 epoch = max(epoch, min(header.leader_epoch, self._term_max))
                 offset, damages = header.next_offset, []
                 yield stamped(found.data, header.base_offset, epoch)
         end = max(self._end, self._tail[-1].end if self._tail else 0)
         if damages and self._files_end == _NO_END:
-            yield Gap(offset, max(offset + sum(map(_span, damages)), end), tuple(damages))
+            yield OffsetGap(offset, max(offset + sum(map(_span, damages)), end), tuple(damages))
         elif offset < end:
-            yield Gap(offset, end, tuple(damages))
+            yield OffsetGap(offset, end, tuple(damages))
 
-    def _found(self) -> Iterator[Batch | Damage]:
+    def _found(self) -> Iterator[IntactBatch | DamagedBytes]:
         for base, following in zip(self.bases, [*self.bases[1:], _NO_END], strict=False):
             name = f"{segment_name(base)}.log"
             end = min(following, self._sealed.get(base, _NO_END), self._files_end)
@@ -316,9 +323,9 @@ class Remains:
             if entry.kind is EntryKind.DATA and entry.index not in self._lost:
                 yield stamped(entry.payload, entry.base, entry.term)
 
-    def _with_term(self, found: Batch | Damage) -> Batch | Damage:
+    def _with_term(self, found: IntactBatch | DamagedBytes) -> IntactBatch | DamagedBytes:
         """An intact sidecar outvotes the leader epoch in a header."""
-        if isinstance(found, Damage):
+        if isinstance(found, DamagedBytes):
             return found
         offset = found.header.base_offset
         count = bisect_right(self._terms, offset, key=lambda each: each[0])
@@ -336,7 +343,7 @@ def _control(entry: Entry) -> Control:
         raise Misconfigured(str(error)) from None
 
 
-def _span(damage: Damage) -> int:
+def _span(damage: DamagedBytes) -> int:
     """The offsets of a damaged batch, if two fields of its header agree on them; otherwise 0."""
     header = parse_header(damage.head) if damage.head else None
     return header.span if header and header.span == header.records_count else 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, NamedTuple
 
 from metadata.input.files import InvalidFile, parse_json
-from partitions.recover.copies import Copy
+from partitions.recover.copies import LocalReplica
 from partitions.recover.forcing import Forced
 from raftlog.core.membership import voters_of
 from raftlog.disk.properties import Properties, decode_properties, encode_properties
@@ -15,18 +15,18 @@ from raftlog.types import Configuration, HardState, LogPosition, ReplicaId
 VERSION = 1
 
 
-class Report(NamedTuple):
+class RecoveryReport(NamedTuple):
     """The report on one directory."""
 
     properties: Properties
     """The directory's properties, after a forced recovery if there was one."""
-    copies: tuple[Copy, ...]
+    copies: tuple[LocalReplica, ...]
     """All replicas in the directory, before the forced recovery."""
     forced: tuple[int, ...] = ()
     """The forced groups."""
 
 
-def encode_report(report: Report, plan: Forced | None = None) -> dict[str, Any]:
+def encode_report(report: RecoveryReport, plan: Forced | None = None) -> dict[str, Any]:
     """Encode the report for `json`. `plan`: the forced groups, or the plan for them."""
     properties = report.properties
     terms = (
@@ -54,7 +54,7 @@ def encode_report(report: Report, plan: Forced | None = None) -> dict[str, Any]:
     }
 
 
-def _row(copy: Copy, me: ReplicaId) -> dict[str, Any]:
+def _row(copy: LocalReplica, me: ReplicaId) -> dict[str, Any]:
     return {
         "group": copy.group,
         "name": copy.name,
@@ -74,7 +74,7 @@ def _row(copy: Copy, me: ReplicaId) -> dict[str, Any]:
     }
 
 
-def decode_report(text: str, name: str) -> Report:
+def decode_report(text: str, name: str) -> RecoveryReport:
     """The inverse of `encode_report`; raises Misconfigured with the file's `name` for other
     data."""
     try:
@@ -82,7 +82,7 @@ def decode_report(text: str, name: str) -> Report:
         if document["report"] != VERSION:
             raise ValueError(f"its version is {document['report']}, not {VERSION}")
         rows = document["groups"]
-        return Report(
+        return RecoveryReport(
             decode_properties(document["properties"].encode(), name),
             tuple([_copy(row) for row in rows]),
             tuple([int(row["group"]) for row in rows if row["forced"]]),
@@ -94,7 +94,7 @@ def decode_report(text: str, name: str) -> Report:
         ) from error
 
 
-def _copy(row: dict[str, Any]) -> Copy:
+def _copy(row: dict[str, Any]) -> LocalReplica:
     voters = tuple([_replica(text) for text in row["voters"]])
     learners = tuple([_replica(text) for text in row["learners"]])
     settled = LogPosition(*_numbers(row, "settled_index", "settled_term", "settled_offset"))
@@ -104,7 +104,9 @@ def _copy(row: dict[str, Any]) -> Copy:
     state = HardState(term, None)
     configuration = Configuration(voters, (), learners)
     offline = str(row["offline"] or "")
-    return Copy(group, row["topic"], partition, state, settled, last, configuration, offline)
+    return LocalReplica(
+        group, row["topic"], partition, state, settled, last, configuration, offline
+    )
 
 
 def _numbers(row: dict[str, Any], *keys: str) -> list[int]:

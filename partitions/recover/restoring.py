@@ -21,7 +21,7 @@ from random import Random
 from typing import NamedTuple
 
 from partitions.recover import audit
-from partitions.recover.copies import Copy, Directory, opened
+from partitions.recover.copies import ExaminedDirectory, LocalReplica, opened
 from raftlog.disk.forced_recovery import (
     forced_term,
     lowest_term,
@@ -44,12 +44,12 @@ class Restoring(NamedTuple):
     name: str
     properties: Properties
     """The properties after the change."""
-    copies: tuple[Copy, ...]
+    copies: tuple[LocalReplica, ...]
     is_done: bool
     """The directory was restored under this name before, so there is nothing to change."""
 
 
-def plan_restore(here: Directory, name: str) -> Restoring:
+def plan_restore(here: ExaminedDirectory, name: str) -> Restoring:
     """Plan to prepare the directory; raises Misconfigured if it is not possible."""
     before = here.properties
     metadata = next((copy for copy in here.copies if copy.group == METADATA_GROUP), None)

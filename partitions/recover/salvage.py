@@ -20,11 +20,11 @@ from typing import Any, NamedTuple
 from partitions.records import ControlType, EndTxnMarker, build_batch, build_end_txn_marker
 from partitions.records.header import NO_TIMESTAMP
 from partitions.records.imported import SPAN_MAX
-from partitions.recover.batches import Batch, stamped
-from partitions.recover.copies import AHEAD_OF_ITS_LOG, Copy
+from partitions.recover.batches import IntactBatch, stamped
+from partitions.recover.copies import AHEAD_OF_ITS_LOG, LocalReplica
 from partitions.recover.markers import Abort, LostMarkers
-from partitions.recover.object_store import Bucket, Fetched, filled
-from partitions.recover.remains import Gap, Remains
+from partitions.recover.object_store import Bucket, FetchedRange, filled
+from partitions.recover.remains import OffsetGap, Remains
 from partitions.replicas.creation import PARTITIONS_DIRECTORY, Creation
 from partitions.storage import LogConfig, PartitionLog
 from partitions.storage.compaction.index import IndexBuilder, index_name
@@ -46,16 +46,16 @@ _CONFIG = LogConfig(segment_ms=-1)
 class Salvage(NamedTuple):
     """What becomes of one damaged replica."""
 
-    copy: Copy
+    copy: LocalReplica
     """With the positions and the voters that its remains tell."""
     originals: str
     """The directory that keeps the damaged files."""
-    lost: tuple[Gap, ...]
-    fetched: tuple[Fetched, ...]
+    lost: tuple[OffsetGap, ...]
+    fetched: tuple[FetchedRange, ...]
     aborts: tuple[Abort, ...]
     size_bytes: int
     """The disk space that it still needs."""
-    replaced: tuple[Gap, ...] = ()
+    replaced: tuple[OffsetGap, ...] = ()
     """Those of `lost` that are intact batches of aborted transactions (`markers`)."""
 
     def facts(self) -> dict[str, Any]:
@@ -83,7 +83,7 @@ class Salvage(NamedTuple):
         }
 
 
-def remains_of(fs: FileSystem, wal: Wal, copy: Copy, known: RecoveredGroup) -> Remains:
+def remains_of(fs: FileSystem, wal: Wal, copy: LocalReplica, known: RecoveredGroup) -> Remains:
     """`wal` has the group as offline. Raises Misconfigured if it must not be salvaged."""
     if is_final(copy.offline) or copy.offline == AHEAD_OF_ITS_LOG:
         raise Misconfigured(f"this replica is offline and must not lead: {copy.offline}")
@@ -110,20 +110,20 @@ def _originals(group: int, known: RecoveredGroup) -> str:
     return f"{PARTITIONS_DIRECTORY}/damaged-{name}-term{known.hard_state.term}"
 
 
-def assess(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) -> Salvage:
+def assess(remains: Remains, copy: LocalReplica, known: RecoveredGroup, bucket: Bucket) -> Salvage:
     """Read everything, and change nothing. Raises Misconfigured if it must not be salvaged."""
     start, markers = remains.manifest.meta.position, LostMarkers(remains)
     term, end = start.term, start.offset
-    non_batches: list[Gap | Fetched] = []
+    non_batches: list[OffsetGap | FetchedRange] = []
     for segment in remains.manifest.segments:
         items = filled(remains.compacted(segment), remains, bucket)
-        non_batches += [item for item in items if not isinstance(item, Batch)]
+        non_batches += [item for item in items if not isinstance(item, IntactBatch)]
     for item in filled(remains.batches(), remains, bucket):
-        if isinstance(item, Batch):
+        if isinstance(item, IntactBatch):
             markers.batch(item)
             term, end = max(term, item.header.leader_epoch), item.header.next_offset
             continue
-        if isinstance(item, Gap):
+        if isinstance(item, OffsetGap):
             markers.gap(item)
         non_batches.append(item)
         end = item.end
@@ -132,12 +132,12 @@ def assess(remains: Remains, copy: Copy, known: RecoveredGroup, bucket: Bucket) 
     last = LogPosition(remains.last_index, term, end)
     originals = _originals(copy.group, known)
     aborts = markers.aborts(end)
-    lost = [*[each for each in non_batches if isinstance(each, Gap)], *markers.replaced]
+    lost = [*[each for each in non_batches if isinstance(each, OffsetGap)], *markers.replaced]
     return Salvage(
         copy._replace(settled=start, last=last, configuration=remains.configuration),
         originals,
         tuple(sorted(lost, key=lambda gap: gap[:2])),
-        tuple([each for each in non_batches if isinstance(each, Fetched)]),
+        tuple([each for each in non_batches if isinstance(each, FetchedRange)]),
         tuple(aborts),
         0 if remains.path == originals else remains.size_bytes,
         tuple(markers.replaced),
@@ -195,21 +195,23 @@ class Rebuild:
                 self._add(item)
             self._add_controls(log.end)
             while log.end in self._markers:
-                self._add(Gap(log.end, log.end + 1, ()))
+                self._add(OffsetGap(log.end, log.end + 1, ()))
             self._append(EntryKind.CONFIG, 0, encode_configuration(alone), term)
             checkpoint = log.checkpoint()
             log.sync_job()()
         return checkpoint
 
-    def _checked(self, items: Iterator[Batch | Gap]) -> Iterator[Batch | Gap]:
+    def _checked(
+        self, items: Iterator[IntactBatch | OffsetGap]
+    ) -> Iterator[IntactBatch | OffsetGap]:
         named = {gap[:2] for gap in self._salvage.lost}
         for item in filled(items, self._remains, self._bucket):
-            if isinstance(item, Gap) and item[:2] not in named:
+            if isinstance(item, OffsetGap) and item[:2] not in named:
                 raise Misconfigured(
                     f"{self._salvage.copy.name}: offsets {item.base} to {item.end - 1} were read a "
                     "moment ago, and now cannot be. Repeat the command"
                 )
-            if not isinstance(item, Fetched):
+            if not isinstance(item, FetchedRange):
                 yield item
 
     def _write(self, name: str, parts: Iterator[bytes]) -> None:
@@ -225,7 +227,7 @@ class Rebuild:
 
         def parts() -> Iterator[bytes]:
             for item in self._checked(self._remains.compacted(segment)):
-                batch = item if isinstance(item, Batch) else _empty(item.end - 1, item.end)
+                batch = item if isinstance(item, IntactBatch) else _empty(item.end - 1, item.end)
                 offset = batch.header.base_offset
                 batch = stamped(batch.data, offset, self._epoch_of(batch))
                 index.add(batch.header)
@@ -235,7 +237,7 @@ class Rebuild:
         self._write(index_name(segment.name), iter([index.encode()]))
         return segment._replace(size=index.size, max_timestamp=index.max_timestamp)
 
-    def _epoch_of(self, batch: Batch) -> int:
+    def _epoch_of(self, batch: IntactBatch) -> int:
         """The leader epoch of a compacted batch. Without a manifest, the batches tell them."""
         offset, epochs = batch.header.base_offset, self._epochs
         own = max(0, min(batch.header.leader_epoch, self._remains.manifest.meta.position.term))
@@ -243,12 +245,12 @@ class Rebuild:
             epochs.append((own, offset))
         return epoch_at(epochs, offset)[0]
 
-    def _add(self, item: Batch | Gap) -> None:
-        if isinstance(item, Batch):
+    def _add(self, item: IntactBatch | OffsetGap) -> None:
+        if isinstance(item, IntactBatch):
             if self._log.end < item.header.base_offset:  # the object is from a compacted file
-                self._add(Gap(self._log.end, item.header.base_offset, ()))
+                self._add(OffsetGap(self._log.end, item.header.base_offset, ()))
             if item.header.base_offset in self._markers:
-                self._add(Gap(item.header.base_offset, item.header.next_offset, ()))
+                self._add(OffsetGap(item.header.base_offset, item.header.next_offset, ()))
                 return
             self._timestamp = item.header.max_timestamp
             self._add_batch(item.data, item.header.leader_epoch)
@@ -291,6 +293,6 @@ class Rebuild:
         self._log.append([Entry(last.index + 1, term, kind, last.offset, span, payload)])
 
 
-def _empty(base: int, end: int) -> Batch:
+def _empty(base: int, end: int) -> IntactBatch:
     data = build_batch([], base_timestamp=NO_TIMESTAMP, last_offset_delta=end - base - 1)
     return stamped(bytes(data), base, 0)

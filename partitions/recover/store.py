@@ -19,8 +19,8 @@ from metadata.quorum.groups import STORE_GROUP, directory_of
 from metadata.store.snapshots import successor
 from metadata.store.stale_snapshots import parts_of_log, replayed
 from metadata.store.state.machine import GROUP, StoreMachine
-from metadata.store.state.members import Listed
-from partitions.recover.copies import WAL_DIRECTORY, Copy, Directory, Opened, opened
+from metadata.store.state.members import ListedMember
+from partitions.recover.copies import WAL_DIRECTORY, ExaminedDirectory, LocalReplica, Opened, opened
 from raftlog.core.membership import encode_configuration
 from raftlog.disk.overlay import OverlayFileSystem
 from raftlog.disk.properties import Properties, read_properties
@@ -40,13 +40,13 @@ from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 INDEXES_PER_TERM: Final = 1 << 24
 """The new log begins at this multiple of its term: 2**46 above the last recovery."""
-NO_COPY: Final = Copy(
+NO_COPY: Final = LocalReplica(
     STORE_GROUP, None, -1, NO_HARD_STATE, ZERO_POSITION, ZERO_POSITION, Configuration(()), ""
 )
 """Stands for the copy of a broker that has none."""
 
 
-def copy_of_store(here: Directory) -> Copy:
+def copy_of_store(here: ExaminedDirectory) -> LocalReplica:
     """The directory's copy of a store, or NO_COPY."""
     return next((copy for copy in here.copies if copy.is_store), NO_COPY)
 
@@ -60,7 +60,7 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
         raise Misconfigured("it has no store: it was never started")
     found = opened(overlay, properties, WAL_SEGMENT_BYTES, (GROUP, STORE_GROUP), Random(0))
     try:
-        copy = copy_of_store(Directory(properties, tuple(found.copies.values())))
+        copy = copy_of_store(ExaminedDirectory(properties, tuple(found.copies.values())))
         if copy.offline:
             raise Misconfigured(f"its copy of the store is damaged: {copy.offline}")
         if copy is NO_COPY:
@@ -70,7 +70,7 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
         found.close(clean=False)
 
 
-def recovered_state(found: Opened, copy: Copy, after: Properties, wall_ms: int) -> bytes:
+def recovered_state(found: Opened, copy: LocalReplica, after: Properties, wall_ms: int) -> bytes:
     """The snapshot that the store continues with. Raises Misconfigured."""
     try:
         parts: Sequence[bytes] = list(parts_of_log(_log(found, copy))) if copy.last.index else []
@@ -81,7 +81,7 @@ def recovered_state(found: Opened, copy: Copy, after: Properties, wall_ms: int) 
     if copy.group == STORE_GROUP:
         new.level = saved.level  # other brokers may run an earlier release
     else:
-        me = Listed(*after.replica, after.voters[0].address)
+        me = ListedMember(*after.replica, after.voters[0].address)
         new.members.restore([max(saved.members.last, me.node), [me]])
     return b"".join(new.snapshot())
 
@@ -109,7 +109,7 @@ def replace_log(
     found.wal.stage_reset(group, meta)
 
 
-def _log(found: Opened, copy: Copy) -> SegmentLog:
+def _log(found: Opened, copy: LocalReplica) -> SegmentLog:
     log = found.logs[copy.group]
     assert isinstance(log, SegmentLog)
     return log

@@ -1,4 +1,4 @@
-"""The rules of changes: functions of the state that return records, or raise Refusal.
+"""The rules of changes: functions of the state that return records, or raise RegistryRefusal.
 
 Their codes and, where clients look at them, their sentences are those of Confluent's registry.
 """
@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from partitions.records import Record
 from partitions.registry import names, records
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.records import NUMBER_MAX, Config, SchemaValue
-from partitions.registry.state import DEFAULT_CONFIG, Schema, State, Version
-from partitions.registry.writer import Change
+from partitions.registry.state import DEFAULT_CONFIG, RegistryState, StoredSchema, SubjectVersion
+from partitions.registry.writer import RegistryChange
 
 LATEST: Final = -1
 MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
@@ -23,41 +23,49 @@ _ALWAYS_SET: Final = (None, names.joined(names.GLOBAL))
 """They answer with what is in effect, also if they have no settings of their own."""
 
 
-def versions_of(state: State, subject: str, *, deleted: bool = False) -> list[Version]:
+def versions_of(
+    state: RegistryState, subject: str, *, deleted: bool = False
+) -> list[SubjectVersion]:
     """At least one."""
     versions = state.versions(subject, deleted=deleted)
     if not versions:
-        raise Refusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
+        raise RegistryRefusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
     return versions
 
 
-def version_of(state: State, subject: str, number: int, *, deleted: bool = False) -> Version:
+def version_of(
+    state: RegistryState, subject: str, number: int, *, deleted: bool = False
+) -> SubjectVersion:
     """The one with this number, or LATEST."""
     found = state.version(subject, number)
     if found is not None and (deleted or not found.is_deleted):
         return found
     versions = versions_of(state, subject, deleted=deleted)
     if number != LATEST:
-        raise Refusal(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
+        raise RegistryRefusal(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
     return versions[-1]
 
 
-def check_writable(state: State, subject: str | None) -> None:
+def check_writable(state: RegistryState, subject: str | None) -> None:
     """Refuse changes in a read-only mode."""
     if state.mode(subject) not in ("READWRITE", "IMPORT"):
         what = "The registry" if subject is None else f"Subject {subject}"
-        raise Refusal(Code.NOT_PERMITTED, f"{what} is in read-only mode")
+        raise RegistryRefusal(Code.NOT_PERMITTED, f"{what} is in read-only mode")
 
 
 def register(
-    state: State, subject: str, number: int, value: SchemaValue, spellings: Sequence[str] = ()
-) -> Change[SchemaValue]:
+    state: RegistryState,
+    subject: str,
+    number: int,
+    value: SchemaValue,
+    spellings: Sequence[str] = (),
+) -> RegistryChange[SchemaValue]:
     """A new version, whose schema has been checked. The result is what is stored. Its id is that
     of `value` if it is not negative, else that of an equal schema in the subject's context, else a
     new one. `spellings` are other texts that an equal schema may have."""
     if number > NUMBER_MAX or state.version(subject, number) is not None:
         text = f"Subject {subject} cannot get a version {number}: that number is in use"
-        raise Refusal(Code.NOT_PERMITTED, text)
+        raise RegistryRefusal(Code.NOT_PERMITTED, text)
     context, kind = state.context(names.context_of(subject)), value.schema_type or "AVRO"
     equal = [
         each.id
@@ -68,9 +76,9 @@ def register(
     chosen = value.id if value.id >= 0 else next(iter(equal), context.max_id + 1)
     if chosen in context.schemas and chosen not in equal:
         text = f"Overwrite new schema with id {chosen} is not permitted."
-        raise Refusal(Code.NOT_PERMITTED, text)
+        raise RegistryRefusal(Code.NOT_PERMITTED, text)
     if chosen > NUMBER_MAX:
-        raise Refusal(Code.NOT_PERMITTED, f"All ids up to {NUMBER_MAX} are used.")
+        raise RegistryRefusal(Code.NOT_PERMITTED, f"All ids up to {NUMBER_MAX} are used.")
     stored = (
         context.schemas[chosen].value if chosen in context.schemas else replace(value, id=chosen)
     )
@@ -83,63 +91,69 @@ def register(
     written = [records.schema(subject, number, replace(stored, deleted=False))]
     if context.name != names.DEFAULT and not context.is_declared:
         written.insert(0, records.context(context.name, exists=True))
-    return Change(stored, [*written, *_tombstones(replaced)])
+    return RegistryChange(stored, [*written, *_tombstones(replaced)])
 
 
-def _id(schema: Schema) -> int:
+def _id(schema: StoredSchema) -> int:
     return schema.id
 
 
-def delete_version(state: State, subject: str, number: int, permanent: bool) -> Change[int]:
+def delete_version(
+    state: RegistryState, subject: str, number: int, permanent: bool
+) -> RegistryChange[int]:
     """Soft, or hard after that. The result is the version's number."""
     is_latest_alive = number == LATEST and not permanent and bool(state.versions(subject))
     found = version_of(state, subject, number, deleted=not is_latest_alive)
     name = f"Subject '{subject}' Version {found.number}"
     if found.is_deleted and not permanent:
         text = f"{name} was soft deleted. Set permanent=true to delete permanently"
-        raise Refusal(Code.VERSION_SOFT_DELETED, text)
+        raise RegistryRefusal(Code.VERSION_SOFT_DELETED, text)
     check_writable(state, subject)
     _check_unreferenced(state, [found], permanent)
     if not permanent:
         value = replace(found.schema.value, deleted=True)
-        return Change(found.number, [records.schema(subject, found.number, value)], deletes=True)
+        return RegistryChange(
+            found.number, [records.schema(subject, found.number, value)], deletes=True
+        )
     if not found.is_deleted:
         text = f"{name} was not deleted first before being permanently deleted"
-        raise Refusal(Code.VERSION_NOT_SOFT_DELETED, text)
+        raise RegistryRefusal(Code.VERSION_NOT_SOFT_DELETED, text)
     settings = _without_settings(state, subject) if len(state.subjects[subject]) == 1 else []
-    return Change(found.number, [*_tombstones([found]), *settings], deletes=True)
+    return RegistryChange(found.number, [*_tombstones([found]), *settings], deletes=True)
 
 
-def delete_subject(state: State, subject: str, permanent: bool) -> Change[list[int]]:
+def delete_subject(
+    state: RegistryState, subject: str, permanent: bool
+) -> RegistryChange[list[int]]:
     """Soft, or hard after that. The result is the numbers of the versions."""
     everything, alive = versions_of(state, subject, deleted=True), state.versions(subject)
     if not alive and not permanent:
         text = f"Subject '{subject}' was soft deleted. Set permanent=true to delete permanently"
-        raise Refusal(Code.SUBJECT_SOFT_DELETED, text)
+        raise RegistryRefusal(Code.SUBJECT_SOFT_DELETED, text)
     check_writable(state, subject)
     going = everything if permanent else alive
     _check_unreferenced(state, going, permanent)
     if alive and permanent:
         text = f"Subject '{subject}' was not deleted first before being permanently deleted"
-        raise Refusal(Code.SUBJECT_NOT_SOFT_DELETED, text)
+        raise RegistryRefusal(Code.SUBJECT_NOT_SOFT_DELETED, text)
     if permanent:
         written = [*_tombstones(going), *_without_settings(state, subject)]
     else:  # up to the very last: compaction removes the record of an earlier deletion
         written = [records.delete_subject(subject, everything[-1].number)]
-    return Change([each.number for each in going], written, deletes=True)
+    return RegistryChange([each.number for each in going], written, deletes=True)
 
 
-def delete_context(state: State, name: str) -> Change[None]:
+def delete_context(state: RegistryState, name: str) -> RegistryChange[None]:
     """Only an empty one. Its settings stay, and its ids are not given out again."""
     if state.context(name).schemas:
         text = f"The specified context '{names.joined(name) or name}' is not empty."
-        raise Refusal(Code.CONTEXT_NOT_EMPTY, text)
+        raise RegistryRefusal(Code.CONTEXT_NOT_EMPTY, text)
     check_writable(state, names.joined(name) or None)
     is_declared = state.context(name).is_declared
-    return Change(None, [records.context(name, exists=False)] if is_declared else [])
+    return RegistryChange(None, [records.context(name, exists=False)] if is_declared else [])
 
 
-def _check_unreferenced(state: State, going: list[Version], permanent: bool) -> None:
+def _check_unreferenced(state: RegistryState, going: list[SubjectVersion], permanent: bool) -> None:
     together = {(each.subject, each.number) for each in going}
     for each in going:
         for user in state.referring(each, deleted=permanent):
@@ -149,19 +163,19 @@ def _check_unreferenced(state: State, going: list[Version], permanent: bool) -> 
                     f"{{subject={each.subject},version={each.number}}}, "
                     f"such as in the schema with id {user.schema.id}."
                 )
-                raise Refusal(Code.REFERENCE_EXISTS, text)
+                raise RegistryRefusal(Code.REFERENCE_EXISTS, text)
 
 
-def _tombstones(versions: Iterable[Version]) -> list[Record]:
+def _tombstones(versions: Iterable[SubjectVersion]) -> list[Record]:
     return [records.schema(each.subject, each.number, None) for each in versions]
 
 
-def _without_settings(state: State, subject: str) -> list[Record]:
+def _without_settings(state: RegistryState, subject: str) -> list[Record]:
     config = [records.config(subject, None)] if subject in state.configs else []
     return config + ([records.mode(subject, None)] if subject in state.modes else [])
 
 
-def own_config(state: State, subject: str | None) -> Config | None:
+def own_config(state: RegistryState, subject: str | None) -> Config | None:
     """The settings of this very subject, with a level even if it has none of its own."""
     if subject not in _ALWAYS_SET and subject not in state.configs:
         return None
@@ -169,45 +183,57 @@ def own_config(state: State, subject: str | None) -> Config | None:
     return level | state.configs.get(subject, {})
 
 
-def own_mode(state: State, subject: str | None) -> str | None:
+def own_mode(state: RegistryState, subject: str | None) -> str | None:
     """The mode of this very subject."""
     return state.modes.get(subject, state.mode(subject) if subject in _ALWAYS_SET else None)
 
 
-def update_config(state: State, subject: str | None, given: Config) -> Change[Config]:
+def update_config(
+    state: RegistryState, subject: str | None, given: Config
+) -> RegistryChange[Config]:
     """Change some settings; None removes one. The result is all that are set."""
     check_writable(state, subject)
     merged = state.configs.get(subject, {}) | given
     settings = {key: value for key, value in merged.items() if value is not None}
-    return Change(settings, [records.config(subject, settings)])
+    return RegistryChange(settings, [records.config(subject, settings)])
 
 
-def delete_config(state: State, subject: str | None) -> Change[Config]:
+def delete_config(state: RegistryState, subject: str | None) -> RegistryChange[Config]:
     """The result is the settings before."""
     before = own_config(state, subject)
     if before is None:
-        raise Refusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
+        raise RegistryRefusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
     check_writable(state, subject)
-    return Change(before, [records.config(subject, None)])
+    return RegistryChange(before, [records.config(subject, None)])
 
 
-def set_mode(state: State, subject: str | None, mode: str | None, force: bool) -> Change[None]:
+def set_mode(
+    state: RegistryState, subject: str | None, mode: str | None, force: bool
+) -> RegistryChange[None]:
     """None removes it. Without `force`, an import needs that there are no versions, and removes
     deleted ones."""
     going = []
     if mode == "IMPORT" and state.mode(subject) != mode and not force:
         for name in (each for each in state.subjects if names.covers(subject, each)):
             if state.versions(name):
-                raise Refusal(Code.NOT_PERMITTED, "Cannot import since found existing subjects")
+                raise RegistryRefusal(
+                    Code.NOT_PERMITTED, "Cannot import since found existing subjects"
+                )
             going += state.versions(name, deleted=True)
         _check_unreferenced(state, going, permanent=True)
-    return Change(None, [*_tombstones(going), records.mode(subject, mode)], deletes=bool(going))
+    return RegistryChange(
+        None, [*_tombstones(going), records.mode(subject, mode)], deletes=bool(going)
+    )
 
 
-def delete_mode(state: State, subject: str | None, recursive: bool = False) -> Change[str | None]:
+def delete_mode(
+    state: RegistryState, subject: str | None, recursive: bool = False
+) -> RegistryChange[str | None]:
     """The result is the mode before. `recursive`: also the modes of a context's subjects."""
     before = own_mode(state, subject)
     if before is None and not recursive:
-        raise Refusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
+        raise RegistryRefusal(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
     inner = [each for each in state.modes if recursive and each and names.covers(subject, each)]
-    return Change(before, [records.mode(each, None) for each in dict.fromkeys([subject, *inner])])
+    return RegistryChange(
+        before, [records.mode(each, None) for each in dict.fromkeys([subject, *inner])]
+    )

@@ -17,14 +17,14 @@ from msgspec.structs import replace
 
 from partitions.registry import foreign, formats, names
 from partitions.registry.changes import LATEST
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.formats.limits import (
     REFERENCES_MAX,
     SCHEMA_BYTES_MAX,
     WORK_SECONDS_MAX,
 )
-from partitions.registry.records import Config, Metadata, Reference, SchemaValue
-from partitions.registry.state import Schema, State, Version
+from partitions.registry.records import Config, Metadata, SchemaReference, SchemaValue
+from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
 
 VERSION_PROPERTY: Final = "confluent:version"
 SIMILAR_MAX: Final = 200
@@ -32,13 +32,13 @@ SIMILAR_MAX: Final = 200
 _STRING_OR_EXPONENT: Final = re.compile(r'("(?:[^"\\]|\\.)*+")|e-0')
 
 
-class Draft(NamedTuple):
+class SchemaDraft(NamedTuple):
     """A schema as a client sends it."""
 
     text: str
     """If it is empty, the schema is that of the latest version."""
     type: str = "AVRO"
-    references: tuple[Reference, ...] = ()
+    references: tuple[SchemaReference, ...] = ()
     metadata: Metadata | None = None
     id: int = -1
     """For an import."""
@@ -55,18 +55,18 @@ class Draft(NamedTuple):
 class Basis(NamedTuple):
     """All that a verdict on a draft depends on. If it is equal later, the verdict still holds."""
 
-    versions: list[Version]
+    versions: list[SubjectVersion]
     """The subject's, also the soft-deleted ones."""
     next_version: int
     config: Config
     mode: str
-    referenced: list[tuple[Reference, Version]]
+    referenced: list[tuple[SchemaReference, SubjectVersion]]
     """What the draft imports."""
     context: str
 
     @classmethod
-    def of(cls, state: State, subject: str, draft: Draft) -> Basis:
-        """Raises Refusal if a reference does not exist."""
+    def of(cls, state: RegistryState, subject: str, draft: SchemaDraft) -> Basis:
+        """Raises RegistryRefusal if a reference does not exist."""
         context = names.context_of(subject)
         return cls(
             state.versions(subject, deleted=True),
@@ -78,20 +78,20 @@ class Basis(NamedTuple):
         )
 
     @property
-    def alive(self) -> list[Version]:
+    def alive(self) -> list[SubjectVersion]:
         """The versions that are not deleted."""
         return [each for each in self.versions if not each.is_deleted]
 
     @property
-    def references(self) -> list[Reference]:
+    def references(self) -> list[SchemaReference]:
         """Those of the draft, with a number in place of LATEST."""
         return [replace(given, version=each.number) for given, each in self.referenced]
 
 
-class Candidate(NamedTuple):
+class ParsedDraft(NamedTuple):
     """A draft that has been parsed."""
 
-    parsed: formats.Schema
+    parsed: formats.ParsedSchema
     value: SchemaValue
     """As it would be stored, apart from its id and what it inherits."""
     is_normalized: bool
@@ -99,7 +99,7 @@ class Candidate(NamedTuple):
     """The texts under which releases and registries store this schema, the closest first."""
 
 
-def _target(state: State, context: str, reference: Reference) -> Version:
+def _target(state: RegistryState, context: str, reference: SchemaReference) -> SubjectVersion:
     subject = names.within(context, reference.subject)
     found = state.version(subject, reference.version)
     if reference.version == LATEST and (alive := state.versions(subject)):
@@ -109,16 +109,16 @@ def _target(state: State, context: str, reference: Reference) -> Version:
     return found
 
 
-def no_reference(subject: str, number: int) -> Refusal:
+def no_reference(subject: str, number: int) -> RegistryRefusal:
     """The error for a reference to a version that does not exist."""
     text = f'No schema reference found for subject "{subject}" and version {number}'
-    return Refusal(Code.INVALID_SCHEMA, f"Invalid schema: {text}")
+    return RegistryRefusal(Code.INVALID_SCHEMA, f"Invalid schema: {text}")
 
 
-def too_many_references() -> Refusal:
+def too_many_references() -> RegistryRefusal:
     """The error for a schema beyond that limit."""
     text = f"Invalid schema: it has more than {REFERENCES_MAX} references, with the indirect ones"
-    return Refusal(Code.INVALID_SCHEMA, text)
+    return RegistryRefusal(Code.INVALID_SCHEMA, text)
 
 
 @contextmanager
@@ -126,15 +126,17 @@ def _refusing(what: str = "Invalid schema") -> Iterator[None]:
     try:
         yield
     except formats.InvalidSchema as error:
-        raise Refusal(Code.INVALID_SCHEMA, f"{what}: {error}") from error
+        raise RegistryRefusal(Code.INVALID_SCHEMA, f"{what}: {error}") from error
 
 
-def _imports(state: State, context: str, references: Sequence[Reference]) -> dict[str, str]:
+def _imports(
+    state: RegistryState, context: str, references: Sequence[SchemaReference]
+) -> dict[str, str]:
     """The texts of all direct and indirect references by name, each after those that it needs."""
     texts: dict[str, str] = {}
     seen: set[str] = set()
 
-    def visit(implied: str, some: Sequence[Reference]) -> None:
+    def visit(implied: str, some: Sequence[SchemaReference]) -> None:
         for each in some:
             if each.name not in seen:
                 seen.add(each.name)
@@ -150,24 +152,24 @@ def _imports(state: State, context: str, references: Sequence[Reference]) -> dic
     return texts
 
 
-def parse_stored(state: State, schema: Schema) -> formats.Schema:
+def parse_stored(state: RegistryState, schema: StoredSchema) -> formats.ParsedSchema:
     """A registered schema, with all that it refers to."""
     imports = _imports(state, schema.context, schema.value.references or ())
     with _refusing(f"The registered schema with id {schema.id} cannot be parsed"):
         return formats.parse(schema.type, schema.value.schema, imports, stored=True)
 
 
-def formatted(state: State, schema: Schema, name: str) -> str:
+def formatted(state: RegistryState, schema: StoredSchema, name: str) -> str:
     """A registered schema in another format, such as `serialized`."""
     with _refusing():
         return parse_stored(state, schema).formatted(name)
 
 
-def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidate:
+def parse(state: RegistryState, basis: Basis, draft: SchemaDraft, *, is_new: bool) -> ParsedDraft:
     """`is_new`: it also has to pass the checks that registered schemas are spared."""
     if len(draft.text.encode()) > SCHEMA_BYTES_MAX:
         text = f"The schema is too large: the limit is {SCHEMA_BYTES_MAX} bytes."
-        raise Refusal(Code.SCHEMA_TOO_LARGE, text)
+        raise RegistryRefusal(Code.SCHEMA_TOO_LARGE, text)
     references = basis.references
     is_import = draft.id >= 0
     normalize = not is_import and (draft.normalize or basis.config.get("normalize") is True)
@@ -189,7 +191,7 @@ def parse(state: State, basis: Basis, draft: Draft, *, is_new: bool) -> Candidat
         metadata=draft.metadata,
         schema=text,
     )
-    return Candidate(parsed, value, normalize, spellings)
+    return ParsedDraft(parsed, value, normalize, spellings)
 
 
 def _as_karapace_stores(text: str) -> list[str]:
@@ -207,7 +209,9 @@ def _as_karapace_stores(text: str) -> list[str]:
     return [*texts, short.replace("/", "\\/")]
 
 
-def _parsed(draft: Draft, imports: dict[str, str], *, is_strict: bool) -> formats.Schema:
+def _parsed(
+    draft: SchemaDraft, imports: dict[str, str], *, is_strict: bool
+) -> formats.ParsedSchema:
     try:
         return formats.parse(draft.type, draft.text, imports, stored=not is_strict)
     except formats.InvalidSchema as error:
@@ -218,7 +222,9 @@ def _parsed(draft: Draft, imports: dict[str, str], *, is_strict: bool) -> format
         raise formats.InvalidSchema(text) from None
 
 
-def find_text(basis: Basis, draft: Draft, among: Sequence[Version]) -> Version | None:
+def find_text(
+    basis: Basis, draft: SchemaDraft, among: Sequence[SubjectVersion]
+) -> SubjectVersion | None:
     """The latest with this very text. Another registry may have taken what we cannot parse."""
     given = SchemaValue(
         id=draft.id,
@@ -236,8 +242,11 @@ def find_text(basis: Basis, draft: Draft, among: Sequence[Version]) -> Version |
 
 
 def find(
-    state: State, new: Candidate, among: Sequence[Version], now_s: Callable[[], float]
-) -> Version | None:
+    state: RegistryState,
+    new: ParsedDraft,
+    among: Sequence[SubjectVersion],
+    now_s: Callable[[], float],
+) -> SubjectVersion | None:
     """The latest of these versions that has the same schema, in whatever spelling."""
     similar = [each for each in reversed(among) if _has_same_context(new.value, each.schema)]
     for text in (*new.parsed.former_texts(normalized=new.is_normalized), new.value.schema):
@@ -250,14 +259,16 @@ def find(
     for each in similar:
         if now_s() > deadline_s:
             text = "The subject's versions take long to parse. Another attempt goes on from here."
-            raise Refusal(Code.TIMEOUT, text)
+            raise RegistryRefusal(Code.TIMEOUT, text)
         known = _spellings(state, each.schema)
         if wanted[new.is_normalized] in known[new.is_normalized :: 3] or wanted[2] in known[2::3]:
             return each
     return None
 
 
-def other_layouts(state: State, draft: Draft, new: Candidate, known: Sequence[Schema]) -> list[str]:
+def other_layouts(
+    state: RegistryState, draft: SchemaDraft, new: ParsedDraft, known: Sequence[StoredSchema]
+) -> list[str]:
     """The text of an equal Protobuf schema that another registry has stored. Each has its own
     layout, so `spellings` cannot name it."""
     if draft.type != "PROTOBUF" or draft.id >= 0:
@@ -280,7 +291,7 @@ def other_layouts(state: State, draft: Draft, new: Candidate, known: Sequence[Sc
     return []
 
 
-def _has_same_context(value: SchemaValue, schema: Schema) -> bool:
+def _has_same_context(value: SchemaValue, schema: StoredSchema) -> bool:
     """Are type, references and metadata equal? A draft without metadata would inherit it, and
     Avro without references may have their types written out."""
     is_whole = schema.type == "AVRO" and not value.references
@@ -298,11 +309,13 @@ def _plain(metadata: Metadata | None) -> tuple[object, ...]:
     return tags, properties, set(metadata.sensitive or ())
 
 
-def _spellings(state: State, schema: Schema) -> tuple[bytes, ...]:
+def _spellings(state: RegistryState, schema: StoredSchema) -> tuple[bytes, ...]:
     """Another registry, or another release, may have spelled a schema otherwise."""
     if not schema.spellings:
         forms = []
-        with suppress(Refusal, formats.InvalidSchema):  # then it equals none that has been parsed
+        with suppress(
+            RegistryRefusal, formats.InvalidSchema
+        ):  # then it equals none that has been parsed
             forms.append(parse_stored(state, schema))
             if schema.type == "AVRO" and schema.value.references:
                 forms.append(formats.parse("AVRO", forms[0].formatted("resolved"), stored=True))
@@ -314,26 +327,26 @@ def _spellings(state: State, schema: Schema) -> tuple[bytes, ...]:
     return schema.spellings
 
 
-def _digests(schema: formats.Schema, *, is_sorted: bool) -> list[bytes]:
+def _digests(schema: formats.ParsedSchema, *, is_sorted: bool) -> list[bytes]:
     """If a text was stored with sorted keys, the order that its client has sent is unknown. Then
     the third digest is equal for all orders."""
     texts = [schema.canonical, schema.normalized, schema.sorted_text() if is_sorted else ""]
     return [hashlib.blake2b(text.encode(), digest_size=16).digest() for text in texts]
 
 
-def with_latest_schema(state: State, subject: str, draft: Draft) -> Draft:
+def with_latest_schema(state: RegistryState, subject: str, draft: SchemaDraft) -> SchemaDraft:
     """A draft without a text only changes the metadata."""
     if draft.text:
         return draft
     alive = state.versions(subject)
     if not alive or draft.id >= 0:
-        raise Refusal(Code.INVALID_SCHEMA, "Empty schema")
+        raise RegistryRefusal(Code.INVALID_SCHEMA, "Empty schema")
     latest = alive[-1].schema
     references = latest.value.references or ()
     return draft._replace(text=latest.value.schema, type=latest.type, references=references)
 
 
-def completed(basis: Basis, draft: Draft, new: Candidate) -> SchemaValue:
+def completed(basis: Basis, draft: SchemaDraft, new: ParsedDraft) -> SchemaValue:
     """The value of a new version, which inherits metadata and rules from the latest one."""
     if draft.id >= 0:
         return new.value
@@ -347,13 +360,17 @@ def completed(basis: Basis, draft: Draft, new: Candidate) -> SchemaValue:
 
 
 def incompatibilities(
-    state: State, basis: Basis, draft: Draft, new: Candidate, earlier: Sequence[Version]
+    state: RegistryState,
+    basis: Basis,
+    draft: SchemaDraft,
+    new: ParsedDraft,
+    earlier: Sequence[SubjectVersion],
 ) -> list[str]:
     """Why a schema may not follow these versions; empty if it may."""
     level = basis.config["compatibilityLevel"]
     if level not in formats.LEVELS:
         text = f"The stored compatibility level {level!r} is unknown. Set another one."
-        raise Refusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
+        raise RegistryRefusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
     if isinstance(group := basis.config.get("compatibilityGroup"), str):
         own = _property(completed(basis, draft, new), group)
         earlier = [each for each in earlier if _property(each.schema.value, group) == own]

@@ -49,7 +49,7 @@ NOT_CHANGED = "Nothing is changed"
 clients look for these words."""
 
 
-class Refusal(Exception):
+class RegistryRefusal(Exception):
     """A request is not carried out. `str` gives the sentence for the client."""
 
     def __init__(self, code: Code, message: str) -> None:

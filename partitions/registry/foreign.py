@@ -2,7 +2,7 @@
 
 Registries spell the key of one version or setting in several ways: with `magic` 0 or 1, in any
 order, and in Redpanda with a `seq` that makes each key unique. Compaction compares bytes. So a
-record outlives a tombstone in another spelling, and what was deleted would come back (`Keys`).
+record outlives a tombstone in another spelling, and what was deleted would come back (`LiveKeys`).
 
 Redpanda's writers put the offset that they expect into `seq`, and a record elsewhere has lost a
 race. A move may renumber the offsets, but the winners' numbers still rise (`Races`).
@@ -18,22 +18,22 @@ import msgspec
 
 from partitions.records import Record
 from partitions.registry import records
-from partitions.registry.records import Entity, SchemaValue
+from partitions.registry.records import RegistryEntity, SchemaValue
 
 _TOKEN: Final = re.compile(
     r"""//[^\n]*|/\*[\s\S]*?(?:\*/|\Z)|("(?:[^"\\\n]|\\.)*+"?|'(?:[^'\\\n]|\\.)*+'?|[\w.]++|\S)"""
 )
 
 
-class Keys:
+class LiveKeys:
     """The keys that have a value in the log, for the entities that have one in another spelling."""
 
     def __init__(self) -> None:
-        self._live: dict[Entity, set[bytes]] = {}
-        self.unsettled: dict[Entity, None] = {}
+        self._live: dict[RegistryEntity, set[bytes]] = {}
+        self.unsettled: dict[RegistryEntity, None] = {}
         """The entities that compaction could change, because the log has a void record of them."""
 
-    def note(self, entity: Entity, key: bytes, *, has_value: bool, existed: bool) -> None:
+    def note(self, entity: RegistryEntity, key: bytes, *, has_value: bool, existed: bool) -> None:
         """A record has taken effect. `existed`: the entity did before it."""
         self.unsettled.pop(entity, None)
         if entity not in self._live and key == records.key_of(entity):
@@ -48,17 +48,17 @@ class Keys:
         else:
             del self._live[entity]
 
-    def note_void(self, entity: Entity, key: bytes | None, *, existed: bool) -> None:
+    def note_void(self, entity: RegistryEntity, key: bytes | None, *, existed: bool) -> None:
         """A record has no effect, or the entity is gone without a tombstone (`key` is None)."""
         self._keys(entity, existed).update([key] if key else [])
         self.unsettled[entity] = None
 
-    def tombstones(self, entity: Entity) -> list[Record]:
+    def tombstones(self, entity: RegistryEntity) -> list[Record]:
         """In all spellings."""
         keys = self._live.get(entity, set()) | {records.key_of(entity)}
         return [Record(key=key, value=None) for key in sorted(keys)]
 
-    def _keys(self, entity: Entity, existed: bool) -> set[bytes]:
+    def _keys(self, entity: RegistryEntity, existed: bool) -> set[bytes]:
         return self._live.setdefault(entity, {records.key_of(entity)} if existed else set())
 
 
@@ -69,7 +69,7 @@ class Races:
         self._highest = -1
         self._winners: dict[int, int] = {}
         """By `seq`, the hash of the record."""
-        self.lost_versions: dict[Entity, tuple[SchemaValue, Record]] = {}
+        self.lost_versions: dict[RegistryEntity, tuple[SchemaValue, Record]] = {}
         """The versions whose last record is a loser."""
         self.lost_deletions: set[bytes] = set()
         """The keys of soft deletions of subjects that have lost."""

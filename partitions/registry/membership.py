@@ -9,7 +9,7 @@ import msgspec
 
 from metadata.settings.schemas import RECORD_NAME, TOPIC_NAME
 from partitions.registry import names
-from partitions.registry.state import Schema, State
+from partitions.registry.state import RegistryState, StoredSchema
 
 _PACKAGE: Final = re.compile(r"(?:^|[;}])[ \t]*+package\s++([\w.]++)\s*+;", re.MULTILINE)
 
@@ -21,7 +21,9 @@ class _Head(msgspec.Struct):
     title: str | None = None
 
 
-def belongs(state: State, topic: str, field: str, strategy: str, wanted: int | bytes) -> bool:
+def belongs(
+    state: RegistryState, topic: str, field: str, strategy: str, wanted: int | bytes
+) -> bool:
     """`wanted` is an id or a guid, and `field` is `key` or `value`. A soft-deleted version counts,
     since consumers can still decode with it. Only an alias leads out of the default context."""
     own = state.aliased(f"{topic}-{field}") if strategy == TOPIC_NAME else ""
@@ -41,7 +43,7 @@ def belongs(state: State, topic: str, field: str, strategy: str, wanted: int | b
     )
 
 
-def _has_name(schema: Schema, candidates: set[str]) -> bool:
+def _has_name(schema: StoredSchema, candidates: set[str]) -> bool:
     """Is one of these the full name of its record, its title, or one of its messages?"""
     text = schema.value.schema
     if schema.type != "PROTOBUF":

@@ -1,4 +1,4 @@
-"""Reads the committed records of `_schemas` into a `State`, and knows how recent that is.
+"""Reads the committed records of `_schemas` into a `RegistryState`, and knows how recent that is.
 
 Nothing is read in the background. Whoever needs the present state calls `catch_up`, which asks the
 partition's leader where the committed records end, and reads up to there. Callers that arrive while
@@ -12,7 +12,15 @@ from math import inf
 from typing import Any, Final
 
 from partitions import wire
-from partitions.client import Client, ClientError, Leader, TopicPartition, offsets, records, results
+from partitions.client import (
+    Client,
+    ClientError,
+    LeaderDestination,
+    TopicPartition,
+    offsets,
+    records,
+    results,
+)
 from partitions.errors import ErrorCode
 from partitions.records import (
     BatchHeader,
@@ -20,8 +28,8 @@ from partitions.records import (
     parse_end_txn_marker,
     split_batches,
 )
-from partitions.registry.codes import Code, Refusal
-from partitions.registry.state import REASONS_KEPT, State
+from partitions.registry.codes import Code, RegistryRefusal
+from partitions.registry.state import REASONS_KEPT, RegistryState
 
 Lock = AbstractAsyncContextManager[Any]
 """It admits its waiters in order."""
@@ -37,7 +45,7 @@ _BACKOFF_S: Final = 0.05
 _FETCH_BYTES: Final = 1024 * 1024
 
 
-class Reader:
+class RegistryReader:
     """The state of one instance. A caller may be cancelled at any time."""
 
     def __init__(
@@ -50,7 +58,7 @@ class Reader:
     ) -> None:
         """`client` does not retry. `tombstones_s`: the topic's `delete.retention.ms`."""
         self.partition = TopicPartition(topic, 0)
-        self.state = State()
+        self.state = RegistryState()
         self.position = -1
         """The offset of the next record; -1 before the first fetch."""
         self.changes = 0
@@ -84,8 +92,8 @@ class Reader:
         """Have the brokers been silent for too long to wait for them?"""
         return self._now_s() > self._unanswered_s + SILENCE_S
 
-    async def current(self, patience_s: float = PATIENCE_S) -> State:
-        """The state with all that any instance has acknowledged. Raises Refusal."""
+    async def current(self, patience_s: float = PATIENCE_S) -> RegistryState:
+        """The state with all that any instance has acknowledged. Raises RegistryRefusal."""
         deadline_s = self._now_s() + patience_s
         while True:
             try:
@@ -93,12 +101,14 @@ class Reader:
             except ClientError as error:
                 if not error.retriable or self._now_s() > deadline_s:
                     text = f"The registry cannot read the topic {self.partition.topic}"
-                    raise Refusal(Code.STORE_ERROR, f"{text}: {explained(error)}") from error
+                    raise RegistryRefusal(
+                        Code.STORE_ERROR, f"{text}: {explained(error)}"
+                    ) from error
                 await self._client.network.sleep(_BACKOFF_S)
             else:
                 return self.state
 
-    async def recent(self) -> State:
+    async def recent(self) -> RegistryState:
         """The state for a read by id: it has all acknowledged deletions, unless brokers fail."""
         while not self.may_answer_by_id:
             with suppress(ClientError):
@@ -128,8 +138,8 @@ class Reader:
     async def _read(self) -> None:
         end = await self._offset(offsets.LATEST)
         if end < self.position:
-            self._client.forget(Leader(*self.partition))
-            await self._client.look_up(Leader(*self.partition))
+            self._client.forget(LeaderDestination(*self.partition))
+            await self._client.look_up(LeaderDestination(*self.partition))
         await self._check_identity()
         if end < self.position:
             text = f"it ends at offset {end}, but {self.position} records have been read"
@@ -152,7 +162,7 @@ class Reader:
 
     async def _begin_again(self) -> None:
         self.position = await self._offset(offsets.EARLIEST)
-        self._filling, self._read_s = State(self._reasons_kept), self._now_s()
+        self._filling, self._read_s = RegistryState(self._reasons_kept), self._now_s()
         self.changes += 1
 
     async def _check_identity(self) -> None:

@@ -31,7 +31,7 @@ Config = dict[str, Any]
 """Settings by their names in the record, such as `compatibilityLevel`."""
 
 
-class Reference(Struct, frozen=True):
+class SchemaReference(Struct, frozen=True):
     """What a schema imports under `name`."""
 
     name: str
@@ -47,7 +47,7 @@ class Metadata(Struct, frozen=True, omit_defaults=True):
     sensitive: list[str] | None = None
 
 
-class Entity(NamedTuple):
+class RegistryEntity(NamedTuple):
     """What a record sets and its tombstone deletes, however the key is spelled."""
 
     kind: str
@@ -66,13 +66,13 @@ class Key(Struct):
     seq: int | None = None
     """Only Redpanda writes it."""
 
-    def entity(self) -> Entity | None:
+    def entity(self) -> RegistryEntity | None:
         """None for records that are events, such as the soft deletion of a subject."""
         if self.keytype == "SCHEMA":
-            return Entity("SCHEMA", self.subject, self.version)
+            return RegistryEntity("SCHEMA", self.subject, self.version)
         if self.keytype in ("CONFIG", "MODE"):
-            return Entity(self.keytype, self.subject or None)
-        return Entity("CONTEXT", self.context) if self.keytype == "CONTEXT" else None
+            return RegistryEntity(self.keytype, self.subject or None)
+        return RegistryEntity("CONTEXT", self.context) if self.keytype == "CONTEXT" else None
 
 
 decode_key: Final = msgspec.json.Decoder(Key).decode
@@ -87,7 +87,7 @@ class SchemaValue(Struct, omit_defaults=True, kw_only=True, rename="camel"):
     md5: str | None = None
     schema_type: str | None = None
     """None is Avro."""
-    references: tuple[Reference, ...] | None = None
+    references: tuple[SchemaReference, ...] | None = None
     metadata: Metadata | None = None
     rule_set: dict[str, Any] | None = None
     schema: str
@@ -160,7 +160,7 @@ class IdMarker(Struct, rename="camel"):
     max_id: Id
 
 
-def key_of(entity: Entity) -> bytes:
+def key_of(entity: RegistryEntity) -> bytes:
     """In our spelling."""
     kind, subject, version = entity
     if kind == "SCHEMA":
@@ -172,7 +172,7 @@ def key_of(entity: Entity) -> bytes:
     return msgspec.json.encode(key)
 
 
-def tombstone(entity: Entity) -> Record:
+def tombstone(entity: RegistryEntity) -> Record:
     """In our spelling."""
     return _record(entity, None)
 
@@ -181,13 +181,13 @@ def schema(subject: str, version: int, value: SchemaValue | None) -> Record:
     """A version, or its tombstone."""
     if value is not None:
         value = msgspec.structs.replace(value, subject=subject, version=version)
-    return _record(Entity("SCHEMA", subject, version), value)
+    return _record(RegistryEntity("SCHEMA", subject, version), value)
 
 
 def context(name: str, *, exists: bool) -> Record:
     """A context, or its tombstone."""
     value = {"tenant": _TENANT, "context": name} if exists else None
-    return _record(Entity("CONTEXT", name), value)
+    return _record(RegistryEntity("CONTEXT", name), value)
 
 
 def config(subject: str | None, settings: Config | None) -> Record:
@@ -216,8 +216,8 @@ def id_marker(context_name: str, max_id: int) -> Record:
 def _of_subject(kind: str, subject: str | None, value: dict[str, Any] | None) -> Record:
     if value is not None and subject is not None:
         value = {"subject": subject, **value}
-    return _record(Entity(kind, subject), value)
+    return _record(RegistryEntity(kind, subject), value)
 
 
-def _record(entity: Entity, value: object) -> Record:
+def _record(entity: RegistryEntity, value: object) -> Record:
     return Record(key=key_of(entity), value=None if value is None else msgspec.json.encode(value))

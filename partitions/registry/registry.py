@@ -14,11 +14,11 @@ from weakref import WeakValueDictionary
 from partitions.client import NO_RETRY, Client
 from partitions.registry import changes, checks, names, writer
 from partitions.registry.changes import LATEST
-from partitions.registry.checks import Basis, Draft
-from partitions.registry.codes import NOT_CHANGED, Code, Refusal
-from partitions.registry.reader import Lock, Reader
+from partitions.registry.checks import Basis, SchemaDraft
+from partitions.registry.codes import NOT_CHANGED, Code, RegistryRefusal
+from partitions.registry.reader import Lock, RegistryReader
 from partitions.registry.records import SchemaValue
-from partitions.registry.state import Schema, State, Version
+from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
 
 T = TypeVar("T")
 
@@ -49,15 +49,15 @@ class Registered(NamedTuple):
     """The answer to a registration."""
 
     version: int
-    schema: Schema
+    schema: StoredSchema
 
 
 class _Outdated(Exception):
     """The subject has changed since the schema was checked."""
 
 
-class Registry:
-    """Its methods raise Refusal."""
+class RegistryInstance:
+    """Its methods raise RegistryRefusal."""
 
     def __init__(
         self, connect: Callable[[], Client], host: Host, topic: str, tombstones_s: float
@@ -66,8 +66,8 @@ class Registry:
         reading, writing = self._clients = connect(), connect()
         reading.retry, writing.retry = NO_RETRY, writer.RETRY
         reading.timeout_s = writing.timeout_s = TIMEOUT_S
-        self.reader = Reader(reading, topic, host.lock(), tombstones_s)
-        self.writer = writer.Writer(writing, self.reader, host.lock())
+        self.reader = RegistryReader(reading, topic, host.lock(), tombstones_s)
+        self.writer = writer.RegistryWriter(writing, self.reader, host.lock())
         self._host = host
         self._now_s = reading.network.now_s
         self._turns: WeakValueDictionary[str, Lock] = WeakValueDictionary()
@@ -79,8 +79,13 @@ class Registry:
             client.close()
 
     async def look_up(
-        self, subject: str, draft: Draft, *, deleted: bool = False, current: State | None = None
-    ) -> Version:
+        self,
+        subject: str,
+        draft: SchemaDraft,
+        *,
+        deleted: bool = False,
+        current: RegistryState | None = None,
+    ) -> SubjectVersion:
         """The version of a subject that has this schema. `current` saves reading the state."""
         state = current or await self.reader.current()
         refusals = []
@@ -89,14 +94,14 @@ class Registry:
                 among = changes.versions_of(state, name, deleted=deleted)
                 if found := await self._find(state, Basis.of(state, name, draft), draft, among):
                     return found
-                refusals.append(Refusal(Code.SCHEMA_NOT_FOUND, "Schema not found"))
-            except Refusal as error:
+                refusals.append(RegistryRefusal(Code.SCHEMA_NOT_FOUND, "Schema not found"))
+            except RegistryRefusal as error:
                 if error.code is Code.TIMEOUT:
                     raise
                 refusals.append(error)
         raise refusals[0]
 
-    async def check(self, subject: str, draft: Draft, number: int | None = None) -> list[str]:
+    async def check(self, subject: str, draft: SchemaDraft, number: int | None = None) -> list[str]:
         """Why a schema is incompatible with one version, or with those that the level names."""
         state = await self.reader.current()
         basis = Basis.of(state, subject, draft)
@@ -104,7 +109,7 @@ class Registry:
         if number is not None and number != LATEST:
             earlier = [each for each in earlier if each.number == number]
             if not earlier:
-                raise Refusal(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
+                raise RegistryRefusal(Code.VERSION_NOT_FOUND, f"Version {number} not found.")
 
         def work() -> list[str]:
             new = checks.parse(state, basis, draft, is_new=True)
@@ -112,19 +117,19 @@ class Registry:
 
         return await self._host.blocking(work, is_check=True)
 
-    async def formatted(self, schema: Schema, name: str) -> str:
+    async def formatted(self, schema: StoredSchema, name: str) -> str:
         """A schema's text in the format of this name."""
         return await self._host.blocking(partial(checks.formatted, self.reader.state, schema, name))
 
-    async def before_change(self) -> State:
+    async def before_change(self) -> RegistryState:
         """The current state, for a request that is going to write."""
         try:
             return await self.reader.current()
-        except Refusal as error:
-            raise Refusal(error.code, f"{NOT_CHANGED}. {error}") from error
+        except RegistryRefusal as error:
+            raise RegistryRefusal(error.code, f"{NOT_CHANGED}. {error}") from error
 
     async def register(
-        self, subject: str, given: Draft, current: State | None = None
+        self, subject: str, given: SchemaDraft, current: RegistryState | None = None
     ) -> Registered:
         """The version that has this schema, which is a new one if there is none."""
         deadline_s = self._now_s() + writer.PATIENCE_S
@@ -145,15 +150,15 @@ class Registry:
                 if done := await self._register(subject, draft, basis, deadline_s):
                     return done
         text = f"{NOT_CHANGED}. Others keep changing the subject {subject}; try again."
-        raise Refusal(Code.TIMEOUT, text)
+        raise RegistryRefusal(Code.TIMEOUT, text)
 
     async def _find(
-        self, state: State, basis: Basis, draft: Draft, among: list[Version]
-    ) -> Version | None:
-        def work() -> Version | None:
+        self, state: RegistryState, basis: Basis, draft: SchemaDraft, among: list[SubjectVersion]
+    ) -> SubjectVersion | None:
+        def work() -> SubjectVersion | None:
             try:
                 new = checks.parse(state, basis, draft, is_new=False)
-            except Refusal:
+            except RegistryRefusal:
                 if found := checks.find_text(basis, draft, among):
                     return found
                 raise
@@ -162,7 +167,7 @@ class Registry:
         return await self._host.blocking(work) if among else None
 
     async def _register(
-        self, subject: str, draft: Draft, searched: Basis, deadline_s: float
+        self, subject: str, draft: SchemaDraft, searched: Basis, deadline_s: float
     ) -> Registered | None:
         """One attempt. None if the subject changes during it."""
         if self._now_s() > deadline_s:
@@ -180,7 +185,7 @@ class Registry:
         value, spellings = await self._host.blocking(work, is_check=True)
         number = draft.version if draft.version > 0 else basis.next_version
 
-        def decide(state: State) -> writer.Change[SchemaValue]:
+        def decide(state: RegistryState) -> writer.RegistryChange[SchemaValue]:
             if Basis.of(state, subject, draft) != basis:
                 raise _Outdated
             return changes.register(state, subject, number, value, spellings)
@@ -189,10 +194,12 @@ class Registry:
             stored = await self.writer.write(decide)
         except _Outdated:
             return None
-        return Registered(number, Schema(stored, names.context_of(subject), stored.guid(), []))
+        return Registered(
+            number, StoredSchema(stored, names.context_of(subject), stored.guid(), [])
+        )
 
 
-def _may_be_repeated(basis: Basis, draft: Draft) -> list[Version]:
+def _may_be_repeated(basis: Basis, draft: SchemaDraft) -> list[SubjectVersion]:
     """The versions that answer a registration if they have its schema."""
     return [
         each
@@ -201,26 +208,26 @@ def _may_be_repeated(basis: Basis, draft: Draft) -> list[Version]:
     ]
 
 
-def _check_permitted(state: State, subject: str, basis: Basis, draft: Draft) -> None:
+def _check_permitted(state: RegistryState, subject: str, basis: Basis, draft: SchemaDraft) -> None:
     changes.check_writable(state, subject)
     if (draft.id >= 0) != (basis.mode == "IMPORT"):
         needed = "import" if draft.id >= 0 else "read-write"
-        raise Refusal(Code.NOT_PERMITTED, f"Subject {subject} is not in {needed} mode")
+        raise RegistryRefusal(Code.NOT_PERMITTED, f"Subject {subject} is not in {needed} mode")
     if draft.id >= 0:
         return
     if draft.version > 0 and draft.version != basis.next_version:
-        raise Refusal(Code.INVALID_SCHEMA, "Version is not one more than previous version")
+        raise RegistryRefusal(Code.INVALID_SCHEMA, "Version is not one more than previous version")
     for name in UNSUPPORTED_SETTINGS:
         if basis.config.get(name):
             text = f"Subject {subject} has the setting {name}, which is not supported. Remove it."
-            raise Refusal(Code.NOT_PERMITTED, text)
+            raise RegistryRefusal(Code.NOT_PERMITTED, text)
     for _, each in basis.referenced:
         if each.is_deleted:
             raise checks.no_reference(each.subject, each.number)
 
 
 def _checked(
-    state: State, subject: str, basis: Basis, draft: Draft, known: list[Schema]
+    state: RegistryState, subject: str, basis: Basis, draft: SchemaDraft, known: list[StoredSchema]
 ) -> tuple[SchemaValue, list[str]]:
     """The value of a new version and its other spellings, if it is valid and compatible. An import
     is not checked."""
@@ -231,6 +238,6 @@ def _checked(
             "Schema being registered is incompatible with an earlier schema for subject "
             f'"{subject}", details: [{", ".join(why)}]'
         )
-        raise Refusal(Code.INCOMPATIBLE_SCHEMA, text)
+        raise RegistryRefusal(Code.INCOMPATIBLE_SCHEMA, text)
     spellings = [*new.spellings, *checks.other_layouts(state, draft, new, known)]
     return checks.completed(basis, draft, new), spellings

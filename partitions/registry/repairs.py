@@ -9,14 +9,14 @@ from msgspec.structs import replace
 
 from partitions.records import Record
 from partitions.registry import records
-from partitions.registry.records import Entity
-from partitions.registry.state import State
+from partitions.registry.records import RegistryEntity
+from partitions.registry.state import RegistryState
 
 BYTES: Final = 256 * 1024
 """Repairs are written in transactions of about this size."""
 
 
-def due(state: State) -> list[Record]:
+def due(state: RegistryState) -> list[Record]:
     """The next of the records that remove void ones from the log. They change no answer."""
     found: list[Record] = []
     size = 0
@@ -28,7 +28,7 @@ def due(state: State) -> list[Record]:
     return found
 
 
-def _repairs(state: State) -> Iterator[list[Record]]:
+def _repairs(state: RegistryState) -> Iterator[list[Record]]:
     for key in sorted(state.races.lost_deletions):
         yield [Record(key=key, value=None)]
     for entity in state.keys.unsettled:
@@ -36,7 +36,7 @@ def _repairs(state: State) -> Iterator[list[Record]]:
         yield [records.tombstone(entity), *_present(state, entity)]
 
 
-def _present(state: State, entity: Entity) -> list[Record]:
+def _present(state: RegistryState, entity: RegistryEntity) -> list[Record]:
     kind, subject, number = entity
     if not state.has(entity):
         return []
@@ -51,7 +51,7 @@ def _present(state: State, entity: Entity) -> list[Record]:
     return [records.schema(found.subject, found.number, value)]
 
 
-def completed(state: State, written: Sequence[Record], *, deletes: bool) -> list[Record]:
+def completed(state: RegistryState, written: Sequence[Record], *, deletes: bool) -> list[Record]:
     """With the markers of the highest ids, and each tombstone in all spellings of its key."""
     found = [
         records.id_marker(context.name, context.max_id)

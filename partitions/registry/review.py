@@ -9,16 +9,16 @@ from typing import Final, NamedTuple
 
 from partitions.client import Client, ClientError
 from partitions.registry import changes, checks, formats
-from partitions.registry.codes import Code, Refusal
-from partitions.registry.reader import Reader
+from partitions.registry.codes import Code, RegistryRefusal
+from partitions.registry.reader import RegistryReader
 from partitions.registry.registry import UNSUPPORTED_SETTINGS
-from partitions.registry.state import State
+from partitions.registry.state import RegistryState
 
 SKIPPED_MAX: Final = 10_000
 """Of more skipped records, the last ones are named."""
 
 
-class Finding(NamedTuple):
+class RegistryFinding(NamedTuple):
     """Something about a record or a subject that its owners should know."""
 
     kind: str
@@ -28,44 +28,51 @@ class Finding(NamedTuple):
     reason: str
 
 
-async def read(client: Client, topic: str, patience_s: float) -> State:
-    """The state that a registry would have. Nothing is written. Raises Refusal and ClientError."""
+async def read(client: Client, topic: str, patience_s: float) -> RegistryState:
+    """The state that a registry would have. Nothing is written. Raises RegistryRefusal and
+    ClientError."""
     (found,) = (await client.metadata([topic])).topics
     if found.error_code:
         raise ClientError.of(found.error_code, f"the topic {topic} cannot be read")
     if len(found.partitions) != 1:
         text = f"the topic {topic} has {len(found.partitions)} partitions, but must have one"
-        raise Refusal(Code.STORE_ERROR, text)
-    return await Reader(client, topic, nullcontext(), inf, SKIPPED_MAX).current(patience_s)
+        raise RegistryRefusal(Code.STORE_ERROR, text)
+    return await RegistryReader(client, topic, nullcontext(), inf, SKIPPED_MAX).current(patience_s)
 
 
-def findings(state: State) -> Iterator[Finding]:
+def findings(state: RegistryState) -> Iterator[RegistryFinding]:
     """It parses every schema, and so it blocks."""
     for offset, subject, reason, is_void in state.reasons:
-        yield Finding("ignored" if is_void else "skipped", offset, subject, reason)
+        yield RegistryFinding("ignored" if is_void else "skipped", offset, subject, reason)
     if unnamed := state.skipped - len(state.reasons):
-        yield Finding("skipped", None, None, f"{unnamed} earlier records are not named here")
+        yield RegistryFinding(
+            "skipped", None, None, f"{unnamed} earlier records are not named here"
+        )
     yield from _of_settings(state)
     yield from _of_schemas(state)
 
 
-def _of_settings(state: State) -> Iterator[Finding]:
+def _of_settings(state: RegistryState) -> Iterator[RegistryFinding]:
     for subject, settings in state.configs.items():
         for name in filter(settings.get, UNSUPPORTED_SETTINGS):
             text = f"the setting {name} is not supported: no new versions until it is removed"
-            yield Finding("limited", None, subject, text)
+            yield RegistryFinding("limited", None, subject, text)
         if (level := settings.get("compatibilityLevel", "NONE")) not in formats.LEVELS:
-            yield Finding("limited", None, subject, f"the level {str(level)[:40]} is unknown")
+            yield RegistryFinding(
+                "limited", None, subject, f"the level {str(level)[:40]} is unknown"
+            )
     for subject, mode in state.modes.items():
         if mode not in changes.MODES:
-            yield Finding("limited", None, subject, f"the mode {mode[:40]} counts as READONLY")
+            yield RegistryFinding(
+                "limited", None, subject, f"the mode {mode[:40]} counts as READONLY"
+            )
 
 
-def _of_schemas(state: State) -> Iterator[Finding]:
+def _of_schemas(state: RegistryState) -> Iterator[RegistryFinding]:
     for context in state.contexts.values():
         for schema in context.schemas.values():
             try:
                 checks.parse_stored(state, schema)
-            except Refusal as error:
+            except RegistryRefusal as error:
                 text = f"id {schema.id} is only served as text. {error}"
-                yield Finding("limited", None, min(schema.uses)[0], text)
+                yield RegistryFinding("limited", None, min(schema.uses)[0], text)

@@ -18,7 +18,7 @@ from msgspec.json import Decoder
 from partitions.errors import KafkaError
 from partitions.records import BatchHeader, Record, iter_records
 from partitions.registry import foreign, names, records
-from partitions.registry.records import NUMBER_MAX, Config, Entity, Key, SchemaValue
+from partitions.registry.records import NUMBER_MAX, Config, Key, RegistryEntity, SchemaValue
 from raftlog.only_reads import only_reads
 
 DEFAULT_CONFIG: Final[Config] = {"compatibilityLevel": "BACKWARD"}
@@ -35,7 +35,7 @@ _deletion: Final = Decoder(records.DeleteSubjectValue).decode
 _marker: Final = Decoder(records.IdMarker).decode
 
 
-class Schema(Struct, eq=False):
+class StoredSchema(Struct, eq=False):
     """What an id stands for. It exists as long as a version has it, even a soft-deleted one."""
 
     value: SchemaValue
@@ -65,12 +65,12 @@ class Schema(Struct, eq=False):
         return {(names.within(self.context, each.subject), each.version) for each in references}
 
 
-class Version(Struct, frozen=True):
+class SubjectVersion(Struct, frozen=True):
     """One version of a subject."""
 
     subject: str
     number: int
-    schema: Schema
+    schema: StoredSchema
     is_deleted: bool
     timestamp_ms: int
 
@@ -79,7 +79,7 @@ class Context(Struct):
     """The ids of one context."""
 
     name: str
-    schemas: dict[int, Schema] = {}
+    schemas: dict[int, StoredSchema] = {}
     max_id: int = 0
     marked_id: int = 0
     """The highest id that the log remembers even if all schemas are deleted."""
@@ -97,39 +97,39 @@ class Skipped(NamedTuple):
     """The registry that wrote it has ignored it too."""
 
 
-class State:
+class RegistryState:
     """The registry after some prefix of the log. The subject None has the settings for all
     subjects of the default context."""
 
     def __init__(self, reasons_kept: int = REASONS_KEPT) -> None:
-        self.subjects: dict[str, dict[int, Version]] = {}
+        self.subjects: dict[str, dict[int, SubjectVersion]] = {}
         self.contexts = {names.DEFAULT: Context(names.DEFAULT)}
         self.schemas = self.contexts[names.DEFAULT].schemas
         """Those of the default context."""
-        self.guids: dict[bytes, list[Schema]] = {}
-        self.referrers: dict[tuple[str, int], set[Schema]] = {}
+        self.guids: dict[bytes, list[StoredSchema]] = {}
+        self.referrers: dict[tuple[str, int], set[StoredSchema]] = {}
         """The schemas that refer to a subject's version."""
         self.configs: dict[str | None, Config] = {}
         self.modes: dict[str | None, str] = {}
-        self.keys = foreign.Keys()
+        self.keys = foreign.LiveKeys()
         self.races = foreign.Races()
         self.skipped = 0
         self.reasons: deque[Skipped] = deque(maxlen=reasons_kept)
         """The last records that were skipped. Whoever reports them removes them."""
         self._skipped_versions: dict[str, int] = {}
-        self._rivals: dict[Entity, Schema] = {}
+        self._rivals: dict[RegistryEntity, StoredSchema] = {}
         """Skipped versions, and the schema whose id they claim."""
 
     # --- questions
 
     @only_reads
-    def versions(self, subject: str, *, deleted: bool = False) -> list[Version]:
+    def versions(self, subject: str, *, deleted: bool = False) -> list[SubjectVersion]:
         """In ascending order; with `deleted`, also the soft-deleted ones."""
         found = self.subjects.get(subject, {})
         return [found[n] for n in sorted(found) if deleted or not found[n].is_deleted]
 
     @only_reads
-    def version(self, subject: str, number: int) -> Version | None:
+    def version(self, subject: str, number: int) -> SubjectVersion | None:
         """Also if it is soft-deleted."""
         return self.subjects.get(subject, {}).get(number)
 
@@ -165,7 +165,7 @@ class State:
         return names.within(names.context_of(subject), alias)
 
     @only_reads
-    def by_id(self, number: int, subject: str = "") -> Schema | None:
+    def by_id(self, number: int, subject: str = "") -> StoredSchema | None:
         """What an id means to a reader of this subject, or in the context that it stands for."""
         subject = self.aliased(subject)
         if len(self.contexts) == 1 and not subject.startswith(":"):
@@ -177,20 +177,20 @@ class State:
         return self.context(names.context_of(subject)).schemas.get(number)
 
     @only_reads
-    def uses(self, schema: Schema, *, deleted: bool = False) -> list[Version]:
+    def uses(self, schema: StoredSchema, *, deleted: bool = False) -> list[SubjectVersion]:
         """The versions that have this schema."""
         found = (self.subjects[subject][number] for subject, number in sorted(schema.uses))
         return [each for each in found if deleted or not each.is_deleted]
 
     @only_reads
-    def referring(self, version: Version, *, deleted: bool = False) -> list[Version]:
+    def referring(self, version: SubjectVersion, *, deleted: bool = False) -> list[SubjectVersion]:
         """The versions whose schemas refer to this one."""
         found = self.referrers.get((version.subject, version.number), ())
         ordered = sorted(found, key=lambda each: (each.context, each.id))
         return [use for each in ordered for use in self.uses(each, deleted=deleted)]
 
     @only_reads
-    def is_referred_to(self, version: Version) -> bool:
+    def is_referred_to(self, version: SubjectVersion) -> bool:
         """By a version that is not deleted? Then this one cannot be deleted either."""
         return any(map(self.uses, self.referrers.get((version.subject, version.number), ())))
 
@@ -217,7 +217,7 @@ class State:
         return found[-1] if found else DEFAULT_MODE
 
     @only_reads
-    def has(self, entity: Entity) -> bool:
+    def has(self, entity: RegistryEntity) -> bool:
         """Does it exist?"""
         kind, subject, number = entity
         if kind == "SCHEMA":
@@ -227,7 +227,7 @@ class State:
         return subject in (self.configs if kind == "CONFIG" else self.modes)
 
     @only_reads
-    def rivals_of(self, entity: Entity) -> list[Entity]:
+    def rivals_of(self, entity: RegistryEntity) -> list[RegistryEntity]:
         """The skipped versions that would get this version's id if its record were replaced."""
         found = self.version(entity.subject or "", entity.version or 0)
         if found is None or entity.kind != "SCHEMA":
@@ -272,7 +272,7 @@ class State:
             for context in self.contexts.values():
                 context.max_id = min(context.max_id + ids, NUMBER_MAX)
 
-    def keep_ids_of(self, earlier: State) -> None:
+    def keep_ids_of(self, earlier: RegistryState) -> None:
         """The log has been read again, and may have forgotten ids."""
         for name, each in earlier.contexts.items():
             context = self.contexts.setdefault(name, Context(name))
@@ -329,7 +329,7 @@ class State:
             self._context_of(prefix).is_declared = value is not None
 
     def _apply_schema(
-        self, entity: Entity, data: bytes | None, timestamp_ms: int, *, is_ours: bool
+        self, entity: RegistryEntity, data: bytes | None, timestamp_ms: int, *, is_ours: bool
     ) -> None:
         subject, number = intern(entity.subject or ""), entity.version or 0
         self._rivals.pop(entity, None)
@@ -348,7 +348,7 @@ class State:
             self._skipped_versions[subject] = max(number, self._skipped_versions.get(subject, 0))
             raise
         schema.uses.append((subject, number))
-        version = Version(subject, number, schema, is_deleted, timestamp_ms)
+        version = SubjectVersion(subject, number, schema, is_deleted, timestamp_ms)
         self.subjects.setdefault(subject, {})[number] = version
 
     def _adopt_losers(self, subject: str, value: SchemaValue) -> None:
@@ -358,7 +358,7 @@ class State:
         context = self._context_of(subject)
         known, targets = (
             context.schemas.get(value.id),
-            Schema(value, context.name, b"", []).targets(),
+            StoredSchema(value, context.name, b"", []).targets(),
         )
         claims_id = known is not None and known.value.schema != value.schema
         for entity, (lost, record) in list(self.races.lost_versions.items()):
@@ -368,7 +368,7 @@ class State:
                 with suppress(*_UNREADABLE):
                     self._apply_schema(entity, record.value, record.timestamp, is_ours=False)
 
-    def _schema_of(self, entity: Entity, value: SchemaValue) -> Schema:
+    def _schema_of(self, entity: RegistryEntity, value: SchemaValue) -> StoredSchema:
         context = self._context_of(entity.subject)
         known = context.schemas.get(value.id)
         if known is not None:
@@ -376,7 +376,7 @@ class State:
                 self._rivals[entity] = known
                 raise ValueError(f"id {value.id} belongs to another schema")
             return known
-        schema = Schema(value, context.name, value.guid(), [])
+        schema = StoredSchema(value, context.name, value.guid(), [])
         value.subject = value.version = value.deleted = None
         context.schemas[value.id] = schema
         self.guids.setdefault(schema.guid, []).append(schema)
@@ -421,7 +421,7 @@ class State:
     def _delete_softly(self, subject: str, up_to: int) -> None:
         for old in self.versions(subject):
             if old.number <= up_to:
-                new = Version(subject, old.number, old.schema, True, old.timestamp_ms)
+                new = SubjectVersion(subject, old.number, old.schema, True, old.timestamp_ms)
                 self.subjects[subject][old.number] = new
 
     def _clear(self, scope: str | None) -> None:
@@ -430,7 +430,9 @@ class State:
             for each in self.versions(name, deleted=True):
                 if each.is_deleted:
                     self._remove(name, each.number)
-                    self.keys.note_void(Entity("SCHEMA", name, each.number), None, existed=True)
+                    self.keys.note_void(
+                        RegistryEntity("SCHEMA", name, each.number), None, existed=True
+                    )
 
 
 @only_reads

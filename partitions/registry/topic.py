@@ -8,7 +8,7 @@ from metadata.input.text import hint
 from partitions import wire
 from partitions.client import ANY, Client, ClientError, configs, topics
 from partitions.errors import ErrorCode
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import Code, RegistryRefusal
 
 DEFAULT: Final = "_schemas"
 REPLICAS: Final = 3
@@ -17,7 +17,8 @@ CONFIGS: Final = {"cleanup.policy": "compact", "max.message.bytes": str(8 * 1024
 
 
 async def prepare(client: Client, topic: str, replicas: int | None = None) -> float:
-    """Returns for how many seconds the topic keeps tombstones. Raises Refusal and ClientError.
+    """Returns for how many seconds the topic keeps tombstones. Raises RegistryRefusal and
+    ClientError.
 
     A new topic has `replicas`; by default three, or one on each broker of a smaller cluster.
     """
@@ -29,13 +30,13 @@ async def prepare(client: Client, topic: str, replicas: int | None = None) -> fl
         raise ClientError.of(found.error_code, f"this user may not use the topic {topic}")
     elif len(found.partitions) > 1:
         text = f"the topic {topic} has {len(found.partitions)} partitions, but must have one"
-        raise Refusal(Code.STORE_ERROR, text)
+        raise RegistryRefusal(Code.STORE_ERROR, text)
     keys = ["cleanup.policy", "delete.retention.ms"]
-    settings = (await configs.describe(client, configs.ResourceType.TOPIC, [topic], keys))[topic]
+    settings = (await configs.describe(client, configs.ConfigOwnerType.TOPIC, [topic], keys))[topic]
     if (policy := settings["cleanup.policy"].value) != "compact":
         command = hint("quorate topic alter", topic, options="--config cleanup.policy=compact")
         text = f"the topic {topic} has cleanup.policy={policy}, so it would lose schemas"
-        raise Refusal(Code.STORE_ERROR, f"{text}. Change that: {command}")
+        raise RegistryRefusal(Code.STORE_ERROR, f"{text}. Change that: {command}")
     return int(settings["delete.retention.ms"].value or 0) / 1000
 
 

@@ -18,19 +18,27 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from partitions import wire
-from partitions.client import TRANSIENT, Client, ClientError, Coordinator, KeyType, Retry, records
+from partitions.client import (
+    TRANSIENT,
+    Client,
+    ClientError,
+    CoordinatorDestination,
+    KeyType,
+    RetryPolicy,
+    records,
+)
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.registry import repairs
-from partitions.registry.codes import NOT_CHANGED, Code, Refusal
-from partitions.registry.reader import RECENT_S, Lock, Reader, explained
-from partitions.registry.state import State
+from partitions.registry.codes import NOT_CHANGED, Code, RegistryRefusal
+from partitions.registry.reader import RECENT_S, Lock, RegistryReader, explained
+from partitions.registry.state import RegistryState
 
 T = TypeVar("T")
 
 PATIENCE_S: Final = 15.0
 """No attempt to write begins later than this after the request."""
-RETRY: Final = Retry(2, 0.02, TRANSIENT | {ErrorCode.CONCURRENT_TRANSACTIONS})
+RETRY: Final = RetryPolicy(2, 0.02, TRANSIENT | {ErrorCode.CONCURRENT_TRANSACTIONS})
 """For the writer's client."""
 _TRANSACTION_MS: Final = 10_000
 _TURN_S: Final = 1.0
@@ -48,7 +56,7 @@ _FENCED: Final = frozenset(
 _TOO_LARGE: Final = (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.RECORD_LIST_TOO_LARGE)
 
 
-class Change(NamedTuple, Generic[T]):
+class RegistryChange(NamedTuple, Generic[T]):
     """The records of one transaction, perhaps none, and the answer once they are committed."""
 
     result: T
@@ -66,16 +74,16 @@ def transactional_id(topic: str) -> str:
     return f"schema-registry-{topic}"
 
 
-class Writer:
+class RegistryWriter:
     """Writes one change at a time. A caller may be cancelled at any time."""
 
-    def __init__(self, client: Client, reader: Reader, lock: Lock) -> None:
+    def __init__(self, client: Client, reader: RegistryReader, lock: Lock) -> None:
         self._client = client
         self._network = client.network
         self._reader = reader
         self._lock = lock
         self._name = transactional_id(reader.partition.topic)
-        self._home = Coordinator(self._name, KeyType.TRANSACTION)
+        self._home = CoordinatorDestination(self._name, KeyType.TRANSACTION)
         self._producer: _Producer | None = None
         """For the next transaction. None during one, so that a failed one is never continued."""
         self._changes = 0
@@ -86,9 +94,9 @@ class Writer:
         first change would have to wait for. Raises ClientError."""
         await self._client.locate(self._home)
 
-    async def write(self, decide: Callable[[State], Change[T]]) -> T:
+    async def write(self, decide: Callable[[RegistryState], RegistryChange[T]]) -> T:
         """Carry out what `decide` makes of the present state. It may be asked several times, and
-        its exceptions are passed on. Raises Refusal."""
+        its exceptions are passed on. Raises RegistryRefusal."""
         deadline_s = self._network.now_s() + PATIENCE_S
         async with self._lock:
             change = await self._write(decide, deadline_s)
@@ -97,10 +105,13 @@ class Writer:
         return change.result
 
     async def repair(self) -> None:
-        """Remove records of other registries that compaction would bring back. Raises Refusal."""
-        await self.write(lambda state: Change(None, repairs.due(state)))
+        """Remove records of other registries that compaction would bring back. Raises
+        RegistryRefusal."""
+        await self.write(lambda state: RegistryChange(None, repairs.due(state)))
 
-    async def _write(self, decide: Callable[[State], Change[T]], deadline_s: float) -> Change[T]:
+    async def _write(
+        self, decide: Callable[[RegistryState], RegistryChange[T]], deadline_s: float
+    ) -> RegistryChange[T]:
         reader = self._reader
         why = "earlier changes have taken all the time."
         while self._network.now_s() < deadline_s:
@@ -113,7 +124,7 @@ class Writer:
                     await self._take_over()
                     change = decide(reader.state)
                 if change.records and (first := repairs.due(reader.state)):
-                    if await self._transact(Change(None, first), deadline_s):
+                    if await self._transact(RegistryChange(None, first), deadline_s):
                         continue
                 elif not change.records or await self._transact(change, deadline_s):
                     return change
@@ -134,7 +145,7 @@ class Writer:
         self._producer = _Producer(response.producer_id, response.producer_epoch)
         self._changes = self._reader.changes
 
-    async def _transact(self, change: Change[Any], deadline_s: float) -> bool:
+    async def _transact(self, change: RegistryChange[Any], deadline_s: float) -> bool:
         """Is it committed? After False or a ClientError, it never will be."""
         reader, producer, self._producer = self._reader, self._producer, None
         assert producer is not None
@@ -211,7 +222,7 @@ class Writer:
         await self._reader.catch_up()
 
     async def _recover(self, error: ClientError) -> None:
-        """Wait until another attempt makes sense, or raise Refusal."""
+        """Wait until another attempt makes sense, or raise RegistryRefusal."""
         if error.code in _TOO_LARGE:
             raise self._refusal(Code.SCHEMA_TOO_LARGE, "the change exceeds its max.message.bytes.")
         if error.code in _FENCED:
@@ -232,6 +243,8 @@ class Writer:
             except ClientError:
                 return
 
-    def _refusal(self, code: Code, why: str, outcome: str = NOT_CHANGED) -> Refusal:
+    def _refusal(self, code: Code, why: str, outcome: str = NOT_CHANGED) -> RegistryRefusal:
         topic = self._reader.partition.topic
-        return Refusal(code, f"{outcome}. The registry cannot write to the topic {topic}: {why}")
+        return RegistryRefusal(
+            code, f"{outcome}. The registry cannot write to the topic {topic}: {why}"
+        )

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from metadata.settings.kinds import TopicKind, TopicRules, TopicState, Writer
+from metadata.settings.kinds import PartitionWriter, TopicKind, TopicRules, TopicState
 from partitions.errors import ErrorCode, KafkaError
 
 
-def check_writer(topic: str, kind: TopicKind, state: TopicState, writer: Writer) -> None:
+def check_writer(topic: str, kind: TopicKind, state: TopicState, writer: PartitionWriter) -> None:
     """Raise KafkaError if the writer is refused. The message begins with `topic`."""
     for rules in (state, kind):
-        if writer not in rules.writers and writer is not Writer.MARKER:
+        if writer not in rules.writers and writer is not PartitionWriter.MARKER:
             raise _refusal(topic, rules)
 
 

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from metadata.settings import TopicConfig
-from raftlog.core import UNLIMITED, Throttle
+from raftlog.core import UNLIMITED, ReplicationThrottle
 from raftlog.engine import Group
 
 SILENCE_US = 5_000_000
@@ -34,8 +34,8 @@ class CatchUp:
         """`groups` are those that run on this broker."""
         self._node = node
         self._groups = groups
-        self._outbound, self._inbound = Throttle(), Throttle()
-        self._free_outbound, self._free_inbound = Throttle(), Throttle()
+        self._outbound, self._inbound = ReplicationThrottle(), ReplicationThrottle()
+        self._free_outbound, self._free_inbound = ReplicationThrottle(), ReplicationThrottle()
         """For replicas that the topic's settings exclude."""
         self._since_us: dict[int, int] = {}
         """The replicas that have a slot, by group, and since when."""

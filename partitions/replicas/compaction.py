@@ -19,7 +19,7 @@ from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.offline import offline_if_damaged
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.compaction.adoption import Compactable
-from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
+from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
 from raftlog.boundary import boundary_of
 from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.seams import Reactor
@@ -37,7 +37,9 @@ _ANY_TIME = 2**63 - 1
 class Compactor(Protocol):
     """Runs compactions without delaying the event loop."""
 
-    def start(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+    def start(
+        self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
+    ) -> None:
         """Run a job, then `done` on the event loop."""
 
 
@@ -262,19 +264,21 @@ class Compactions:
         each: CompactedPartition,
         job: CompactionJob,
         began_us: int,
-        result: Compacted | Failure,
+        result: CompactionResult | CompactionFailure,
     ) -> None:
         self._at_work.remove(each.replica.group)
         each.duration_us = self._reactor.now_us() - began_us
         if not self._is_running(each.replica):
             self._manager.remove_again(each.replica)
-        elif isinstance(result, Failure):
+        elif isinstance(result, CompactionFailure):
             self._run(each.replica, self._failed, each, job, result)
         else:
             self._run(each.replica, self._adopt, each, job, result)
         self._start()
 
-    def _adopt(self, each: CompactedPartition, job: CompactionJob, result: Compacted) -> None:
+    def _adopt(
+        self, each: CompactedPartition, job: CompactionJob, result: CompactionResult
+    ) -> None:
         replica, statistics = each.replica, self.statistics
         adopted = replica.adopt(job, result.segments)
         self._manager.checkpoint(replica)
@@ -307,7 +311,9 @@ class Compactions:
                 batches=result.unreadable_batches,
             )
 
-    def _failed(self, each: CompactedPartition, job: CompactionJob, failure: Failure) -> None:
+    def _failed(
+        self, each: CompactedPartition, job: CompactionJob, failure: CompactionFailure
+    ) -> None:
         replica = each.replica
         replica.log.compacted.discard(job.generation)
         there = replica.compactable(_ANY_TIME).sources

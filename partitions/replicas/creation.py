@@ -15,7 +15,17 @@ import cbor2
 
 from metadata.settings import TopicConfig
 from partitions.storage import FileCache, LogConfig, PartitionLog
-from raftlog.cbor_schema import Id, Int, Items, Kind, Maybe, SchemaError, Struct, Text, tuple_of
+from raftlog.cbor_schema import (
+    CborSchema,
+    Id,
+    Int,
+    Items,
+    Maybe,
+    SchemaError,
+    Struct,
+    Text,
+    tuple_of,
+)
 from raftlog.disk.access import NO_SPACE
 from raftlog.engine import Engine
 from raftlog.errors import CorruptLog
@@ -45,7 +55,7 @@ def lacks_space(error: OSError) -> bool:
 
 
 _VOTER = Struct(shared_replica_id, (("node", Int(0)), ("directory", Id(16))))
-_FIRST: dict[str, Kind] = {
+_FIRST: dict[str, CborSchema] = {
     "version": Int(1, 3),
     "topic_id": Id(16),
     "topic": Text(249),

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from metadata.cluster.reconciling.situation import Disk
+from metadata.cluster.reconciling.situation import DiskState
 from metadata.quorum.client import ControllerClient
 from metadata.quorum.disk_reports import DISK_REPORT, LISTED_MAX, QUESTION
-from metadata.rpc import UNREACHABLE, Answer, OnAnswer, Rpc
+from metadata.rpc import UNREACHABLE, OnAnswer, Rpc, RpcAnswer
 from partitions.replicas.creation import PARTITIONS_DIRECTORY
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.reliability import find_flaw
@@ -24,14 +24,14 @@ def serve_disk_reports(
             try:
                 disk = own_disk(manager)
             except OSError as error:
-                on_answer(Answer(error=UNREACHABLE, message=str(error)))
+                on_answer(RpcAnswer(error=UNREACHABLE, message=str(error)))
                 return
             lists = [[], [], []] if index is None else _replicas(engine, manager)
-            on_answer(Answer([list(disk), *[each[:LISTED_MAX] for each in lists]]))
+            on_answer(RpcAnswer([list(disk), *[each[:LISTED_MAX] for each in lists]]))
 
         def covered(is_current: bool) -> None:
             if not (is_current and boundary_of(engine.reactor).run(f"call {DISK_REPORT}", answer)):
-                on_answer(Answer(error=UNREACHABLE, message="the report could not be made"))
+                on_answer(RpcAnswer(error=UNREACHABLE, message="the report could not be made"))
 
         if index is None:
             answer()
@@ -41,10 +41,10 @@ def serve_disk_reports(
     rpc.serve(DISK_REPORT, QUESTION, serve)
 
 
-def own_disk(manager: ReplicaManager) -> Disk:
+def own_disk(manager: ReplicaManager) -> DiskState:
     """The file system of the partitions. Raises OSError if it cannot be read."""
     space = manager.disk.space(PARTITIONS_DIRECTORY)
-    return Disk(
+    return DiskState(
         space.total,
         space.free,
         space.minimum,
@@ -56,7 +56,7 @@ def own_disk(manager: ReplicaManager) -> Disk:
 
 
 def _replicas(engine: Engine, manager: ReplicaManager) -> list[list[object]]:
-    """The three lists of a `Report`, as they are sent."""
+    """The three lists of a `BrokerReport`, as they are sent."""
     led: list[object] = []
     arriving: list[object] = []
     for replica in manager.running():

@@ -30,7 +30,7 @@ from partitions.replicas.inodes import InodeBudget
 from raftlog.boundary import boundary_of
 from raftlog.engine import Engine
 from raftlog.engine.network.frames import has_data
-from raftlog.engine.pacing.write_back import Backlog
+from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.messages import Message, SnapshotChunk
 from raftlog.seams import FileSystem, Reactor
 from raftlog.volumes import one_per_volume, volume_of
@@ -88,7 +88,7 @@ class DiskGuard:
         self._pending_bytes = self._step_bytes = 0
         """Allowed bytes that are not durable yet, and those that do not fill a step."""
         self._after_durable: Callable[[Callable[[], None]], None] = lambda callback: callback()
-        self._backlog = Backlog()
+        self._backlog = WriteBacklog()
         self._checks = 0
         self._inodes = InodeBudget()
         self._paths: list[str] = []

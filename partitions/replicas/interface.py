@@ -12,11 +12,11 @@ from contextlib import AbstractContextManager
 from typing import NamedTuple, Protocol
 
 from metadata.settings import TopicConfig
-from metadata.settings.kinds import Writer
+from metadata.settings.kinds import PartitionWriter
 from partitions.errors import ErrorCode
 from partitions.records import BatchHeader
 from partitions.storage import AbortedTransaction, TransactionEnd
-from partitions.storage.histories import History
+from partitions.storage.histories import LogHistory
 from partitions.storage.reading import TimeSearch
 from raftlog.types import Buffer
 
@@ -105,7 +105,7 @@ class DelayHooks(Protocol):
     def rules(self) -> TopicConfig:
         """Return the settings by which producers' records are checked: also the target's."""
 
-    def stamp(self, batch: memoryview, writer: Writer) -> int:
+    def stamp(self, batch: memoryview, writer: PartitionWriter) -> int:
         """Write the leader's clock into a new batch, and return it. Raises KafkaError if the delay
         topic keeps too many refused records."""
 
@@ -191,7 +191,7 @@ class Replica(Protocol):
         *,
         acks: int,
         on_done: Callable[[AppendOutcome], None],
-        writer: Writer = Writer.PRODUCER,
+        writer: PartitionWriter = PartitionWriter.PRODUCER,
     ) -> AppendOutcome | None:
         """Stamp and append one validated batch.
 
@@ -279,7 +279,7 @@ class Replica(Protocol):
         NO_EPOCH if it is unknown."""
 
     @property
-    def histories(self) -> list[History]:
+    def histories(self) -> list[LogHistory]:
         """Where the log begins, and where it went on after each rewind."""
 
     delay_partition: DelayHooks | None

@@ -60,7 +60,7 @@ class IsrTracker:
         self._watched: dict[int, dict[int, list[_Deadline]]] = {}
         """The groups with a connected follower that lacks entries, with deadlines by node."""
         self._dormant: set[int] = set()
-        """The groups with a follower that cannot enter before `Reachability` changes."""
+        """The groups with a follower that cannot enter before `PeerReachability` changes."""
         self._reach_version = self._reach.version
         self._heard: set[tuple[ReplicaId, NodeStatus]] = set()
         """The peers that were heard at the last look, with what they had announced."""

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
-from metadata.rpc import TEXT, UNREACHABLE, Answer, OnAnswer, Rpc
+from metadata.rpc import TEXT, UNREACHABLE, OnAnswer, Rpc, RpcAnswer
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
@@ -26,14 +26,16 @@ MOVES_PER_CALL_MAX = 1_000
 CALL_TIMEOUT_US = 5_000_000
 
 
-class Transfer(NamedTuple):
+class LeadershipTransfer(NamedTuple):
     """A leadership to transfer to another node."""
 
     group: int
     node: int
 
 
-_MOVES = Items(Struct(Transfer, (("group", Int(0)), ("node", Int(0)))), MOVES_PER_CALL_MAX)
+_MOVES = Items(
+    Struct(LeadershipTransfer, (("group", Int(0)), ("node", Int(0)))), MOVES_PER_CALL_MAX
+)
 _RESULTS = Items(tuple_of(error=Maybe(TEXT), message=Maybe(TEXT)), MOVES_PER_CALL_MAX)
 
 
@@ -60,11 +62,13 @@ class LeadershipTransfers:
 
     # --- sending requests
 
-    def ask(self, leader: int, moves: Sequence[Transfer], on_done: Callable[[Begun], None]) -> None:
+    def ask(
+        self, leader: int, moves: Sequence[LeadershipTransfer], on_done: Callable[[Begun], None]
+    ) -> None:
         """Ask `leader` to start at most MOVES_PER_CALL_MAX transfers; `on_done` runs once, at once
         or within CALL_TIMEOUT_US."""
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             on_done(_begun(answer, leader, len(moves)))
 
         if not self._engine.reachability.is_up_node(leader):
@@ -75,17 +79,19 @@ class LeadershipTransfers:
 
     # --- handling requests
 
-    def _serve(self, sender: ReplicaId, moves: Sequence[Transfer], on_answer: OnAnswer) -> None:
-        on_answer(Answer([self._begin(move) for move in moves]))
+    def _serve(
+        self, sender: ReplicaId, moves: Sequence[LeadershipTransfer], on_answer: OnAnswer
+    ) -> None:
+        on_answer(RpcAnswer([self._begin(move) for move in moves]))
 
-    def _begin(self, move: Transfer) -> list[str | None]:
+    def _begin(self, move: LeadershipTransfer) -> list[str | None]:
         try:
             self._transfer(move)
         except KafkaError as error:
             return [error.code.name, error.message]
         return [None, None]
 
-    def _transfer(self, move: Transfer) -> None:
+    def _transfer(self, move: LeadershipTransfer) -> None:
         replica = self._replicas.get(move.group)
         if replica is None or not replica.is_leader:
             raise KafkaError(
@@ -108,7 +114,7 @@ class LeadershipTransfers:
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, str(refusal))
 
 
-def _begun(answer: Answer, leader: int, count: int) -> Begun:
+def _begun(answer: RpcAnswer, leader: int, count: int) -> Begun:
     """The results of `count` transfers from the leader's answer."""
     if answer.error == UNREACHABLE:
         return _all(count, _unreachable(leader))

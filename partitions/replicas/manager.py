@@ -20,7 +20,7 @@ import structlog
 
 from metadata.cluster.feature_levels import COMPACTION, LARGE_DATA, LEADER_CLOCK
 from metadata.cluster.image import ImageDelta, MetadataImage, Partition, Topic
-from metadata.cluster.records import ResourceType
+from metadata.cluster.records import ConfigResourceType
 from metadata.quorum.groups import STATE_DIRECTORIES
 from metadata.settings import BrokerLayers, TopicConfig, topic_config
 from metadata.settings.kinds import DELAY_TOPIC
@@ -46,7 +46,7 @@ from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.replicas.reopening import PartitionReopener
 from partitions.replicas.replica import PartitionReplica
 from partitions.replicas.sweep import Sweep
-from partitions.replicas.traffic import Traffic
+from partitions.replicas.traffic import ReplicaTraffic
 from partitions.storage import FileCache, FileLimits, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
 from partitions.storage.remote.reader import RemoteLimits, RemoteReader
@@ -54,7 +54,7 @@ from partitions.storage.tables.cache import CACHE_BYTES, TableCache
 from raftlog.core import members_of
 from raftlog.engine import Engine, Group
 from raftlog.engine.opening import Known
-from raftlog.errors import Cause, CorruptLog, Reason, cause_of
+from raftlog.errors import CorruptLog, OfflineCause, OfflineReason, cause_of
 from raftlog.messages import Message
 from raftlog.seams import FileSystem
 from raftlog.types import NO_HARD_STATE, Entry, HardState, ReplicaId
@@ -176,7 +176,7 @@ class ReplicaManager:
         self._turns = CreationTurns(engine, reactor, self._consider_again)
         self._retention = Sweep(reactor, "retention", self._retain)
         self._guard.on_space = self._make_up
-        self.former_traffic = Traffic()
+        self.former_traffic = ReplicaTraffic()
         """Traffic of replicas that this broker no longer has."""
 
     def replica(self, topic_id: bytes, partition: int) -> PartitionReplica | None:
@@ -388,7 +388,7 @@ class ReplicaManager:
     def start(self, engine: Engine, known: Known) -> None:
         opened, self._opened = self._opened, {}
         for group, each in known.items():
-            if cause_of(each.offline) is Cause.REWOUND:
+            if cause_of(each.offline) is OfflineCause.REWOUND:
                 self.replace_rewound(group)
         now_us, now_ms = self._reactor.now_us(), self._reactor.wall_ms()
         for group, replica in opened.items():
@@ -432,7 +432,9 @@ class ReplicaManager:
                 self._remove(partition.group)
         for change in delta.partitions_assigned:
             self._consider(image, change.topic, change.number, change.after)
-        changed = {each.name for each in delta.configs_changed if each.type is ResourceType.TOPIC}
+        changed = {
+            each.name for each in delta.configs_changed if each.type is ConfigResourceType.TOPIC
+        }
         for name in sorted(changed | {change.topic.name for change in delta.partitions_assigned}):
             self._configure(image, name)
 
@@ -511,7 +513,7 @@ class ReplicaManager:
                 f"{topic.name}. Were the brokers restored from snapshots without `quorate cluster "
                 "recover --restored-as`?"
             )
-            replica.group_handle.take_offline(Reason(text, Cause.DIVERGED))
+            replica.group_handle.take_offline(OfflineReason(text, OfflineCause.DIVERGED))
 
     def replace_rewound(self, group: int) -> None:
         """Begin anew with a replica that is durably offline because it was ahead of a restored

@@ -14,7 +14,7 @@ import structlog
 
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.engine import Group
-from raftlog.errors import Cause, CorruptLog, ReadFailed, cause_of
+from raftlog.errors import CorruptLog, OfflineCause, ReadFailed, cause_of
 
 log = structlog.get_logger()
 
@@ -46,7 +46,7 @@ def offline_if_damaged(group: Group) -> Iterator[None]:
 def report(replica: OfflineReplica, data_directory: str) -> None:
     """Log one line for the operator, with the data directory, since several brokers may share a
     terminal."""
-    if cause_of(replica.reason) is Cause.REWOUND:
+    if cause_of(replica.reason) is OfflineCause.REWOUND:
         log.warning(
             "replica is replaced",
             topic=replica.topic,

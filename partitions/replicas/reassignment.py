@@ -25,7 +25,7 @@ from metadata.cluster.image import Partition
 from metadata.quorum.client import ControllerClient
 from metadata.quorum.controller_operations import SETTLE
 from metadata.quorum.position import CatchUps
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.replicas.manager import ReplicaManager
 from partitions.replicas.preferred_leaders import obstacle
 from partitions.replicas.replica import PartitionReplica
@@ -62,7 +62,7 @@ class _Question(NamedTuple):
     done: Callable[[bool], None]
 
 
-def _answer(questions: Sequence[_Question], answer: Answer) -> None:
+def _answer(questions: Sequence[_Question], answer: RpcAnswer) -> None:
     found = answer.value if answer.error is None else []
     for at, question in enumerate(questions):
         question.done(at < len(found) and found[at])
@@ -93,7 +93,7 @@ class Reassignments:
 
     def _serve_has_joined(self, sender: ReplicaId, questions: Any, on_answer: OnAnswer) -> None:
         self._manager.catch_up.release(self.reactor.now_us())
-        on_answer(Answer([self._manager.has_joined(*each) for each in questions]))
+        on_answer(RpcAnswer([self._manager.has_joined(*each) for each in questions]))
 
     def ask(self, question: _Question) -> None:
         """Ask a broker whether it has a replica, together with the other questions of a pass."""
@@ -247,7 +247,7 @@ class _Move:
         settled = self._task.later(self._settled)
         self._shared.client.call(SETTLE, arguments, settled, timeout_us=TIMEOUT_US)
 
-    def _settled(self, answer: Answer) -> None:
+    def _settled(self, answer: RpcAnswer) -> None:
         if answer.error is None:
             log.info(
                 "partition reassigned",

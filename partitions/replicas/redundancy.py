@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from metadata.cluster.decisions.stops import others_stopping
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.groups import STORE_GROUP
-from metadata.rpc import UNREACHABLE, UNSUPPORTED, Answer, OnAnswer, Rpc
+from metadata.rpc import UNREACHABLE, UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from partitions.replicas.expected import expected_replicas
 from partitions.replicas.reliability import find_flaw
 from raftlog.cbor_schema import Int, Items, tuple_of
@@ -38,7 +38,7 @@ _ANSWER: Final = tuple_of(
 """The groups that can spare the brokers, those that cannot yet, and those that never can."""
 
 
-class Cause(Enum):
+class RiskCause(Enum):
     """Why a group needs a broker. The values are for people."""
 
     OTHERS_BEHIND = "too few of the other replicas are running and have caught up"
@@ -50,12 +50,12 @@ class Cause(Enum):
     STOPPED_TOGETHER = "too few replicas are left if these brokers stop together"
 
 
-class Risk(NamedTuple):
+class StopRisk(NamedTuple):
     """A partition or a quorum that may take no writes without the broker."""
 
     topic: str
     partition: int
-    cause: Cause
+    cause: RiskCause
     down: tuple[int, ...] = ()
     """The brokers of its other replicas that do not answer."""
     behind: tuple[int, ...] = ()
@@ -80,7 +80,7 @@ class Risk(NamedTuple):
         missed += [f"broker {node} has reserved a stop" for node in self.stopping]
         missed += [f"broker {node} is shutting down" for node in self.leaving]
         missed += [f"the disk of broker {node} is full or hangs" for node in self.not_storing]
-        is_explained = self.cause is Cause.OTHERS_BEHIND and bool(missed)
+        is_explained = self.cause is RiskCause.OTHERS_BEHIND and bool(missed)
         return ", and ".join(missed if is_explained else [self.cause.value, *missed])
 
 
@@ -127,28 +127,28 @@ class Redundancy:
     def risks(
         self,
         nodes: Collection[int],
-        on_done: Callable[[list[Risk]], None],
+        on_done: Callable[[list[StopRisk]], None],
         *,
         machine: Collection[int] = (),
     ) -> None:
         """Call back with all that may take no writes once these brokers have stopped. `machine`
         has those of them that cannot stop one at a time; by default all."""
         brokers = sorted(self._image().brokers)
-        answers: dict[int, Answer] = {}
+        answers: dict[int, RpcAnswer] = {}
 
-        def answered(asked: int, answer: Answer) -> None:
+        def answered(asked: int, answer: RpcAnswer) -> None:
             answers[asked] = answer
             if len(answers) == len(brokers):
                 on_done(self._risks(nodes, machine or nodes, answers))
 
         if not brokers:
-            on_done([Risk(QUORUMS[METADATA_GROUP], 0, Cause.NO_LEADER)])
+            on_done([StopRisk(QUORUMS[METADATA_GROUP], 0, RiskCause.NO_LEADER)])
         for asked in brokers:
             if self._engine.reachability.is_up_node(asked):
                 take = partial(answered, asked)
                 self._rpc.call(asked, OPERATION, list(nodes), take, ASK_US, _ANSWER)
             else:
-                answered(asked, Answer(error=UNREACHABLE))
+                answered(asked, RpcAnswer(error=UNREACHABLE))
 
     def _led(self) -> Iterator[Group]:
         for group in self._engine.groups.values():
@@ -169,7 +169,7 @@ class Redundancy:
                 waiting.append([group.id, behind])
             else:
                 safe.append(group.id)
-        on_answer(Answer([safe, waiting, too_few]))
+        on_answer(RpcAnswer([safe, waiting, too_few]))
 
     def _missed(self, group: Group, minimum: int, nodes: Collection[int]) -> list[int] | None:
         """The brokers that have to catch up before the group can spare `nodes`; None if it never
@@ -202,12 +202,12 @@ class Redundancy:
         return group.id == METADATA_GROUP or not status.refuses_clients
 
     def _risks(
-        self, nodes: Collection[int], machine: Collection[int], answers: dict[int, Answer]
-    ) -> list[Risk]:
+        self, nodes: Collection[int], machine: Collection[int], answers: dict[int, RpcAnswer]
+    ) -> list[StopRisk]:
         """A group of these brokers is at risk unless its leader has said that it is not."""
         image = self._image()
         is_mixed = any(answer.error == UNSUPPORTED for answer in answers.values())
-        unknown = Cause.EARLIER_RELEASE if is_mixed else Cause.NO_LEADER
+        unknown = RiskCause.EARLIER_RELEASE if is_mixed else RiskCause.NO_LEADER
         up = {node for node, answer in answers.items() if answer.error != UNREACHABLE}
         found = {
             group: (unknown, sorted(holders - up))
@@ -220,19 +220,21 @@ class Redundancy:
             for group in safe:
                 found.pop(group, None)
                 if silent and (missed := self._needed_among(silent, image, group, nodes)):
-                    found[group] = Cause.OTHERS_BEHIND, missed
+                    found[group] = RiskCause.OTHERS_BEHIND, missed
         minimum = self._minimums(image)
         for _, waiting, too_few in given:
-            found |= {group: (Cause.OTHERS_BEHIND, behind) for group, behind in waiting}
+            found |= {group: (RiskCause.OTHERS_BEHIND, behind) for group, behind in waiting}
             for group in too_few:
                 voters = self._voters(image, group)
                 found[group] = _why_too_few(voters, minimum(group), nodes, machine), []
         risks = []
         for group, (cause, missed) in found.items():
             if name := _name(image, group):
-                risks.append(self._explained(Risk(*name, cause), missed, up))
+                risks.append(self._explained(StopRisk(*name, cause), missed, up))
         if others := others_stopping(image, nodes):
-            risks.append(Risk(QUORUMS[METADATA_GROUP], 0, Cause.OTHERS_BEHIND, stopping=others))
+            risks.append(
+                StopRisk(QUORUMS[METADATA_GROUP], 0, RiskCause.OTHERS_BEHIND, stopping=others)
+            )
         return sorted(risks, key=lambda risk: risk[:2])
 
     def _needed_among(
@@ -252,7 +254,7 @@ class Redundancy:
             return self._engine.groups[group].node.configuration.voters
         return ()
 
-    def _explained(self, risk: Risk, missed: list[int], up: Set[int]) -> Risk:
+    def _explained(self, risk: StopRisk, missed: list[int], up: Set[int]) -> StopRisk:
         """Leaders only name the brokers that they miss. Each of these has told all others why."""
         statuses = {node: self._engine.reachability.status(node) for node in missed if node in up}
         unwell = {node: status for node, status in statuses.items() if status != WELL}
@@ -276,7 +278,7 @@ class Redundancy:
 
 def _why_too_few(
     voters: Collection[ReplicaId], minimum: int, nodes: Collection[int], machine: Collection[int]
-) -> Cause:
+) -> RiskCause:
     """A group that keeps its majority, or its `minimum` in sync, while one machine stops at a time
     is not unreplicated, so its risk must not be ignored with those that are."""
     alone, together = (sum(each.node not in out for each in voters) for out in (machine, nodes))
@@ -285,7 +287,7 @@ def _why_too_few(
         together < needed <= min(alone, len(voters) - 1)
         for needed in (majority, max(majority, minimum))
     )
-    return Cause.STOPPED_TOGETHER if is_avoidable else Cause.TOO_FEW_REPLICAS
+    return RiskCause.STOPPED_TOGETHER if is_avoidable else RiskCause.TOO_FEW_REPLICAS
 
 
 def _name(image: MetadataImage, group: int) -> tuple[str, int] | None:

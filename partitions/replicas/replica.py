@@ -19,9 +19,9 @@ from metadata.settings.kinds import (
     OPEN,
     OPENING,
     RESTORING,
+    PartitionWriter,
     Retention,
     TopicState,
-    Writer,
 )
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
@@ -51,16 +51,16 @@ from partitions.replicas.interface import (
 )
 from partitions.replicas.min_insync import InsyncGate, above_majority, has_one_voter
 from partitions.replicas.offline import storage_error
-from partitions.replicas.traffic import Traffic
-from partitions.replicas.watchers import Watchers
+from partitions.replicas.traffic import ReplicaTraffic
+from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage import AbortedTransaction, Duplicate, PartitionLog, TransactionEnd
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.filtering import without_records
 from partitions.storage.compaction.job import CompactedSegment, CompactionJob
-from partitions.storage.histories import History, histories_of, last_rewind
+from partitions.storage.histories import LogHistory, histories_of, last_rewind
 from partitions.storage.log.uploads import UploadPlanner
 from partitions.storage.reading import TimeSearch
-from partitions.storage.remote.objects import Upload
+from partitions.storage.remote.objects import SegmentUpload
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import DropRemote, LocalTrim, Uploaded
 from partitions.storage.states.controls import (
@@ -137,10 +137,10 @@ class PartitionReplica:
         self.is_leader = False
         self.leader_epoch = -1
         self.high_watermark = max(log.log_start_offset, log.snapshot().position.offset)
-        self.traffic = Traffic()
+        self.traffic = ReplicaTraffic()
         self.delay_partition: DelayHooks | None = None
         self.group_handle: Group
-        self._admitted: tuple[Writer, ...] = ()
+        self._admitted: tuple[PartitionWriter, ...] = ()
         """These writers need no look at the table until the settings or the state change."""
         self._closed_until_us = 0
         self._reactor = reactor
@@ -148,7 +148,7 @@ class PartitionReplica:
         self._guard = guard
         self._led = led
         self._failed = failed
-        self._watchers = Watchers()
+        self._watchers = ReplicaWatchers()
 
     # --- properties for handlers
 
@@ -227,7 +227,7 @@ class PartitionReplica:
             return self.delay_partition.kept_from()
         return self.end_offset
 
-    def _admit(self, writer: Writer, acks: int = -1) -> int:
+    def _admit(self, writer: PartitionWriter, acks: int = -1) -> int:
         """Every batch passes here. Returns on how many replicas it has to be before it is
         acknowledged, or raises KafkaError."""
         if not self.is_leader or writer not in self._admitted:
@@ -250,7 +250,7 @@ class PartitionReplica:
         *,
         acks: int,
         on_done: OnAppend,
-        writer: Writer = Writer.PRODUCER,
+        writer: PartitionWriter = PartitionWriter.PRODUCER,
     ) -> AppendOutcome | None:
         wanted = self._admit(writer, acks)
         # With only one replica, clients may read a record as soon as it is acknowledged.
@@ -271,7 +271,7 @@ class PartitionReplica:
         self.traffic.came(header.last_offset_delta + 1, len(batch))
         return None if waits else outcome
 
-    def _set_time(self, batch: memoryview, writer: Writer) -> int:
+    def _set_time(self, batch: memoryview, writer: PartitionWriter) -> int:
         if self.delay_partition is not None:
             return self.delay_partition.stamp(batch, writer)
         now_ms = self._reactor.wall_ms()
@@ -279,7 +279,7 @@ class PartitionReplica:
         return now_ms
 
     def append_delivered(self, batches: Sequence[memoryview], on_done: OnAppend) -> int:
-        wanted = self._admit(Writer.DELIVERY)
+        wanted = self._admit(PartitionWriter.DELIVERY)
         headers = [parse_header(batch) for batch in batches]
         numbers = [step_of(each.producer_epoch, each.base_sequence) for each in headers]
         producer_id = headers[0].producer_id
@@ -292,7 +292,7 @@ class PartitionReplica:
                 or self.config.message_timestamp_type == "LogAppendTime"
             ):
                 for batch in offered:
-                    self._set_time(batch, Writer.DELIVERY)
+                    self._set_time(batch, PartitionWriter.DELIVERY)
         for batch in new:
             header = parse_header(batch)
             self._write(batch, header, NO_TIMESTAMP, wanted, None)
@@ -313,7 +313,10 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_state_control(StateControl(kind, data)), done)
 
     def append_imported(
-        self, batches: Sequence[bytearray], on_done: OnAppend, writer: Writer = Writer.COPIER
+        self,
+        batches: Sequence[bytearray],
+        on_done: OnAppend,
+        writer: PartitionWriter = PartitionWriter.COPIER,
     ) -> None:
         wanted = self._admit(writer)
         for batch in batches:
@@ -346,7 +349,7 @@ class PartitionReplica:
         return outcome
 
     def end_transaction(self, end: TransactionEnd, on_done: OnAppend) -> None:
-        wanted = self._admit(Writer.MARKER)
+        wanted = self._admit(PartitionWriter.MARKER)
         if not self.config.state.writes_markers or not self.log.producers.check_end(end):
             outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
             self._answer_when_committed(
@@ -543,14 +546,14 @@ class PartitionReplica:
         """Does the log not yet name all the segments that it was created above?"""
         return self.log.is_restoring
 
-    def next_upload(self) -> Upload | None:
+    def next_upload(self) -> SegmentUpload | None:
         """What continues the remote tier, if it is ready. A read like any other under `nowait`."""
         try:
             return self.uploads.next_upload(self.last_stable_offset)
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
-    def upload_again(self, segment: RemoteSegment) -> Upload | None:
+    def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
         """The same for a named segment, if all its records are local."""
         try:
             return self.uploads.upload_again(segment)
@@ -727,7 +730,7 @@ class PartitionReplica:
         return epochs[at][0] if at >= 0 else NO_EPOCH
 
     @property
-    def histories(self) -> list[History]:
+    def histories(self) -> list[LogHistory]:
         return histories_of(self.log.epoch_cache)
 
     def end_of_epoch(self, epoch: int) -> EpochEnd | None:

@@ -22,7 +22,7 @@ _STATUS: Final = Struct(NodeStatus, tuple([(name, BOOL) for name in NodeStatus._
 
 
 class StatusNotices:
-    """Keeps `Reachability.status` up to date, for this broker and for its peers."""
+    """Keeps `PeerReachability.status` up to date, for this broker and for its peers."""
 
     def __init__(self, rpc: Rpc, engine: Engine, changed: Callable[[], None]) -> None:
         """`changed` is called when the status of a peer has changed, or the peer has gone."""

@@ -21,7 +21,7 @@ class PartitionTiers(NamedTuple):
     open_transaction: int | None
     """The first offset of one for whose end the next upload waits."""
     stop: dict[str, Any] | None
-    """The fields of `claim.Stop`, if the leader neither uploads nor removes."""
+    """The fields of `claim.UploadStop`, if the leader neither uploads nor removes."""
     pending_bytes: int
     """All that is not uploaded, with the open segment."""
     pending_seconds: int

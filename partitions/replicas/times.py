@@ -31,7 +31,7 @@ PAUSE_US = 1_000
 """Between two steps of a check."""
 
 
-class Times:
+class TimeKeeper:
     """Keeps the times of a broker's replicas."""
 
     def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 
-class Traffic:
+class ReplicaTraffic:
     """Plain counters: a few additions per batch appended and per read, none per record."""
 
     __slots__ = ("batches_in", "bytes_in", "bytes_out", "messages_in", "reads")
@@ -30,7 +30,7 @@ class Traffic:
         self.reads -= size > 0
         self.bytes_out -= size
 
-    def add(self, other: Traffic) -> None:
+    def add(self, other: ReplicaTraffic) -> None:
         """Add the counters of `other`."""
         self.batches_in += other.batches_in
         self.messages_in += other.messages_in

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 
-class Watchers:
+class ReplicaWatchers:
     """Callbacks that run once."""
 
     __slots__ = ("_next", "_waiting")

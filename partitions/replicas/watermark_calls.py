@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Final
 
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import Rpc, RpcAnswer
 from raftlog.cbor_schema import Int, Items
 from raftlog.time_slices import slices
 
@@ -30,7 +30,7 @@ def ask_watermarks(
     calls = [(node, some) for node, its in by_node.items() for some in slices(its, CALL_PARTITIONS)]
     missing, told = len(calls), dict[int, int]()
 
-    def answered(groups: list[int], answer: Answer) -> None:
+    def answered(groups: list[int], answer: RpcAnswer) -> None:
         nonlocal missing
         for group, end in zip(groups, answer.value or (), strict=False):
             if end != UNKNOWN:

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from metadata.cluster.acls import WILDCARD, Network, PatternType, Permission, network_of
+from metadata.cluster.acls import WILDCARD, AclPermission, Network, PatternType, network_of
 from metadata.cluster.records import Acl
 from partitions.security.authorizer import Caller, Operation, Principal, Resource, ResourceKind
 
@@ -48,7 +48,7 @@ ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
 """The operations of ACLs that allow an operation."""
 
 
-class Client(NamedTuple):
+class AclClient(NamedTuple):
     """What ACLs know of a client."""
 
     principal: str
@@ -87,7 +87,7 @@ class AclIndex:
         lengths: dict[int, set[int]] = {}
         for kind, name, pattern_type, principal, host, operation, permission in acls:
             by_principal = self._by_pattern.setdefault(_Pattern(kind, pattern_type, name), {})
-            if "%" in host and permission == Permission.ALLOW:
+            if "%" in host and permission == AclPermission.ALLOW:
                 continue  # the zones of clients are not known: ACLs that deny apply in all zones
             hosts.add(host)
             by_principal.setdefault(principal, []).append(_Entry(host, operation, permission))
@@ -97,11 +97,11 @@ class AclIndex:
         self._lengths = {kind: sorted(found) for kind, found in lengths.items()}
         """Lengths of prefixes, by resource type."""
 
-    def client(self, principal: Principal, address: str) -> Client:
+    def client(self, principal: Principal, address: str) -> AclClient:
         """The client with this principal at an IP address."""
-        return Client(str(principal), self._hosts.including(address))
+        return AclClient(str(principal), self._hosts.including(address))
 
-    def decide(self, client: Client, operation: Operation, resource: Resource) -> bool | None:
+    def decide(self, client: AclClient, operation: Operation, resource: Resource) -> bool | None:
         """The decision; None if there is no ACL for the resource."""
         kind, name = resource
         decision = None
@@ -112,7 +112,7 @@ class AclIndex:
             decision = decision or verdict or False
         return decision
 
-    def allows_any(self, client: Client, operation: Operation, kind: ResourceKind) -> bool:
+    def allows_any(self, client: AclClient, operation: Operation, kind: ResourceKind) -> bool:
         """Is there a pattern that is allowed, and not covered by one that is denied?"""
         return any(
             pattern.kind == kind
@@ -137,14 +137,14 @@ class AclIndex:
                 yield entries
 
 
-def _verdict(entries: _Entries, client: Client, operation: Operation) -> bool | None:
+def _verdict(entries: _Entries, client: AclClient, operation: Operation) -> bool | None:
     """What these ACLs say: False if one denies, True if one allows, else None."""
     allowed = None
     for principal in (client.principal, EVERYBODY):
         for host, named, permission in entries.get(principal, ()):
             if host not in client.hosts:
                 continue
-            if permission == Permission.ALLOW:
+            if permission == AclPermission.ALLOW:
                 allowed = allowed or named in ALLOWED_BY[operation] or None
             elif named in (Operation.ALL, operation):
                 return False
@@ -176,7 +176,7 @@ class _Connection(NamedTuple):
 
     principal: Principal
     decisions: dict[Hashable, bool]
-    client: Client
+    client: AclClient
 
 
 class AclAuthorizer:
@@ -207,7 +207,7 @@ class AclAuthorizer:
         self._everyone = allow_everyone
         self._connections: dict[str, _Connection] = {}
         """By the client's address with its port: most requests come on a known connection."""
-        self._decisions: dict[Client, dict[Hashable, bool]] = {}
+        self._decisions: dict[AclClient, dict[Hashable, bool]] = {}
         self._remembered = 0
         """Entries of both."""
         self._indexed: Mapping[Acl, bool] = {}
@@ -273,7 +273,7 @@ class AclAuthorizer:
         self._remembered = 0
 
     def _decide(
-        self, caller: Caller, client: Client, operation: Operation, resource: Resource
+        self, caller: Caller, client: AclClient, operation: Operation, resource: Resource
     ) -> bool:
         if self.is_super_user(caller):
             return True

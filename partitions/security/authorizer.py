@@ -25,8 +25,8 @@ ANONYMOUS = Principal("User", "ANONYMOUS")
 """The principal of a connection that did not authenticate (Kafka's name)."""
 
 
-Operation = acls.Operation
-ResourceKind = acls.ResourceType
+Operation = acls.AclOperation
+ResourceKind = acls.AclResourceType
 
 
 class Resource(NamedTuple):

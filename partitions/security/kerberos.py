@@ -10,11 +10,11 @@ from gssapi.exceptions import GSSError
 
 from metadata.settings.authentication import KerberosLogin
 from partitions.security.sasl.exchange import SaslFailed
-from partitions.security.sasl.gssapi import Context
+from partitions.security.sasl.gssapi import GssapiContext
 from raftlog.errors import Misconfigured
 
 
-def acceptor(jaas: KerberosLogin) -> Callable[[], Context]:
+def acceptor(jaas: KerberosLogin) -> Callable[[], GssapiContext]:
     """Makes the context of each authentication. Raises Misconfigured if the keytab lacks the
     principal."""
     try:
@@ -36,7 +36,7 @@ def _failures() -> Iterator[None]:
 
 
 class KerberosContext:
-    """Implements `partitions.security.sasl.gssapi.Context`."""
+    """Implements `partitions.security.sasl.gssapi.GssapiContext`."""
 
     def __init__(self, credentials: gssapi.Credentials) -> None:
         self._context = gssapi.SecurityContext(creds=credentials, usage="accept")

@@ -13,7 +13,7 @@ import ldap3
 from ldap3.core.exceptions import LDAPException
 
 from partitions.security.sasl.exchange import NotReady
-from partitions.security.sasl.ldap_entries import Search, spelling
+from partitions.security.sasl.ldap_entries import LdapSearch, spelling
 from raftlog import system
 from raftlog.errors import Misconfigured
 
@@ -72,15 +72,15 @@ class LdapServer:
             raise Misconfigured(f"sasl.plain.ldap.ca.location {ca_file}: {error}") from error
 
     def bind(self, dn: str, password: bytes) -> bool:
-        """Implements `Directory`."""
+        """Implements `LdapDirectory`."""
         with self._connection(dn, password) as connection:
             code: int = connection.result["result"]
             if code not in _REFUSED:
                 self._expect(connection, "check passwords", _ACCEPTED)
             return code == _ACCEPTED
 
-    def search(self, search: Search, user: str) -> list[str]:
-        """Implements `Directory`."""
+    def search(self, search: LdapSearch, user: str) -> list[str]:
+        """Implements `LdapDirectory`."""
         wanted = filter_for(search.filter, user)
         password = None if search.password is None else search.password.encode()
         with self._connection(search.account, password) as connection:

@@ -150,7 +150,7 @@ class QuotaWindows(NamedTuple):
     """controller.quota.window.num * controller.quota.window.size.seconds"""
 
 
-class Throttle(NamedTuple):
+class QuotaThrottle(NamedTuple):
     """A client in debt."""
 
     quota: str
@@ -269,12 +269,12 @@ class ClientQuotas:
             allowed += 1
         return allowed, allowance.wait_us(now_us)
 
-    def throttles(self, now_us: int) -> Iterator[Throttle]:
+    def throttles(self, now_us: int) -> Iterator[QuotaThrottle]:
         """The debts of all clients."""
         for (key, user, client_id), allowance in self._allowances.items():
             wait_us = allowance.wait_us(now_us)
             if wait_us:
-                yield Throttle(key, user or "", client_id or "", wait_us)
+                yield QuotaThrottle(key, user or "", client_id or "", wait_us)
 
 
 def most_specific(

@@ -17,9 +17,9 @@ from raftlog.lazy_exports import from_modules
 if TYPE_CHECKING:
     from partitions.server.limits import SessionLimits
     from partitions.server.request_budget import RequestBudget
-    from partitions.server.session import Session, SessionStatistics
+    from partitions.server.session import KafkaSession, SessionStatistics
 
-__all__ = ["RequestBudget", "Session", "SessionLimits", "SessionStatistics"]
+__all__ = ["KafkaSession", "RequestBudget", "SessionLimits", "SessionStatistics"]
 
 if not TYPE_CHECKING:  # `quorate backup` only needs the object stores
     __getattr__ = from_modules(__name__, "limits request_budget session", frozenset(__all__))

@@ -6,7 +6,7 @@ import struct
 from typing import Any
 
 from partitions import wire
-from partitions.api import Api, EncodedBody
+from partitions.api import EncodedBody, ServedApi
 from partitions.api.security.authentication import BareToken
 from partitions.ops.requests import ApiCounters
 from partitions.pending import Pending
@@ -35,7 +35,9 @@ class Slot:
         "version",
     )
 
-    def __init__(self, api: Api[Any], version: int, correlation_id: int, received_us: int) -> None:
+    def __init__(
+        self, api: ServedApi[Any], version: int, correlation_id: int, received_us: int
+    ) -> None:
         self.api = api
         self.version = version
         self.correlation_id = correlation_id

@@ -6,8 +6,8 @@ the host writes the result of `take_output` and reports it with `sent`. Rules:
 
 - Requests take effect in order: each is handled when all earlier ones are answered, so a read sees
   every earlier write of its connection. Only writes whose effects are ordered anyway may overlap
-  with others of their API (`Api.overlaps`). So a long poll or a join delays later requests, as in
-  Kafka; a delayed frame needs no grant (`request_budget`).
+  with others of their API (`ServedApi.overlaps`). So a long poll or a join delays later requests,
+  as in Kafka; a delayed frame needs no grant (`request_budget`).
 - Responses are sent in the order of their requests, even if answers become ready in another order.
 - If a client closes the connection while requests are delayed, the session no longer waits for
   answers (`hung_up`). The received requests still take effect.
@@ -46,11 +46,11 @@ from partitions.api import (
     BY_KEY,
     READS,
     VERSIONS,
-    Api,
     CancellablePending,
     CloseConnection,
-    Failed,
+    FailedResponse,
     RequestContext,
+    ServedApi,
     SessionServices,
 )
 from partitions.api.security.authentication import BARE, BareToken
@@ -103,7 +103,7 @@ class SessionStatistics(NamedTuple):
     """Size of the incomplete frame that has been granted memory; 0 if there is none."""
 
 
-class Session:
+class KafkaSession:
     """One client connection; runs on the loop thread."""
 
     __slots__ = (
@@ -431,7 +431,7 @@ class Session:
         self._serve(api, version, correlation_id, header.client_id, body, len(frame))
 
     def _past_limit(
-        self, api: Api[Any], frame: memoryview, reason: str, decodes: bool = True
+        self, api: ServedApi[Any], frame: memoryview, reason: str, decodes: bool = True
     ) -> None:
         """Refuse a request with an error code: after a closed connection, the client would send it
         again. If the response only has errors for items, the request has to be decoded for that."""
@@ -449,7 +449,7 @@ class Session:
 
     def _serve(
         self,
-        api: Api[Any],
+        api: ServedApi[Any],
         version: int,
         correlation_id: int,
         client_id: str | None,
@@ -484,7 +484,7 @@ class Session:
 
     def _answer(
         self,
-        api: Api[Any],
+        api: ServedApi[Any],
         context: RequestContext,
         body: wire.Message | BareToken,
         refusal: KafkaError | None,
@@ -578,7 +578,7 @@ class Session:
     def _resolved(self, slot: Slot, body: Any) -> None:
         slot.pending = None
         slot.release(self._request_budget, self.address)
-        if type(body) is Failed:
+        if type(body) is FailedResponse:
             self._on_fault(slot.api.key, body.error)
         if self.close_reason is not None or self._abandoned:
             return

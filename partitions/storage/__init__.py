@@ -39,9 +39,9 @@ if TYPE_CHECKING:
     from partitions.storage.files import FileCache, FileLimits
     from partitions.storage.log import PartitionLog
     from partitions.storage.snapshot_install import SnapshotReceiver
-    from partitions.storage.snapshot_manifest import Manifest, decode_manifest
+    from partitions.storage.snapshot_manifest import SnapshotManifest, decode_manifest
     from partitions.storage.states.producers import (
-        Accepted,
+        BatchAccepted,
         Duplicate,
         ProducerTable,
         TransactionEnd,
@@ -50,17 +50,17 @@ if TYPE_CHECKING:
 
 __all__ = [
     "AbortedTransaction",
-    "Accepted",
+    "BatchAccepted",
     "Duplicate",
     "FileCache",
     "FileLimits",
     "InvalidProducerEpoch",
     "LogConfig",
-    "Manifest",
     "OffsetOutOfRange",
     "OutOfOrderSequence",
     "PartitionLog",
     "ProducerTable",
+    "SnapshotManifest",
     "SnapshotReceiver",
     "TransactionEnd",
     "decode_manifest",

@@ -20,7 +20,7 @@ from partitions.storage.sidecar import (
     Truncate,
     ZeroEntry,
 )
-from partitions.storage.tables.catalog import Row
+from partitions.storage.tables.catalog import CatalogRow
 from raftlog.errors import CorruptLog
 
 Terms = dict[int, tuple[int, int]]
@@ -34,7 +34,7 @@ class Replayed(NamedTuple):
     terms: Terms
 
 
-def restore(segment: Segment, row: Row) -> Replayed:
+def restore(segment: Segment, row: CatalogRow) -> Replayed:
     """Take the catalog's word for the first part of the sidecar; reads nothing."""
     segment.tables.restore(row.pages, row.kept)
     segment.side_size = segment.described = segment.tables.paged_end
@@ -42,7 +42,7 @@ def restore(segment: Segment, row: Row) -> Replayed:
     return Replayed(row.seal, {index: (term, offset) for index, term, offset in row.terms})
 
 
-def replay(segment: Segment, strict: int, row: Row | None = None) -> Replayed:
+def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Replayed:
     """Load the sidecar after the part that `row` describes, up to its first invalid byte; raises
     CorruptLog if that is below `strict`."""
     seal, terms = restore(segment, row) if row else Replayed(None, {})

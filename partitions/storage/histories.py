@@ -13,31 +13,31 @@ from typing import NamedTuple
 
 from raftlog.types import is_later_history
 
-__all__ = ["History", "histories_of", "is_later_history", "last_rewind", "surviving_offset"]
+__all__ = ["LogHistory", "histories_of", "is_later_history", "last_rewind", "surviving_offset"]
 
 
-class History(NamedTuple):
+class LogHistory(NamedTuple):
     """The first leader epoch and offset of a history, as far as the log still has it."""
 
     epoch: int
     offset: int
 
 
-def histories_of(epochs: Sequence[tuple[int, int]]) -> list[History]:
+def histories_of(epochs: Sequence[tuple[int, int]]) -> list[LogHistory]:
     """Return the histories of a log with these (leader epoch, start offset), oldest first."""
     return [
-        History(*each)
+        LogHistory(*each)
         for at, each in enumerate(epochs)
         if not at or is_later_history(each[0], than=epochs[at - 1][0])
     ]
 
 
-def last_rewind(histories: Sequence[History]) -> int:
+def last_rewind(histories: Sequence[LogHistory]) -> int:
     """Return the offset below which the log's records are older than its last rewind."""
     return histories[-1].offset if len(histories) > 1 else 0
 
 
-def surviving_offset(histories: Sequence[History], epoch: int, offset: int) -> int:
+def surviving_offset(histories: Sequence[LogHistory], epoch: int, offset: int) -> int:
     """Return where a reader continues that was at `offset` in leader epoch `epoch`: there, or at
     the first record of a later history."""
     return min(

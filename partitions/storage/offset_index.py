@@ -15,7 +15,7 @@ POINT_BYTES = 20
 _BIG = sys.byteorder == "big"
 
 
-class Point(NamedTuple):
+class IndexPoint(NamedTuple):
     """A batch boundary: the entry that starts there, relative to the segment's first."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
@@ -25,16 +25,16 @@ class Point(NamedTuple):
     """Largest timestamp (ms) of the segment's batches before `position`; -1 if there are none."""
 
 
-START = Point(0, 0, 0, -1)
+START = IndexPoint(0, 0, 0, -1)
 
 
-class Index(Protocol):
+class ReadableIndex(Protocol):
     """What readers ask of a file's index."""
 
-    def floor_offset(self, offset: int) -> Point:
+    def floor_offset(self, offset: int) -> IndexPoint:
         """The last point at or before relative offset `offset`."""
 
-    def block_of_time(self, timestamp_ms: int) -> Point:
+    def block_of_time(self, timestamp_ms: int) -> IndexPoint:
         """The point from which to search for the first batch at or after `timestamp_ms`."""
 
 
@@ -59,18 +59,20 @@ class SparseIndex:
         self._position.append(position)
         self._max_before.append(max_before)
 
-    def point(self, at: int) -> Point:
+    def point(self, at: int) -> IndexPoint:
         """Point number `at`; -1 is the segment's start."""
         if at < 0:
             return START
-        return Point(self._index[at], self._offset[at], self._position[at], self._max_before[at])
+        return IndexPoint(
+            self._index[at], self._offset[at], self._position[at], self._max_before[at]
+        )
 
-    def floor(self, field: int, bound: int) -> Point:
+    def floor(self, field: int, bound: int) -> IndexPoint:
         """The last point whose field of this number is at most `bound`."""
         column = (self._index, self._offset, self._position, self._max_before)[field]
         return self.point(bisect_right(column, bound) - 1)
 
-    def floor_offset(self, offset: int) -> Point:
+    def floor_offset(self, offset: int) -> IndexPoint:
         """The last point at or before relative offset `offset`."""
         return self.point(bisect_right(self._offset, offset) - 1)
 
@@ -83,7 +85,7 @@ class SparseIndex:
         at = bisect_left(self._index, index)
         return self._position[at] if at < len(self._index) else None
 
-    def block_of_time(self, timestamp_ms: int) -> Point:
+    def block_of_time(self, timestamp_ms: int) -> IndexPoint:
         """The point from which to search for the first batch at or after `timestamp_ms`.
 
         `max_before` never decreases: the batch is after the last point with only older ones before

@@ -28,14 +28,14 @@ from partitions.storage.snapshot_manifest import (
     FORMER_NAME,
     MANIFEST_NAME,
     RECENT_NAME,
-    Manifest,
+    SnapshotManifest,
     decode_manifest,
     decode_recent,
     decode_states,
 )
 from partitions.storage.states.log_states import LogStates, StatesSnapshot
 from partitions.storage.syncing import Detail, decode_detail
-from partitions.storage.tables.catalog import CATALOG_NAME, Catalog, Row
+from partitions.storage.tables.catalog import CATALOG_NAME, Catalog, CatalogRow
 from raftlog.core import decode_configuration, encode_configuration
 from raftlog.errors import CorruptLog
 from raftlog.storage import Checkpoint
@@ -79,7 +79,7 @@ class Loaded:
 
 
 def _log_start(
-    meta: SnapshotMeta, manifest: Manifest | None, compacted: Sequence[CompactedFile]
+    meta: SnapshotMeta, manifest: SnapshotManifest | None, compacted: Sequence[CompactedFile]
 ) -> int:
     """It is below the first file only if the remote tier has the records between."""
     lowest = compacted[0].base if compacted else meta.position.offset
@@ -103,7 +103,9 @@ def create_log(files: FileCache, path: str, config: LogConfig, snapshot: Snapsho
     return Loaded(birth, snapshot, [segment], runs, position.offset, LogStates(config), [segment])
 
 
-def installed_log(files: FileCache, path: str, config: LogConfig, manifest: Manifest) -> Loaded:
+def installed_log(
+    files: FileCache, path: str, config: LogConfig, manifest: SnapshotManifest
+) -> Loaded:
     """The empty log above a manifest that was just written. Nothing is read."""
     meta, states = manifest.meta, LogStates(config)
     segment = _fresh(files, path, config, manifest.birth, meta)
@@ -229,7 +231,7 @@ def _missing(segment: str, reached: int, wanted: int) -> CorruptLog:
     )
 
 
-def _update(catalog: Catalog, rows: Mapping[int, Row], segments: Sequence[Segment]) -> None:
+def _update(catalog: Catalog, rows: Mapping[int, CatalogRow], segments: Sequence[Segment]) -> None:
     """Tell the catalog which of its rows are false now, and which are missing."""
     for segment in segments[:-1]:
         if segment.described < segment.side_size:
@@ -263,7 +265,7 @@ def _is_as_recorded(active: Segment, detail: Detail) -> bool:
     return detail[1:] == (active.base, active.size, active.side_size)
 
 
-def _read_manifest(files: FileCache, path: str) -> Manifest:
+def _read_manifest(files: FileCache, path: str) -> SnapshotManifest:
     name = f"{path}/{MANIFEST_NAME}"
     file = files.fs.open(name)
     try:
@@ -273,7 +275,7 @@ def _read_manifest(files: FileCache, path: str) -> Manifest:
 
 
 def _read_starts(
-    files: FileCache, path: str, names: Collection[str], rows: Mapping[int, Row]
+    files: FileCache, path: str, names: Collection[str], rows: Mapping[int, CatalogRow]
 ) -> list[Start]:
     found = []
     for name in names:
@@ -297,7 +299,7 @@ def _read_start(files: FileCache, path: str, base: int) -> Start | None:
     return None
 
 
-def _birth(manifest: Manifest | None, detail: Detail | None) -> tuple[int, int] | None:
+def _birth(manifest: SnapshotManifest | None, detail: Detail | None) -> tuple[int, int] | None:
     if manifest is not None:
         return manifest.birth
     return None if detail is None else detail.birth
@@ -344,7 +346,7 @@ class _Loader:
     path: str
     config: LogConfig
     names: Collection[str]
-    rows: Mapping[int, Row]
+    rows: Mapping[int, CatalogRow]
     detail: Detail | None
     target: int | None
 
@@ -442,7 +444,7 @@ def _remove_others(
             files.fs.unlink(f"{path}/{name}")
 
 
-def _runs(meta: SnapshotMeta, manifest: Manifest | None, terms: Terms) -> TermRuns:
+def _runs(meta: SnapshotMeta, manifest: SnapshotManifest | None, terms: Terms) -> TermRuns:
     runs = TermRuns(meta.position, manifest.epochs if manifest else ())
     for index, (term, offset) in sorted(terms.items()):
         if term != runs.last_term:
@@ -483,7 +485,7 @@ def _nearest(
     return recent
 
 
-def _manifest_states(manifest: Manifest | None, active: Segment) -> StatesSnapshot | None:
+def _manifest_states(manifest: SnapshotManifest | None, active: Segment) -> StatesSnapshot | None:
     if manifest is not None and manifest.states.offset <= active.end_offset:
         return manifest.states
     return None

@@ -31,7 +31,7 @@ STEPS_MAX = 100
 queues a job of its own, so with one step for all of them, garbage would pile up."""
 
 
-class Garbage:
+class UnusedFiles:
     """Files that a log no longer uses. Their names are never used again."""
 
     __slots__ = ("may_go", "paths")
@@ -77,7 +77,7 @@ class Remover:
         self._steps: Iterator[None] | None = None
         self.is_busy = False
 
-    def add(self, garbage: Garbage) -> None:
+    def add(self, garbage: UnusedFiles) -> None:
         """Remove closed files. The job that allows it is offloaded before this callback ends."""
         if garbage.paths:
             self._add(garbage.paths[0], garbage.remove(self._fs), None)

@@ -27,7 +27,7 @@ from partitions.records.scan import TIMESTAMP_MAX, hides_time, latest_timestamp
 from partitions.storage.config import segment_name
 from partitions.storage.errors import ADVICE
 from partitions.storage.files import FileCache
-from partitions.storage.offset_index import Index, Point
+from partitions.storage.offset_index import IndexPoint, ReadableIndex
 from partitions.storage.sidecar import MAGIC as MAGIC_BYTES
 from partitions.storage.sidecar import Record, Seal, Start, ZeroEntry, encode, salt_of
 from partitions.storage.tables.segment_tables import SegmentTables
@@ -53,7 +53,7 @@ class Cut(NamedTuple):
 
     first: int
     end: FilePosition
-    last_point: Point
+    last_point: IndexPoint
     max_timestamp: int
 
 
@@ -85,7 +85,7 @@ class BatchFile(ABC):
 
     @property
     @abstractmethod
-    def points(self) -> Index:
+    def points(self) -> ReadableIndex:
         """The index."""
 
     @abstractmethod
@@ -246,7 +246,7 @@ class Segment(BatchFile):
         return self.log_path, self.raft_path, f"{self.path}.producers"
 
     @property
-    def points(self) -> Index:
+    def points(self) -> ReadableIndex:
         return self.tables
 
     @property

@@ -7,10 +7,10 @@ from functools import partial
 
 from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.compaction.receiving import FileReceiver
-from partitions.storage.remote.segments import Page
+from partitions.storage.remote.segments import RemoteIndexPage
 from partitions.storage.snapshot_manifest import (
     MANIFEST_BYTES_MAX,
-    Manifest,
+    SnapshotManifest,
     decode_manifest_frame,
     encode_manifest,
     manifest_bytes,
@@ -30,7 +30,7 @@ class SnapshotReceiver:
         sync: SyncState,
         part: CompactedPart,
         meta: SnapshotMeta,
-        installed: Callable[[Manifest], None],
+        installed: Callable[[SnapshotManifest], None],
     ) -> None:
         self._sync = sync
         self._part = part
@@ -41,11 +41,11 @@ class SnapshotReceiver:
         self._data = bytearray()
         """The manifest's frame, and then each of its pages, as far as it is there."""
         self._lengths: tuple[int, ...] = ()
-        self._pages: list[Page] = []
-        self._manifest: Manifest | None = None
+        self._pages: list[RemoteIndexPage] = []
+        self._manifest: SnapshotManifest | None = None
         self._files: FileReceiver
         self._paths: set[str] = set()
-        self._own: Manifest | None = None
+        self._own: SnapshotManifest | None = None
         """The manifest of the new log, once a job writes it."""
 
     def write(self, cursor: int, data: bytes) -> int:
@@ -84,14 +84,14 @@ class SnapshotReceiver:
             self._data += data[:missing]
             if len(data) >= missing:
                 try:
-                    self._pages.append(Page(bytes(self._data)))
+                    self._pages.append(RemoteIndexPage(bytes(self._data)))
                 except ValueError as error:
                     raise PeerFault(f"snapshot received: {error}") from None
                 self._data.clear()
             data = data[missing:]
         return data
 
-    def _begin_files(self) -> Manifest:
+    def _begin_files(self) -> SnapshotManifest:
         if self._manifest is not None:
             return self._manifest
         try:

@@ -26,7 +26,7 @@ from crc32c import crc32c
 
 from partitions.storage.compaction.job import CompactedSegment
 from partitions.storage.compaction.names import check_segments
-from partitions.storage.remote.segments import PAGE_BYTES_MAX, Page, RemoteList
+from partitions.storage.remote.segments import PAGE_BYTES_MAX, RemoteIndexPage, RemoteList
 from partitions.storage.remote.tier import NO_TIER, Tier
 from partitions.storage.states.controls import CLOCK_SAMPLES_MAX
 from partitions.storage.states.expiry import ClockSample
@@ -35,9 +35,9 @@ from partitions.storage.states.producers import BATCHES_KEPT, KeptBatch, Produce
 from raftlog.cbor_schema import (
     ANYTHING,
     Bytes,
+    CborSchema,
     Int,
     Items,
-    Kind,
     SchemaError,
     Struct,
     Text,
@@ -73,7 +73,7 @@ _PRODUCER = tuple_of(
     batches=Items(_BATCH, BATCHES_KEPT),
 )
 _TRANSACTION = tuple_of(producer=_INT, first_offset=_INT)
-_FIELDS_1: dict[str, Kind] = {
+_FIELDS_1: dict[str, CborSchema] = {
     "offset": _INT,
     "unused": _INT,
     "producers": Items(_PRODUCER, high=2**31),
@@ -95,7 +95,7 @@ _SEGMENT = Struct(
 )
 
 
-def _manifest(states: Kind, tier: Kind) -> Kind:
+def _manifest(states: CborSchema, tier: CborSchema) -> CborSchema:
     return tuple_of(
         birth_index=_INT,
         birth_term=_INT,
@@ -111,7 +111,7 @@ def _manifest(states: Kind, tier: Kind) -> Kind:
     )
 
 
-def _recent(states: Kind) -> Kind:
+def _recent(states: CborSchema) -> CborSchema:
     return tuple_of(index=_INT, term=_INT, states=states)
 
 
@@ -122,7 +122,7 @@ _RECENT = {version: _recent(states) for version, states in _SAVED.items()}
 """Schemas by version."""
 
 
-class Manifest(NamedTuple):
+class SnapshotManifest(NamedTuple):
     """The contents of a snapshot."""
 
     birth: tuple[int, int]
@@ -137,12 +137,12 @@ class Manifest(NamedTuple):
     tier: Tier = NO_TIER
 
 
-def encode_manifest(manifest: Manifest) -> bytes:
+def encode_manifest(manifest: SnapshotManifest) -> bytes:
     """Encode a manifest, with its frame."""
     return b"".join(manifest_parts(manifest))
 
 
-def manifest_parts(manifest: Manifest, producers: bytes = b"") -> list[bytes]:
+def manifest_parts(manifest: SnapshotManifest, producers: bytes = b"") -> list[bytes]:
     """The same without copying the pages: the frame, and then these. `producers` is the result of
     `encode_producers`, if the caller has it."""
     position, tier = manifest.meta.position, manifest.tier
@@ -162,20 +162,22 @@ def manifest_parts(manifest: Manifest, producers: bytes = b"") -> list[bytes]:
     return [_frame(_MANIFEST_MAGIC, _TIERED if is_tiered else version, body), *pages]
 
 
-def decode_manifest(data: bytes, name: str) -> Manifest:
+def decode_manifest(data: bytes, name: str) -> SnapshotManifest:
     """Decode a manifest. Raises CorruptLog, with a text that begins with `name`."""
     at = _frame_bytes(data)
     manifest, lengths = decode_manifest_frame(data[:at], name)
     if at + sum(lengths) != len(data):
         raise CorruptLog(f"{name}: {len(data)} bytes instead of {at + sum(lengths)}")
     try:
-        pages = [Page(data[low:high]) for low, high in pairwise(accumulate([at, *lengths]))]
+        pages = [
+            RemoteIndexPage(data[low:high]) for low, high in pairwise(accumulate([at, *lengths]))
+        ]
         return with_pages(manifest, pages)
     except ValueError as error:
         raise CorruptLog(f"{name}: {error}") from None
 
 
-def with_pages(manifest: Manifest, pages: Sequence[Page]) -> Manifest:
+def with_pages(manifest: SnapshotManifest, pages: Sequence[RemoteIndexPage]) -> SnapshotManifest:
     """Complete the result of `decode_manifest_frame`. Raises ValueError if they do not fit."""
     if not pages:
         return manifest
@@ -185,7 +187,7 @@ def with_pages(manifest: Manifest, pages: Sequence[Page]) -> Manifest:
     return manifest._replace(tier=manifest.tier._replace(segments=segments))
 
 
-def decode_manifest_frame(data: bytes, name: str) -> tuple[Manifest, tuple[int, ...]]:
+def decode_manifest_frame(data: bytes, name: str) -> tuple[SnapshotManifest, tuple[int, ...]]:
     """A manifest without its remote segments, and the lengths of their pages."""
     body = _unframe(_MANIFEST_MAGIC, data, name, _MANIFEST)
     *birth, index, term, offset, configuration, start, epochs, states, remote, segments = body
@@ -195,7 +197,9 @@ def decode_manifest_frame(data: bytes, name: str) -> tuple[Manifest, tuple[int, 
     except ValueError as error:
         raise CorruptLog(f"{name}: not a partition snapshot: {error}") from None
     tier = Tier(NO_TIER.segments, *remote[1:]) if remote else NO_TIER
-    manifest = Manifest((birth[0], birth[1]), meta, start, epochs, _unpack(*states), segments, tier)
+    manifest = SnapshotManifest(
+        (birth[0], birth[1]), meta, start, epochs, _unpack(*states), segments, tier
+    )
     return manifest, remote[0] if remote else ()
 
 
@@ -276,7 +280,7 @@ def _frame(magic: bytes, version: int, body: list[Any]) -> bytes:
     return magic + bytes((version,)) + _HEAD.pack(crc32c(data), len(data)) + data
 
 
-def _checked_body(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) -> bytes:
+def _checked_body(magic: bytes, data: bytes, name: str, kinds: Mapping[int, CborSchema]) -> bytes:
     start = len(magic) + 1
     if (
         data[: len(magic)] != magic
@@ -293,7 +297,7 @@ def _checked_body(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind
     return body
 
 
-def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, Kind]) -> Any:
+def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, CborSchema]) -> Any:
     body = _checked_body(magic, data, name, kinds)
     try:
         return kinds[data[len(magic)]].unpack(decode_stored(body, depth_max=8))

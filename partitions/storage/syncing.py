@@ -18,7 +18,7 @@ from partitions.storage.closed_writes import ClosedWrites
 from partitions.storage.config import segment_name
 from partitions.storage.file_system import PartitionFile
 from partitions.storage.files import FileCache
-from partitions.storage.removal import Garbage
+from partitions.storage.removal import UnusedFiles
 from partitions.storage.segment import Segment
 from partitions.storage.snapshot_manifest import (
     FORMER_NAME,
@@ -77,7 +77,7 @@ class _Work(NamedTuple):
     producers: Callable[[], bytes] | None
     segment_tables: Sequence[StatesSnapshot]
     manifest: Callable[[], bytes] | None
-    removed: Garbage
+    removed: UnusedFiles
     installs: int
     catalog: Callable[[], None] | None
 
@@ -267,7 +267,7 @@ class SyncState:
         self._cancel_early(self._dirty)
         for path in garbage:
             self.files.close(path)
-        removed = Garbage(garbage)
+        removed = UnusedFiles(garbage)
         if self.files.remover is not None:
             self.files.remover.add(removed)
         work = _Work(
@@ -322,7 +322,7 @@ class SyncState:
             self._unlink(work.removed)
         self._manifests_done += work.manifest is not None
 
-    def _unlink(self, garbage: Garbage) -> None:
+    def _unlink(self, garbage: UnusedFiles) -> None:
         garbage.may_go = True
         if self.files.remover is None:
             list(garbage.remove(self.files.fs))
@@ -349,7 +349,7 @@ class SyncState:
         self._installs += 1
         self._names_dirty = True  # The sidecar of the new log is made without `write`.
         self._forget(paths)
-        garbage = Garbage(paths)
+        garbage = UnusedFiles(paths)
         self._unlink(garbage)
         if self.files.remover is not None:
             self.files.remover.add(garbage)

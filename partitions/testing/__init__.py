@@ -26,25 +26,25 @@ invariants after the last fault.
 from __future__ import annotations
 
 from partitions.testing.broker import SimBroker
-from partitions.testing.client import Fetched, ProducerIdentity, SimClient
+from partitions.testing.client import FetchedPartition, ProducerIdentity, SimClient
 from partitions.testing.cluster import SimCluster, Stuck
-from partitions.testing.consumer import Consumer, WatermarkWentBack
+from partitions.testing.consumer import SimConsumer, WatermarkWentBack
 from partitions.testing.copies import Violation
 from partitions.testing.tasks import Promise, sleep, spawn
-from partitions.testing.world import World
+from partitions.testing.world import SimWorld
 
 __all__ = [
-    "Consumer",
-    "Fetched",
+    "FetchedPartition",
     "ProducerIdentity",
     "Promise",
     "SimBroker",
     "SimClient",
     "SimCluster",
+    "SimConsumer",
+    "SimWorld",
     "Stuck",
     "Violation",
     "WatermarkWentBack",
-    "World",
     "sleep",
     "spawn",
 ]

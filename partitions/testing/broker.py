@@ -11,20 +11,20 @@ from functools import partial
 from random import Random
 
 from metadata.cluster.leaders import NOBODY
-from metadata.cluster.records import Listener
+from metadata.cluster.records import AdvertisedListener
 from metadata.settings import BrokerSettings, load_settings
-from partitions.broker.broker import Broker, Host
+from partitions.broker.broker import Broker, BrokerHost
 from partitions.broker.control_plane import Addresses
 from partitions.broker.descriptor_budget import STORAGE, divide
 from partitions.server.request_budget import RequestBudget
 from partitions.storage import FileLimits
 from partitions.storage.compaction.compact import attempt
-from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
+from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
 from partitions.testing.mesh import SimMesh
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
 from partitions.testing.serving import ServerConnection
 from partitions.testing.tasks import Promise
-from partitions.testing.world import KAFKA_PORT, LISTENER, PEER_PORT, World, host_of, node_of
+from partitions.testing.world import KAFKA_PORT, LISTENER, PEER_PORT, SimWorld, host_of, node_of
 from raftlog.addresses import split
 from raftlog.disk import stale_directory
 from raftlog.disk.known_peers import KnownPeers
@@ -75,7 +75,9 @@ class SimCompactor:
         self._fs = fs
         self._reactor = reactor
 
-    def start(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+    def start(
+        self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
+    ) -> None:
         """Run the job later."""
         size = sum([source.size for source in job.sources])
         when_us = (
@@ -85,7 +87,9 @@ class SimCompactor:
         )
         self._reactor.call_at(when_us, partial(self._run, job, done))
 
-    def _run(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+    def _run(
+        self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
+    ) -> None:
         self._reactor.in_job = True
         is_failing = "sync" in self._fs.faults.pending
         result = attempt(self._fs, job, lambda seconds: None)
@@ -98,7 +102,7 @@ class SimCompactor:
 class SimBroker:
     """`format` once; then `start`, and `crash`, `kill` or `stop`, as often as wanted."""
 
-    def __init__(self, world: World, node: int, settings: dict[str, str] | None = None) -> None:
+    def __init__(self, world: SimWorld, node: int, settings: dict[str, str] | None = None) -> None:
         """`settings` override SETTINGS."""
         self.node = node
         self.address = node
@@ -237,7 +241,7 @@ class SimBroker:
         settings = load_settings(flags=self.settings)
         settings = replace(settings, values={**settings.values, **self.unchecked_settings})
         self._request_budget = RequestBudget(settings.integer("queued.max.request.bytes"))
-        host = Host(
+        host = BrokerHost(
             fs=self.disk,
             reactor=process,
             transport=mesh,
@@ -420,7 +424,7 @@ class SimBroker:
 
 
 def _addresses(node: int) -> Addresses:
-    listener = Listener(LISTENER, host_of(node), KAFKA_PORT, LISTENER)
+    listener = AdvertisedListener(LISTENER, host_of(node), KAFKA_PORT, LISTENER)
     return Addresses((listener,), host_of(node), PEER_PORT)
 
 

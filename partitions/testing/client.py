@@ -18,9 +18,9 @@ from partitions.client import (
     Client,
     ClientError,
     Destination,
-    Failure,
-    Leader,
-    Retry,
+    FailureStage,
+    LeaderDestination,
+    RetryPolicy,
     TopicPartition,
     offsets,
     records,
@@ -35,7 +35,7 @@ from raftlog.types import ReplicaId
 T = TypeVar("T")
 
 TIMEOUT_S: Final = 1.5
-RETRY: Final = Retry(
+RETRY: Final = RetryPolicy(
     timeout_s=30,
     backoff_s=0.05,
     # there may be too few brokers for a topic until all have registered
@@ -68,7 +68,7 @@ VERSIONS: Final = {
 """Fixed, so that a seed gives the same run when brokers get newer versions."""
 
 
-class Fetched(NamedTuple):
+class FetchedPartition(NamedTuple):
     """One partition's part of a Fetch response."""
 
     records: bytes
@@ -171,7 +171,7 @@ class SimClient(Client):
             topics=[wire.delete_records.DeleteRecordsTopic(name=topic, partitions=[part])],
             timeout=self.broker_timeout_ms,
         )
-        response = await self.request(Leader(topic, partition), request)
+        response = await self.request(LeaderDestination(topic, partition), request)
         return response.topics[0].partitions[0].low_watermark
 
     # --- writing
@@ -197,7 +197,7 @@ class SimClient(Client):
         before it sends those again, in order. It is a refusal if a batch is out of order although
         no earlier one is missing.
         """
-        bases, leader = [-1] * len(batches), Leader(topic, partition)
+        bases, leader = [-1] * len(batches), LeaderDestination(topic, partition)
 
         async def attempt() -> None:
             try:
@@ -213,7 +213,9 @@ class SimClient(Client):
                 raise
         return bases
 
-    async def _send_missing(self, leader: Leader, batches: list[bytes], bases: list[int]) -> None:
+    async def _send_missing(
+        self, leader: LeaderDestination, batches: list[bytes], bases: list[int]
+    ) -> None:
         """Send the batches without an offset, and record the new offsets. Raises a refusal, or else
         the first error."""
         address = (await self.look_up(leader)).address
@@ -235,7 +237,9 @@ class SimClient(Client):
             try:
                 part = (await response).responses[0].partition_responses[0]
             except OSError as error:
-                errors += [ClientError.broken(error, Failure.NO_RESPONSE, address, self.timeout_s)]
+                errors += [
+                    ClientError.broken(error, FailureStage.NO_RESPONSE, address, self.timeout_s)
+                ]
                 continue
             if not part.error_code:
                 bases[n] = part.base_offset
@@ -247,14 +251,14 @@ class SimClient(Client):
 
     # --- reading
 
-    async def fetch(self, topic: str, partition: int, offset: int) -> Fetched:
+    async def fetch(self, topic: str, partition: int, offset: int) -> FetchedPartition:
         """Batches from the one that contains `offset` on; none if there are none in time."""
         where = TopicPartition(topic, partition)
         part = await records.fetch(
             self, where, offset, wait_ms=self.fetch_wait_ms, committed=self.read_committed
         )
-        leader = self.routes.known.get(Leader(topic, partition))
-        return Fetched(
+        leader = self.routes.known.get(LeaderDestination(topic, partition))
+        return FetchedPartition(
             bytes(part.records or b""),
             part.high_watermark,
             part.last_stable_offset,

@@ -11,7 +11,7 @@ from partitions.testing.cluster import SimCluster
 _STEP_US = 5_000
 
 
-class Clone:
+class ClonedCluster:
     """It has a network of its own, and its clock follows the original's."""
 
     def __init__(self, original: SimCluster, random: Random, *, frozen: bool = True) -> None:

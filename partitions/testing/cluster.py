@@ -16,7 +16,7 @@ from partitions.testing.client import SimClient
 from partitions.testing.network import SimNetwork, address_of
 from partitions.testing.tasks import Promise, sleep, spawn
 from partitions.testing.transactions import TransactionalProducer
-from partitions.testing.world import World
+from partitions.testing.world import SimWorld
 
 T = TypeVar("T")
 
@@ -42,7 +42,7 @@ class SimCluster:
     ) -> None:
         """`settings` override `broker.SETTINGS`."""
         self.seed = seed
-        self.world = World(seed, whole_trace=whole_trace)
+        self.world = SimWorld(seed, whole_trace=whole_trace)
         self.reactor = self.world.reactor
         self.trace = self.world.trace
         self.brokers = {node: SimBroker(self.world, node, settings) for node in range(1, nodes + 1)}

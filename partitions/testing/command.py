@@ -6,8 +6,8 @@ from collections.abc import Coroutine, Sequence
 from typing import Any, TypeVar
 
 from partitions import wire
-from partitions.client import Address, Client, Retry
-from partitions.object_stores.seam import BytesContent, Listing, ObjectStoreError
+from partitions.client import Address, Client, RetryPolicy
+from partitions.object_stores.seam import BytesContent, ObjectListing, ObjectStoreError
 from partitions.testing.cluster import SimCluster
 from partitions.testing.network import SimConnection, SimNetwork
 from partitions.testing.object_store import MemoryBucket, MemoryObjectStore
@@ -38,7 +38,9 @@ class SimCommand(SimNetwork):
 
     def client(self, cluster: SimCluster) -> Client:
         """A client with about the patience of the commands."""
-        return Client(self, cluster.bootstrap, timeout_s=3, retry=Retry(6, wait_for_cluster=True))
+        return Client(
+            self, cluster.bootstrap, timeout_s=3, retry=RetryPolicy(6, wait_for_cluster=True)
+        )
 
     def wall_ms(self) -> int:
         return super().wall_ms() + self.clock_error_ms
@@ -106,8 +108,8 @@ class SimCommand(SimNetwork):
         names: tuple[str, ...] = await self._ask("folders", folder)
         return names
 
-    async def list(self, folder: str, after: str) -> Listing:
-        listing: Listing = await self._ask("list", folder, after)
+    async def list(self, folder: str, after: str) -> ObjectListing:
+        listing: ObjectListing = await self._ask("list", folder, after)
         return listing
 
 

@@ -8,7 +8,7 @@ from partitions.client import ClientError
 from partitions.client.offsets import EARLIEST
 from partitions.errors import ErrorCode
 from partitions.records import Record, iter_records, with_visibility
-from partitions.testing.client import Fetched, SimClient
+from partitions.testing.client import FetchedPartition, SimClient
 from partitions.testing.copies import Violation
 
 
@@ -16,7 +16,7 @@ class WatermarkWentBack(AssertionError):
     """A client received a high watermark, last stable offset or log start below an earlier one."""
 
 
-class Consumer:
+class SimConsumer:
     """Reads partitions from the start and keeps the values in order.
 
     It only sees committed transactions if `client.read_committed`.
@@ -60,7 +60,7 @@ class Consumer:
             values.append(record.value)
         assert len(values) <= end, "records above the high watermark or the last stable offset"
 
-    def _watch(self, partition: int, fetched: Fetched) -> int:
+    def _watch(self, partition: int, fetched: FetchedPartition) -> int:
         """Check that no end of the log goes back. Returns the last one."""
         end = fetched.high_watermark
         if self._client.read_committed:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Protocol
 
-from partitions.testing.world import PEER_PORT, World
+from partitions.testing.world import PEER_PORT, SimWorld
 from raftlog.backoff import pause_after
 from raftlog.disk.known_peers import KnownPeers
 from raftlog.engine.network.dialing import dials
@@ -77,7 +77,7 @@ class SimMesh:
 
     def __init__(
         self,
-        world: World,
+        world: SimWorld,
         process: VirtualProcess,
         me: Hello,
         known_peers: KnownPeers,

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 from partitions import wire
 from partitions.client import Address
 from partitions.testing.tasks import Promise, sleep, spawn, within
-from partitions.testing.world import KAFKA_PORT, World, host_of, node_of
+from partitions.testing.world import KAFKA_PORT, SimWorld, host_of, node_of
 from raftlog.testing.reactor import EPOCH_MS
 from raftlog.testing.streams import Stream
 
@@ -27,7 +27,7 @@ def address_of(node: int) -> Address:
 class SimNetwork:
     """See `Network`. `address` is the client's on the network, different from all brokers'."""
 
-    def __init__(self, world: World, address: int) -> None:
+    def __init__(self, world: SimWorld, address: int) -> None:
         self.world = world
         self.address = address
         self.client_id = f"client{address}"
@@ -63,14 +63,14 @@ class _Response(Awaitable[T]):
 
 
 class SimConnection:
-    """See `Connection`. A request is sent by the call, so several can be in flight."""
+    """See `ClientConnection`. A request is sent by the call, so several can be in flight."""
 
     def __init__(self, network: SimNetwork, node: int) -> None:
         self.is_closed = False
         self._network = network
         self._world = network.world
         self._node = node
-        self._codec = wire.Client(network.client_id)
+        self._codec = wire.WireClient(network.client_id)
         self._opened: Promise[Stream[bytes] | None] | None = None
         self._stream: Stream[bytes] | None = None
         self._responses: deque[Promise[Any]] = deque()

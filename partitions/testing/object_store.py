@@ -18,8 +18,8 @@ from partitions.object_stores.seam import (
     PART_BYTES,
     Content,
     Done,
-    Listing,
     ObjectInfo,
+    ObjectListing,
     ObjectMissing,
     ObjectStoreError,
     ObjectStoreUnavailable,
@@ -181,12 +181,12 @@ class MemoryObjectStore:
                 self.bucket.on_change(key, None)
                 del self.bucket.objects[key]
 
-    def _page(self, folder: str, after: str) -> Listing:
+    def _page(self, folder: str, after: str) -> ObjectListing:
         objects, times = self.bucket.objects, self.bucket.modified_ms
         keys = sorted([key for key in objects if key > after and key.startswith(f"{folder}/")])
         page = keys[: self.bucket.page_objects]
         found = [ObjectInfo(key, len(objects[key]), times.get(key, 0)) for key in page]
-        return Listing(tuple(found), len(keys) > len(page))
+        return ObjectListing(tuple(found), len(keys) > len(page))
 
     def _folders(self, folder: str) -> tuple[str, ...]:
         start = f"{folder}/" if folder else ""

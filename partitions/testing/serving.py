@@ -8,8 +8,8 @@ from typing import Any
 from partitions.api import SessionServices
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
-from partitions.server.session import Session
-from partitions.testing.world import LISTENER, World
+from partitions.server.session import KafkaSession
+from partitions.testing.world import LISTENER, SimWorld
 from raftlog.testing.reactor import VirtualProcess
 from raftlog.testing.streams import Stream, StreamReset
 
@@ -17,7 +17,7 @@ from raftlog.testing.streams import Stream, StreamReset
 class TraceLog:
     """A session's log, written to the trace."""
 
-    def __init__(self, world: World, node: int) -> None:
+    def __init__(self, world: SimWorld, node: int) -> None:
         self._world = world
         self._node = node
 
@@ -31,7 +31,7 @@ class ServerConnection:
 
     def __init__(
         self,
-        world: World,
+        world: SimWorld,
         process: VirtualProcess,
         node: int,
         stream: Stream[bytes],
@@ -45,7 +45,7 @@ class ServerConnection:
         self._node = node
         self._received = bytearray()
         self._pumping = False
-        self._session = Session(
+        self._session = KafkaSession(
             services,
             connection_id=number,
             peer=f"client{stream.peer.address}:{number}",

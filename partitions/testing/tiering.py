@@ -11,7 +11,7 @@ from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.folders import partition_prefix, topic_prefix
 from partitions.storage.remote.index import RemoteIndex
 from partitions.storage.remote.manifest import (
-    Manifest,
+    RemoteManifest,
     decode_head,
     parse_head,
     read_manifest,
@@ -99,9 +99,9 @@ def folder_of(cluster: SimCluster, topic: str) -> str:
     return topic_prefix(CLUSTER_ID, next(filter(None, known)).topic_id)
 
 
-async def stored_manifest(cluster: SimCluster, prefix: str) -> Manifest | ObjectStoreError:
+async def stored_manifest(cluster: SimCluster, prefix: str) -> RemoteManifest | ObjectStoreError:
     """What a restore would read now, from a copy of the bucket that never fails."""
-    copy, found = MemoryBucket(), Promise[Manifest | ObjectStoreError]()
+    copy, found = MemoryBucket(), Promise[RemoteManifest | ObjectStoreError]()
     objects = cluster.world.bucket.objects
     copy.objects = {key: data for key, data in objects.items() if key.startswith(f"{prefix}/")}
     read_manifest(

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from partitions import wire
-from partitions.client import Coordinator, KeyType
+from partitions.client import CoordinatorDestination, KeyType
 from partitions.testing.client import VERSIONS, ProducerIdentity, SimClient
 from partitions.testing.network import SimNetwork
 from partitions.wire import ApiKey
@@ -19,7 +19,7 @@ from partitions.wire import ApiKey
 VERSIONS_2: Final = VERSIONS | {ApiKey.PRODUCE: 12, ApiKey.TXN_OFFSET_COMMIT: 5, ApiKey.END_TXN: 5}
 
 
-class Committer(NamedTuple):
+class SimCommitter(NamedTuple):
     """Who commits offsets: a member of a group."""
 
     group: str
@@ -46,8 +46,8 @@ class TransactionalProducer(SimClient):
         self._implicit = version == 2
         self.versions = VERSIONS_2 if self._implicit else VERSIONS
         self._timeout_ms = timeout_ms
-        self._home = Coordinator(transactional_id, KeyType.TRANSACTION)
-        self._added: set[tuple[str, int] | Coordinator] = set()
+        self._home = CoordinatorDestination(transactional_id, KeyType.TRANSACTION)
+        self._added: set[tuple[str, int] | CoordinatorDestination] = set()
         """The partitions and groups that the transaction has, or may have, written to."""
         self._failures_at_start = 0
 
@@ -87,9 +87,11 @@ class TransactionalProducer(SimClient):
         )
         await self.request(self._home, request)
 
-    async def commit_offsets(self, who: Committer, offsets: Mapping[tuple[str, int], int]) -> None:
+    async def commit_offsets(
+        self, who: SimCommitter, offsets: Mapping[tuple[str, int], int]
+    ) -> None:
         """Commit offsets of a group as a part of the transaction."""
-        group = Coordinator(who.group)
+        group = CoordinatorDestination(who.group)
         if group not in self._added and not self._implicit:
             adding = wire.add_offsets_to_txn.AddOffsetsToTxnRequest(
                 transactional_id=self.transactional_id,

@@ -21,7 +21,7 @@ GIVE_UP_US = 900_000_000
 _SPLIT = 0.125
 
 
-class World:
+class SimWorld:
     """Virtual time, network and trace. The address of a broker is its node id."""
 
     def __init__(self, seed: int, *, whole_trace: bool = True) -> None:
@@ -43,7 +43,7 @@ class World:
         """The address and the fault of each message that a Raft group has refused."""
         self._leaders: dict[tuple[int, int], int] = {}
 
-    def for_another_cluster(self) -> World:
+    def for_another_cluster(self) -> SimWorld:
         """The same world for groups with the same numbers, and other leaders."""
         other = copy(self)
         other._leaders = {}

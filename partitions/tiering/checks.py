@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from functools import partial
 
-from partitions.object_stores.seam import Listing, ObjectMissing, ObjectStore, ObjectStoreError
+from partitions.object_stores.seam import (
+    ObjectListing,
+    ObjectMissing,
+    ObjectStore,
+    ObjectStoreError,
+)
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex
 from partitions.storage.remote.segments import RemoteList, RemoteSegment
 from raftlog.tasks import Call
@@ -37,7 +42,7 @@ async def compare_page(
     """List one page, from a segment on. Returns the segments that it does not show with their
     sizes, which `fault_of` has to judge, and the offset up to which it has compared."""
     after = f"{first.prefix}/{first.base:020d}"
-    page = await Call[Listing](partial(store.list, first.prefix, after))
+    page = await Call[ObjectListing](partial(store.list, first.prefix, after))
     sizes = {each.key: each.size for each in page.objects}
     doubtful, end = [], first.end
     for segment in named.since(first.base):

@@ -50,7 +50,7 @@ _MARKER_TEXT: Final = (
 )
 
 
-class Stop(NamedTuple):
+class UploadStop(NamedTuple):
     """Why a leader neither uploads nor removes."""
 
     reason: str
@@ -88,7 +88,7 @@ class Claim:
         leads: Callable[[], bool],
     ) -> None:
         self.is_held = False
-        self.stop: Stop | None = None
+        self.stop: UploadStop | None = None
         self.accepted = ""
         """The id of the stop whose records an operator has given up."""
         self.discards = False
@@ -176,7 +176,7 @@ class Claim:
             end = max([end, *[name.end for name in filter(None, map(parse_key, own))]])
         return _Found(max(heads, default=None), end)
 
-    async def _compare(self, found: _Found) -> Stop | None:
+    async def _compare(self, found: _Found) -> UploadStop | None:
         replica, start = self._replica, self._replica.log.tier.end
         known_end = replica.high_watermark
         if found.head is not None:
@@ -213,10 +213,10 @@ class Claim:
 
         return lacks() and await Call[bool](self._around.catch_up) and lacks()
 
-    def _lacks(self, start: int, end: int, found: _Found) -> Stop:
+    def _lacks(self, start: int, end: int, found: _Found) -> UploadStop:
         text = f"the object store has offsets {start} to {end - 1}, which its log does not name"
         return self._stop(text, start, end, found)
 
-    def _stop(self, reason: str, start: int, end: int, found: _Found) -> Stop:
+    def _stop(self, reason: str, start: int, end: int, found: _Found) -> UploadStop:
         checksum = crc32c(f"{found.head} {end}".encode())
-        return Stop(reason, start, end, f"{checksum:08x}", self._prefix.rpartition("/")[0])
+        return UploadStop(reason, start, end, f"{checksum:08x}", self._prefix.rpartition("/")[0])

@@ -21,7 +21,7 @@ from partitions.storage.remote.manifest import Head, parse_head
 from partitions.storage.remote.segments import RemoteList, parse_key
 
 
-class Garbage(NamedTuple):
+class RemoteGarbage(NamedTuple):
     """The committed state of a partition, as its leader has seen it in its own term."""
 
     prefix: str

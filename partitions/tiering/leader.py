@@ -16,20 +16,20 @@ from partitions.object_stores.seam import (
     ContentFailed,
     Done,
     ObjectStoreError,
+    ObjectUpload,
     page_of,
 )
-from partitions.object_stores.seam import Upload as Transfer
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.folders import keep_key
 from partitions.storage.remote.manifest import Head, ManifestWriter, TopicFacts, head_key
-from partitions.storage.remote.objects import Packer, Upload
+from partitions.storage.remote.objects import Packer, SegmentUpload
 from partitions.storage.remote.segments import RemoteList, RemoteSegment
 from partitions.tiering.claim import Claim, new_serial
-from partitions.tiering.garbage import Garbage
+from partitions.tiering.garbage import RemoteGarbage
 from partitions.tiering.ownership import removal_wait_us
-from partitions.tiering.restore import Restore
+from partitions.tiering.restore import TieredRestore
 from partitions.tiering.scheduler import Job
-from partitions.tiering.scrub import Scrub
+from partitions.tiering.scrub import RemoteScrub
 from partitions.tiering.surroundings import OnDone, Surroundings
 from raftlog.backoff import Backoff, pause_after
 from raftlog.errors import CorruptLog, ReadFailed
@@ -90,7 +90,7 @@ class TierLeader:
         self._uploads = Job(queues.uploads, self.name, partial(self._turn, self._upload))
         self._removals = Job(queues.removals, self.name, partial(self._turn, self._remove))
         self._restores = Job(queues.restores, self.name, partial(self._turn, self._restore_some))
-        self._scrub = Scrub(replica, around, lambda: self.leads, self.bad, self.found_bad)
+        self._scrub = RemoteScrub(replica, around, lambda: self.leads, self.bad, self.found_bad)
         own = self._manifests, self._uploads, self._removals, self._restores
         self.jobs = *own, *self._scrub.jobs
         self._serial = new_serial(replica, around)
@@ -99,10 +99,10 @@ class TierLeader:
         self._turns_off = False
         self._namings = 0
         """Entries that name objects and are not committed yet. They exclude `_turns_off`."""
-        self._transfer: Transfer | None = None
-        self._restore: Restore | None = None
+        self._transfer: ObjectUpload | None = None
+        self._restore: TieredRestore | None = None
         self._described: _Description | None = None
-        self._garbage: Garbage | None = None
+        self._garbage: RemoteGarbage | None = None
         self._former_heads: list[Head] = []
         self._beyond_repair: set[RemoteSegment] = set()
         self._repairs: dict[RemoteSegment, _Repairs] = {}
@@ -240,7 +240,7 @@ class TierLeader:
             self._restore = None
             return False
         if self._restore is None:
-            self._restore = Restore(self.replica, self._prefix, self._around.store)
+            self._restore = TieredRestore(self.replica, self._prefix, self._around.store)
         serial, copies = self._serial, await self._restore.copy_next()
         return bool(copies) and await self._name(copies, serial)
 
@@ -306,7 +306,7 @@ class TierLeader:
             return
         self._described = wanted
         head = writer.head[0], writer.head[1] + wanted.is_off
-        self._garbage = Garbage(
+        self._garbage = RemoteGarbage(
             self._prefix, self.term, wanted.log_start, wanted.segments, head, wanted.serial
         )
         if wanted.is_off:
@@ -330,8 +330,8 @@ class TierLeader:
         segment = await self._counted(plan, None)
         return self._copies if segment is None else await self._name([segment], serial)
 
-    async def _read(self, plan: Callable[[], Upload | None]) -> Upload | None:
-        async def attempt() -> Upload | None:
+    async def _read(self, plan: Callable[[], SegmentUpload | None]) -> SegmentUpload | None:
+        async def attempt() -> SegmentUpload | None:
             with self.replica.nowait():
                 return plan() if self._may_upload else None
 
@@ -342,7 +342,9 @@ class TierLeader:
         except ReadFailed as failure:
             raise ContentFailed(f"the data to upload cannot be read: {failure}") from None
 
-    async def _counted(self, plan: Upload, former: RemoteSegment | None) -> RemoteSegment | None:
+    async def _counted(
+        self, plan: SegmentUpload, former: RemoteSegment | None
+    ) -> RemoteSegment | None:
         """None if the upload was cancelled, or retention has removed the file."""
         queues = self._around.queues
         queues.uploads.spend(plan.size)
@@ -359,7 +361,7 @@ class TierLeader:
         queues.counters.copy_bytes += segment.size
         return segment
 
-    async def _send(self, plan: Upload, former: RemoteSegment | None) -> RemoteSegment:
+    async def _send(self, plan: SegmentUpload, former: RemoteSegment | None) -> RemoteSegment:
         """A retry has the same keys and the same bytes, so either may arrive last. So has the
         repair of a `former` upload."""
         store = self._around.store
@@ -460,7 +462,7 @@ class TierLeader:
             self._swept()
         return more
 
-    async def _sweep_page(self, garbage: Garbage, after: str) -> tuple[str, bool]:
+    async def _sweep_page(self, garbage: RemoteGarbage, after: str) -> tuple[str, bool]:
         """The last key of the page, and whether there are more."""
         store, stored = self._around.store, head_key(self._prefix, *self._writer.head)
         keys, more = await page_of(store, self._prefix, after)

@@ -10,10 +10,10 @@ from partitions.object_stores.seam import (
     Done,
     ObjectStore,
     ObjectStoreError,
+    ObjectUpload,
     OnBytes,
     OnFolders,
     OnListing,
-    Upload,
 )
 from partitions.tiering.ownership import Ownership
 
@@ -25,7 +25,7 @@ class OwnedStore:
         self._store = store
         self._ownership = ownership
 
-    def put(self, key: str, content: Content, done: Done) -> Upload:
+    def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
         """See `ObjectStore`."""
         upload = DeferredUpload(key, content, done)
         self._if_owned(lambda: upload.begin(self._store), done)

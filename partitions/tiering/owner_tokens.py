@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from metadata.cluster.records import OwnerTokenSet
-from partitions.object_stores.seam import BytesContent, Listing, ObjectStore, page_of
+from partitions.object_stores.seam import BytesContent, ObjectListing, ObjectStore, page_of
 from partitions.storage.remote.folders import OWNER_FOLDER, cluster_prefix
 from raftlog.tasks import Call
 
@@ -21,7 +21,7 @@ _TOKEN_TEXT: Final = (
 )
 
 
-class Token(NamedTuple):
+class OwnerToken(NamedTuple):
     """Tokens are ordered as the names of their objects are."""
 
     generation: int
@@ -29,7 +29,7 @@ class Token(NamedTuple):
     value: bytes
 
     @classmethod
-    def of(cls, record: OwnerTokenSet) -> Token:
+    def of(cls, record: OwnerTokenSet) -> OwnerToken:
         """The one that a cluster has committed."""
         return cls(record.generation, record.number, record.token)
 
@@ -37,7 +37,7 @@ class Token(NamedTuple):
 class Stored(NamedTuple):
     """What a listing has found."""
 
-    newest: Token | None = None
+    newest: OwnerToken | None = None
     modified_ms: int = 0
     """That of the newest, by the object store's clock."""
 
@@ -51,7 +51,7 @@ async def newest_token(store: ObjectStore, folder: str, own: OwnerTokenSet | Non
     """Raises ObjectStoreError. Old tokens pile up while removals fail, so the listing begins just
     below the cluster's own."""
     if own is not None:
-        after = _key(folder, Token(own.generation, max(0, own.number - 1), b""))
+        after = _key(folder, OwnerToken(own.generation, max(0, own.number - 1), b""))
         if (found := await _newest_after(store, folder, after)).newest is not None:
             return found
     return await _newest_after(store, folder, "")
@@ -60,7 +60,7 @@ async def newest_token(store: ObjectStore, folder: str, own: OwnerTokenSet | Non
 async def _newest_after(store: ObjectStore, folder: str, after: str) -> Stored:
     found, more = Stored(), True
     while more:
-        page = await Call[Listing](partial(store.list, folder, after))
+        page = await Call[ObjectListing](partial(store.list, folder, after))
         for each in page.objects:
             if (token := _parse(folder, each.key)) is not None:
                 found = Stored(token, each.modified_ms)
@@ -69,28 +69,28 @@ async def _newest_after(store: ObjectStore, folder: str, after: str) -> Stored:
     return found
 
 
-async def store_token(store: ObjectStore, folder: str, token: Token) -> None:
+async def store_token(store: ObjectStore, folder: str, token: OwnerToken) -> None:
     """Raises ObjectStoreError."""
     await Call[None](partial(store.put, _key(folder, token), BytesContent(_TOKEN_TEXT)))
 
 
-async def remove_tokens_below(store: ObjectStore, folder: str, kept: Token) -> None:
+async def remove_tokens_below(store: ObjectStore, folder: str, kept: OwnerToken) -> None:
     """Remove those of one page. Raises ObjectStoreError."""
     keys, _ = await page_of(store, folder, "")
     if older := [key for key in keys if (_parse(folder, key) or kept) < kept]:
         await Call[None](partial(store.delete, older))
 
 
-def _key(folder: str, token: Token) -> str:
+def _key(folder: str, token: OwnerToken) -> str:
     return f"{folder}/{token.generation:010d}-{token.number:018d}-{token.value.hex()}"
 
 
-def _parse(folder: str, key: str) -> Token | None:
+def _parse(folder: str, key: str) -> OwnerToken | None:
     name = _NAME.fullmatch(key.removeprefix(f"{folder}/"))
-    return None if name is None else Token(int(name[1]), int(name[2]), bytes.fromhex(name[3]))
+    return None if name is None else OwnerToken(int(name[1]), int(name[2]), bytes.fromhex(name[3]))
 
 
-def is_known(token: Token, own: OwnerTokenSet | None, url: str | None) -> bool:
+def is_known(token: OwnerToken, own: OwnerTokenSet | None, url: str | None) -> bool:
     """May a cluster with this record, and now with this URL, take the token for its own?
 
     The token in the record may not be stored yet. After a move, the new URL has the token from the

@@ -37,15 +37,15 @@ from partitions.object_stores.seam import (
 )
 from partitions.replicas.tier_state import TakeOver
 from partitions.tiering.owner_tokens import (
+    OwnerToken,
     Stored,
-    Token,
     is_known,
     newest_token,
     owner_folder,
     remove_tokens_below,
     store_token,
 )
-from partitions.tiering.scheduler import Limits
+from partitions.tiering.scheduler import TieringLimits
 from raftlog.logs import get_logger
 from raftlog.seams import Reactor
 from raftlog.tasks import Call, Task, Wakeup, run
@@ -84,7 +84,7 @@ class ClusterAccess(NamedTuple):
     """Replaces a token, and calls back with True if that is committed."""
 
 
-def removal_wait_us(limits: Limits) -> int:
+def removal_wait_us(limits: TieringLimits) -> int:
     """After a start, nothing is removed for this time: five minutes by default."""
     return 10 * max(min(limits.interval_us, INTERVAL_US_MAX), limits.request_us)
 
@@ -97,7 +97,7 @@ class Ownership:
         reactor: Reactor,
         store: ObjectStore,
         cluster: ClusterAccess,
-        limits: Callable[[], Limits],
+        limits: Callable[[], TieringLimits],
         on_change: Callable[[], None],
     ) -> None:
         """`on_change` is called when `may_write` has become true."""
@@ -295,7 +295,7 @@ class Ownership:
         """An original has the interval of the record, while a clone's settings may differ."""
         return 0 if self._first is None else START_INTERVALS * self._first.interval_ms * 1000
 
-    def _was_displaced_by(self, other: Token) -> bool:
+    def _was_displaced_by(self, other: OwnerToken) -> bool:
         """This broker has not restarted since its cluster was the owner, so the other one is the
         copy. After a take-over, the other has a higher generation."""
         is_held = self._held == (other.generation, self._cluster.url())
@@ -303,7 +303,7 @@ class Ownership:
 
     async def _renew(self, own: OwnerTokenSet | None, stored: Stored) -> None:
         """The next token is committed only when the last one is stored, since a record has two."""
-        last = None if own is None else Token.of(own)
+        last = None if own is None else OwnerToken.of(own)
         if last is not None and last != stored.newest:
             await store_token(self._store, self._folder, last)
         generation = 0 if last is None else last.generation
@@ -318,7 +318,12 @@ class Ownership:
         self._is_tidying = False
 
     async def _replace(
-        self, own: OwnerTokenSet | None, last: Token | None, generation: int, *, may_remove: bool
+        self,
+        own: OwnerTokenSet | None,
+        last: OwnerToken | None,
+        generation: int,
+        *,
+        may_remove: bool,
     ) -> bool:
         """Commit a token that follows `last`, and store it. False unless `own` was the cluster's
         record until then. Raises ObjectStoreError."""
@@ -335,7 +340,7 @@ class Ownership:
         seen = None if own is None else own.token
         if not await Call[bool](partial(self._cluster.set_token, seen, record)):
             return False
-        await store_token(self._store, self._folder, Token.of(record))
+        await store_token(self._store, self._folder, OwnerToken.of(record))
         return True
 
     # --- at an operator's word

@@ -24,7 +24,7 @@ from partitions.object_stores.seam import (
 )
 from partitions.replicas.replica import PartitionReplica
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
-from partitions.storage.remote.manifest import HEADS, Manifest, parse_head, read_manifest
+from partitions.storage.remote.manifest import HEADS, RemoteManifest, parse_head, read_manifest
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.tiering.checks import ObjectDamaged, check_chunks, checked_index
 from partitions.tiering.surroundings import Surroundings
@@ -61,7 +61,7 @@ async def waiting_restore(around: Surroundings, folder: str) -> str:
     return ""
 
 
-class Restore:
+class TieredRestore:
     """The work for one partition, in one term."""
 
     def __init__(self, replica: PartitionReplica, prefix: str, store: ObjectStore) -> None:
@@ -93,7 +93,7 @@ class Restore:
 
     async def _next(self) -> list[RemoteSegment]:
         if self._segments is None:
-            manifest = await Call[Manifest](partial(read_manifest, self._store, self._source))
+            manifest = await Call[RemoteManifest](partial(read_manifest, self._store, self._source))
             self._segments = manifest.segments
         log = self._replica.log
         offset, end = max(log.tier.end, log.log_start_offset), log.tier.restored_end

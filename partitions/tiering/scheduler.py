@@ -32,7 +32,7 @@ AT_ONCE: Final = 4
 """Jobs of one kind, unless a setting says how many."""
 
 
-class Limits(NamedTuple):
+class TieringLimits(NamedTuple):
     """The broker's settings of this work, and the time limit of a request."""
 
     interval_us: int
@@ -225,7 +225,7 @@ class Queues:
     """The queues of one broker, and what they have in common."""
 
     def __init__(
-        self, reactor: Reactor, limits: Callable[[], Limits], requests: Mapping[str, int]
+        self, reactor: Reactor, limits: Callable[[], TieringLimits], requests: Mapping[str, int]
     ) -> None:
         """`requests` are those of the whole broker to the object store, by kind."""
         self.counters = Counters()
@@ -276,7 +276,7 @@ class Queues:
             log.warning("tiered storage works again")
 
 
-def grace_us(limits: Limits) -> int:
+def grace_us(limits: TieringLimits) -> int:
     """A time after which a request that has failed is not expected to take effect any more.
     It is longer than the time limit of a copy."""
     return 30 * max(limits.interval_us, limits.request_us)

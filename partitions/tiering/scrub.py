@@ -38,7 +38,7 @@ REQUEST_BYTES: Final = 64 * 1024
 """A request counts as at least this, for the rate."""
 
 
-class Scrub:
+class RemoteScrub:
     """The two jobs of one leader."""
 
     def __init__(

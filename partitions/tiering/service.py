@@ -18,7 +18,7 @@ from partitions.replicas.tier_state import PartitionTiers
 from partitions.storage.remote.folders import partition_of, partition_prefix, topic_prefix
 from partitions.storage.remote.manifest import TopicFacts
 from partitions.storage.remote.segments import RemoteList
-from partitions.tiering.claim import Stop
+from partitions.tiering.claim import UploadStop
 from partitions.tiering.deleted_topics import DeletedTopic
 from partitions.tiering.leader import TierLeader
 from partitions.tiering.local_copies import LocalCopies
@@ -273,7 +273,7 @@ class Tiering:
         problem = next((job.problem for job in jobs if job.problem), "")
         if refusal := self.ownership.problem():
             folder = topic_prefix(self._cluster.cluster_id, replica.topic_id)
-            problem, stop = refusal, Stop(refusal, 0, 0, "", folder)
+            problem, stop = refusal, UploadStop(refusal, 0, 0, "", folder)
         elif leader is not None and stop is not None:
             problem = f"it {_stop_of(leader)}"
         pending_bytes, pending_ms = (

@@ -24,7 +24,7 @@ _MORE_MAX = 1024 * 1024
 """For the head, and for the sizes of chunks."""
 
 
-class Request(NamedTuple):
+class AdminPortRequest(NamedTuple):
     """What to send. The path is percent-encoded."""
 
     method: str
@@ -33,7 +33,7 @@ class Request(NamedTuple):
     body: bytes | None = None
 
 
-class Response(NamedTuple):
+class AdminPortResponse(NamedTuple):
     """A response of any status: that of /readyz has the reasons why a broker is not ready."""
 
     status_line: str
@@ -78,20 +78,20 @@ def get(
     *,
     accept: str = "*/*",
     bytes_max: int = BODY_BYTES_MAX,
-) -> Response:
+) -> AdminPortResponse:
     """Request a page, as `ask` does."""
-    request = Request("GET", path, {"Accept": accept})
+    request = AdminPortRequest("GET", path, {"Accept": accept})
     return ask(connection, address, request, deadline, bytes_max=bytes_max)
 
 
 def ask(
     connection: socket.socket,
     address: str,
-    request: Request,
+    request: AdminPortRequest,
     deadline: float,
     *,
     bytes_max: int = BODY_BYTES_MAX,
-) -> Response:
+) -> AdminPortResponse:
     """Send a request over a new connection to `address` (host:port), which has a time-out.
 
     Raises OSError; TimeoutError after `deadline`, which is of the monotonic clock, in seconds.
@@ -109,7 +109,7 @@ def ask(
         raise ConnectionError("the port does not respond in HTTP") from error
     line = f"HTTP/{response.version / 10} {response.status} {response.reason}"
     has_length = response.chunked or length == len(body)
-    return Response(line, body, has_length and len(body) <= bytes_max)
+    return AdminPortResponse(line, body, has_length and len(body) <= bytes_max)
 
 
 def address_of(text: object) -> Address | None:

@@ -49,7 +49,7 @@ class ClusterChoice(NamedTuple):
     client_settings: Sequence[tuple[str, str]] = ()
 
 
-class Destination(NamedTuple):
+class CommandDestination(NamedTuple):
     """A cluster or a store."""
 
     addresses: tuple[Address, ...]
@@ -76,7 +76,7 @@ class _Named(NamedTuple):
     text: str
 
 
-def cluster_of(choice: ClusterChoice) -> Destination:
+def cluster_of(choice: ClusterChoice) -> CommandDestination:
     """The cluster that these arguments mean. Raises Failed and InvalidFile."""
     named, layers, profile, is_chosen = _places(choice)
     if not named and is_chosen:
@@ -85,7 +85,7 @@ def cluster_of(choice: ClusterChoice) -> Destination:
     return found._replace(registry=_registry(choice, named, layers))
 
 
-def registry_of(choice: ClusterChoice) -> Destination:
+def registry_of(choice: ClusterChoice) -> CommandDestination:
     """For a command that only asks a schema registry: it has settings, but no addresses."""
     named, layers, profile, _ = _places(choice)
     found = _cluster([], layers, profile, "")
@@ -140,7 +140,7 @@ def _places(
 
 def other_cluster(
     addresses: str | None, profile_name: str | None, file: Path | None, option: str
-) -> Destination:
+) -> CommandDestination:
     """A second cluster of a command, whose addresses `option` gives. The environment and the
     current profile describe the first one, so they do not count."""
     profile = None if profile_name in (None, profiles.NONE) else profiles.load(profile_name or "")
@@ -155,7 +155,7 @@ def other_cluster(
 
 def _cluster(
     named: list[_Named], layers: list[ClientSettings], profile: profiles.Profile | None, option: str
-) -> Destination:
+) -> CommandDestination:
     from partitions.tools.client_settings.key_stores import with_contents
 
     settings = merged([each.settings for each in layers])
@@ -165,10 +165,10 @@ def _cluster(
     _check_protocol(named, settings)
     warnings = [text for each in layers for text in each.warnings()]
     warnings += [*_unprotected(settings), *_exposed(profile)]
-    return Destination(addresses, origin, with_contents(settings), tuple(warnings))
+    return CommandDestination(addresses, origin, with_contents(settings), tuple(warnings))
 
 
-def store_of(addresses: Sequence[str], profile_name: str | None) -> Destination:
+def store_of(addresses: Sequence[str], profile_name: str | None) -> CommandDestination:
     """The key-value store that these arguments mean. Raises Failed and InvalidFile."""
     profile, is_chosen = _profile(profile_name, implied=True)
     variables = {} if profile is None else profile.meta
@@ -182,7 +182,7 @@ def store_of(addresses: Sequence[str], profile_name: str | None) -> Destination:
         named = [_Named("", ",".join(addresses))]
     if not named and is_chosen:
         raise _usage(f"{origin} has no address of a store: give --address")
-    return Destination(*_agreed(named, META_PORT, "--address"), variables, _exposed(profile))
+    return CommandDestination(*_agreed(named, META_PORT, "--address"), variables, _exposed(profile))
 
 
 def has_profile() -> bool:

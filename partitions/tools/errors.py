@@ -80,7 +80,7 @@ class AlreadyExists(Failed):
     kind = "already_exists"
 
 
-class Unavailable(Failed):
+class ClusterUnavailable(Failed):
     """The cluster responds, but a leader or a broker that is needed is missing now."""
 
     kind = "unavailable"
@@ -130,7 +130,7 @@ class Incomplete(Failed):
 
 _KINDS: Final = (
     *(Invalid, AuthenticationFailed, Denied, NotFound, AlreadyExists),
-    *(Unavailable, Unreachable, TimedOut, PreconditionFailed),
+    *(ClusterUnavailable, Unreachable, TimedOut, PreconditionFailed),
 )
 
 

@@ -47,7 +47,7 @@ def waiting(text: str, after_s: float = SILENT_S) -> Iterator[threading.Timer]:
         timer.cancel()
 
 
-class Progress:
+class ProgressReporter:
     """Reports the progress of long operations, every few seconds."""
 
     def __init__(self, noun: str, every_s: float = PROGRESS_S) -> None:

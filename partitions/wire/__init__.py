@@ -31,8 +31,8 @@ from typing import TYPE_CHECKING
 
 from partitions.wire.apikeys import ApiKey as ApiKey
 from partitions.wire.client import FRAME_BYTES_MAX as FRAME_BYTES_MAX
-from partitions.wire.client import Client as Client
 from partitions.wire.client import Frames as Frames
+from partitions.wire.client import WireClient as WireClient
 from partitions.wire.decoding import REQUEST_ELEMENTS_MAX as REQUEST_ELEMENTS_MAX
 from partitions.wire.decoding import STRING_BYTES_MAX as STRING_BYTES_MAX
 from partitions.wire.errorcodes import error_finder as error_finder

@@ -64,7 +64,7 @@ class Frames:
         return frames
 
 
-class Client:
+class WireClient:
     """The client of one connection, which must be closed after a MalformedFrame."""
 
     __slots__ = ("_client_id", "_open", "frames", "last_id")

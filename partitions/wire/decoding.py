@@ -23,8 +23,8 @@ from types import SimpleNamespace
 from typing import Any
 
 from partitions.wire.errors import MalformedFrame, TooManyElements
-from partitions.wire.schema import FIXED, LENGTH_CODE, Field, Schema
-from partitions.wire.source import Source
+from partitions.wire.schema import FIXED, LENGTH_CODE, WireField, WireSchema
+from partitions.wire.source import FunctionSource
 from partitions.wire.varints import read_compact_length, read_uvarint, skip_tags
 from raftlog.types import Buffer
 
@@ -68,7 +68,7 @@ _SCOPE = {
 
 
 def compile_decoder(
-    schema: Schema, classes: SimpleNamespace, version: int, struct_name: str, prefix: str
+    schema: WireSchema, classes: SimpleNamespace, version: int, struct_name: str, prefix: str
 ) -> Callable[..., Any]:
     """A function (frame) -> (prefix value, body).
 
@@ -79,14 +79,14 @@ def compile_decoder(
 
 
 class _Decoder:
-    def __init__(self, schema: Schema, classes: SimpleNamespace, version: int) -> None:
+    def __init__(self, schema: WireSchema, classes: SimpleNamespace, version: int) -> None:
         self._schema = schema
         self._classes = classes
         self._version = version
         self._budget = 0
         """The limit of elements; 0 for none."""
         self._flexible = version >= schema.flexible
-        self._source = Source(_SCOPE)
+        self._source = FunctionSource(_SCOPE)
         self._run: list[tuple[str, str]] = []
 
     def compile(self, struct_name: str, prefix: str) -> Callable[..., Any]:
@@ -149,7 +149,7 @@ class _Decoder:
         for value, targets in groups.items():
             self._source.add(" = ".join([*targets, value]))
 
-    def _field(self, target: str, field: Field) -> None:
+    def _field(self, target: str, field: WireField) -> None:
         nullable = field.nullable_in(self._version)
         if field.is_array:
             self._array(target, field, nullable)
@@ -168,7 +168,7 @@ class _Decoder:
         self._flush()
         self._source.add(f"{target} = {local}")
 
-    def _nullable_struct(self, target: str, field: Field) -> None:
+    def _nullable_struct(self, target: str, field: WireField) -> None:
         """A marker byte, negative for null (KIP-893); in a tag it is 0."""
         marker = self._source.fresh("m")
         self._run.append((marker, "b"))
@@ -242,7 +242,7 @@ class _Decoder:
         else:
             src.add(f"else: bad('{name} is null or has a negative length')")
 
-    def _array(self, target: str, field: Field, nullable: bool) -> None:
+    def _array(self, target: str, field: WireField, nullable: bool) -> None:
         src = self._source
         n = self._length("i", self._flexible)
         with src.block(f"if {n} >= 0:"):
@@ -258,7 +258,7 @@ class _Decoder:
                 self._elements(target, field, n)
         self._null(target, field.name, nullable)
 
-    def _elements(self, target: str, field: Field, n: str) -> None:
+    def _elements(self, target: str, field: WireField, n: str) -> None:
         src = self._source
         kind = field.element
         items, item = src.fresh("a"), src.fresh("x")
@@ -285,7 +285,7 @@ class _Decoder:
             f" else unpack_from(f'>{{{n}}}{code}', b, p)); p += {n} * {struct.calcsize('>' + code)}"
         )
 
-    def _tags(self, target: str, fields: list[Field]) -> None:
+    def _tags(self, target: str, fields: list[WireField]) -> None:
         """Tagged fields. The next one follows the value of a known one, whatever its stated size
         is, so no byte is read twice."""
         src = self._source
@@ -310,6 +310,6 @@ class _Decoder:
                 src.add(f"elif {stop} > end: bad('a tagged field is longer than the frame')")
                 src.add(f"else: p = {stop}")
 
-    def _tagged_value(self, target: str, field: Field) -> None:
+    def _tagged_value(self, target: str, field: WireField) -> None:
         self._field(f"{target}.{field.name}", field)
         self._flush()

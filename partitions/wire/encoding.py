@@ -14,8 +14,8 @@ import struct
 from collections.abc import Callable
 from typing import Any
 
-from partitions.wire.schema import FIXED, LENGTH_CODE, Field, Schema
-from partitions.wire.source import Source
+from partitions.wire.schema import FIXED, LENGTH_CODE, WireField, WireSchema
+from partitions.wire.source import FunctionSource
 from partitions.wire.varints import write_uvarint
 
 _COPIED_RECORDS_BYTES = 4096
@@ -33,7 +33,7 @@ _SCOPE = {"wuv": write_uvarint, "pack": struct.pack, "pack_size": struct.Struct(
 
 
 def compile_encoder(
-    schema: Schema, version: int, struct_name: str, prefix: str
+    schema: WireSchema, version: int, struct_name: str, prefix: str
 ) -> Callable[..., Any]:
     """A function that encodes a body and what precedes it.
 
@@ -45,11 +45,11 @@ def compile_encoder(
 
 
 class _Encoder:
-    def __init__(self, schema: Schema, version: int) -> None:
+    def __init__(self, schema: WireSchema, version: int) -> None:
         self._schema = schema
         self._version = version
         self._flexible = version >= schema.flexible
-        self._source = Source(_SCOPE)
+        self._source = FunctionSource(_SCOPE)
         self._run: list[tuple[str, str]] = []
 
     def compile(self, struct_name: str, prefix: str) -> Callable[..., Any]:
@@ -93,7 +93,7 @@ class _Encoder:
             else:
                 self._run.append(("0", "B"))
 
-    def _field(self, value: str, field: Field) -> None:
+    def _field(self, value: str, field: WireField) -> None:
         nullable = field.nullable_in(self._version)
         if field.is_array:
             self._array(value, field, nullable)
@@ -121,7 +121,7 @@ class _Encoder:
         self._source.add(f"{local} = {value}")
         self._struct(local, name)
 
-    def _nullable_struct(self, value: str, field: Field) -> None:
+    def _nullable_struct(self, value: str, field: WireField) -> None:
         """A marker byte: 1 before the struct; -1 for null (KIP-893), or 0 in a tag."""
         local = self._source.fresh("o")
         self._source.add(f"{local} = {value}")
@@ -189,7 +189,7 @@ class _Encoder:
         with src.block(f"elif {n} > 0 and {v}:"):
             src.add(f"for piece in {v}: out += piece")
 
-    def _array(self, value: str, field: Field, nullable: bool) -> None:
+    def _array(self, value: str, field: WireField, nullable: bool) -> None:
         kind = field.element
         v, n = self._measured(value, "{}", nullable, self._flexible)
         if kind in FIXED and kind != "uuid":
@@ -230,7 +230,7 @@ class _Encoder:
             self._length(n, "i", self._flexible)
             src.add(f"out += pack(f'>{{len({v})}}{code}', *{v})")
 
-    def _tags(self, value: str, fields: list[Field]) -> None:
+    def _tags(self, value: str, fields: list[WireField]) -> None:
         """Tagged fields that differ from their default, in ascending order."""
         src = self._source
         self._flush()
@@ -242,7 +242,7 @@ class _Encoder:
                 src.add(f"out[{count}] += 1")
                 self._tagged(f"{value}.{field.name}", field)
 
-    def _tagged(self, value: str, field: Field) -> None:
+    def _tagged(self, value: str, field: WireField) -> None:
         """Its tag, its size and its value."""
         src = self._source
         assert field.tag is not None and field.tag < 128, "a tag of more than one byte"
@@ -258,7 +258,7 @@ class _Encoder:
         self._flush()
         src.add(f"{kept}.append({field.tag}); wuv({kept}, len(out)); {kept} += out; out = {kept}")
 
-    def _is_default(self, value: str, field: Field) -> str:
+    def _is_default(self, value: str, field: WireField) -> str:
         """An expression that is true when the tagged field need not be written."""
         if field.is_array and field.default is not None:
             return f"({value} is not None and not {value})"

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from functools import cache
 from typing import Any
 
-from partitions.wire.schema import Schema, load_index, load_schema
+from partitions.wire.schema import WireSchema, load_index, load_schema
 
 _FIELDS = ("error_code", "partition_error_code")
 """Not `acknowledge_error_code` and `topic_config_error_code`: beside those, the rest succeeds."""
@@ -29,7 +29,7 @@ def error_finder(api_key: int) -> Find:
     return scope["find"]
 
 
-def _lines(schema: Schema, struct: str, name: str, depth: int) -> Iterator[str]:
+def _lines(schema: WireSchema, struct: str, name: str, depth: int) -> Iterator[str]:
     """The statements for a `struct` in variable `name`, and for the structs in it."""
     indent = "    " * depth
     for field in schema.structs[struct]:

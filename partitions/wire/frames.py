@@ -15,7 +15,7 @@ from partitions.wire.decoding import compile_decoder
 from partitions.wire.encoding import compile_encoder
 from partitions.wire.errors import MalformedFrame, UnsupportedApi
 from partitions.wire.messages import Message, Request, Response, message_classes
-from partitions.wire.schema import Schema, load_index, load_schema
+from partitions.wire.schema import WireSchema, load_index, load_schema
 from raftlog.types import Buffer
 
 HEADER_BYTES_MIN = 8
@@ -170,20 +170,20 @@ def _decoded(decode: _Codec, frame: Buffer, schema: int | str, version: int) -> 
     raise kind(f"{name} v{version}: {reason}")
 
 
-def _schema(api_key: int) -> Schema:
+def _schema(api_key: int) -> WireSchema:
     return load_schema(_INDEX[api_key].name)
 
 
-def _check_version(schema: Schema, version: int) -> None:
+def _check_version(schema: WireSchema, version: int) -> None:
     if not schema.first <= version <= schema.last:
         raise ValueError(f"{schema.name} has versions {schema.first}-{schema.last}, not {version}")
 
 
-def _decoder(schema: Schema, struct_name: str, version: int, prefix: str) -> _Codec:
+def _decoder(schema: WireSchema, struct_name: str, version: int, prefix: str) -> _Codec:
     _check_version(schema, version)
     return compile_decoder(schema, message_classes(schema.name), version, struct_name, prefix)
 
 
-def _encoder(schema: Schema, struct_name: str, version: int, prefix: str) -> _Codec:
+def _encoder(schema: WireSchema, struct_name: str, version: int, prefix: str) -> _Codec:
     _check_version(schema, version)
     return compile_encoder(schema, version, struct_name, prefix)

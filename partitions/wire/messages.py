@@ -12,7 +12,7 @@ from types import SimpleNamespace
 from typing import Any, ClassVar, Generic, Protocol, TypeVar, dataclass_transform
 
 from partitions.wire.apikeys import ApiKey
-from partitions.wire.schema import Schema, load_schema
+from partitions.wire.schema import WireSchema, load_schema
 from raftlog.types import Buffer
 
 
@@ -21,7 +21,7 @@ class Message:
     """Base of all structs: keyword construction, comparison field by field, a short repr."""
 
     __slots__: tuple[str, ...] = ()
-    SCHEMA: ClassVar[Schema]
+    SCHEMA: ClassVar[WireSchema]
 
     def __init__(self, **values: Any) -> None:
         raise TypeError(f"{type(self).__name__} can only be created from a schema")
@@ -92,7 +92,7 @@ def message_classes(schema_name: str) -> SimpleNamespace:
     return _classes.setdefault(schema_name, SimpleNamespace(**classes))
 
 
-def _message_class(schema: Schema, name: str, base: type, **constants: object) -> type:
+def _message_class(schema: WireSchema, name: str, base: type, **constants: object) -> type:
     """A slotted class whose `__init__` is compiled: one assignment per field, no loop."""
     fields = schema.structs[name]
     names = [field.name for field in fields]

@@ -43,7 +43,7 @@ _IMPLICIT: dict[str, object] = {
 }
 
 
-class Field(NamedTuple):
+class WireField(NamedTuple):
     """One field of a struct, over all versions."""
 
     name: str
@@ -74,7 +74,7 @@ class Field(NamedTuple):
         return self.nullable is not None and self.nullable[0] <= version <= self.nullable[1]
 
 
-class Schema(NamedTuple):
+class WireSchema(NamedTuple):
     """An API's request and response (or one data schema, whose `key` is -1)."""
 
     key: int
@@ -86,14 +86,14 @@ class Schema(NamedTuple):
     request: str
     """Name of the request's struct; of the only struct for a data schema."""
     response: str
-    structs: dict[str, tuple[Field, ...]]
+    structs: dict[str, tuple[WireField, ...]]
     stored: bool = False
     """Records of our own logs, decoded from `bytes`. Arrays have no budget, a null string is empty
     unless it is nullable, and what follows the last known field is ignored."""
     about: str = ""
     """What one of our own requests does, for the manual."""
 
-    def fields(self, struct: str, version: int) -> list[Field]:
+    def fields(self, struct: str, version: int) -> list[WireField]:
         """The struct's fields in `version`: ordinary ones in wire order, then by tag."""
         present = [f for f in self.structs[struct] if f.first <= version <= f.last]
         return sorted(present, key=lambda f: -1 if f.tag is None else f.tag)
@@ -159,7 +159,7 @@ def _find(name: str) -> dict[str, object]:
 
 
 @cache
-def load_schema(name: str) -> Schema:
+def load_schema(name: str) -> WireSchema:
     """Read one schema by its snake_case name, for example `list_offsets`. Cached."""
     raw = _find(name)
     structs = raw.pop("structs")
@@ -168,10 +168,10 @@ def load_schema(name: str) -> Schema:
     fields = {
         struct: tuple(_field(always | row) for row in rows) for struct, rows in structs.items()
     }
-    return Schema(structs=fields, **raw)  # type: ignore[arg-type]
+    return WireSchema(structs=fields, **raw)  # type: ignore[arg-type]
 
 
-def _field(row: dict[str, object]) -> Field:
+def _field(row: dict[str, object]) -> WireField:
     kind, versions, null = row["type"], row["versions"], row.get("nullable")
     assert isinstance(kind, str)
     assert isinstance(versions, list)
@@ -180,4 +180,4 @@ def _field(row: dict[str, object]) -> Field:
     tag = row.get("tag")
     assert tag is None or isinstance(tag, int)
     name, about = str(row["name"]), str(row.get("about", ""))
-    return Field(name, kind, versions[0], versions[1], nullable, tag, default, about)
+    return WireField(name, kind, versions[0], versions[1], nullable, tag, default, about)

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-class Source:
+class FunctionSource:
     """Collects the text of one function; `scope` becomes its globals."""
 
     def __init__(self, scope: dict[str, Any]) -> None:

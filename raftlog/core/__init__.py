@@ -32,7 +32,7 @@ from raftlog.core.membership import (
 )
 from raftlog.core.node import Node, NodeStatistics
 from raftlog.core.progress import Progress, ProgressState
-from raftlog.core.throttle import UNLIMITED, Throttle
+from raftlog.core.throttle import UNLIMITED, ReplicationThrottle
 from raftlog.core.timing import Randrange, Timing
 
 __all__ = [
@@ -42,7 +42,7 @@ __all__ = [
     "Progress",
     "ProgressState",
     "Randrange",
-    "Throttle",
+    "ReplicationThrottle",
     "Timing",
     "decode_configuration",
     "encode_configuration",

@@ -18,26 +18,26 @@
 from __future__ import annotations
 
 from raftlog.core import heartbeats
-from raftlog.core.log import Log
+from raftlog.core.log import RaftLog
 from raftlog.core.membership import (
     MAX_MEMBERS,
     encode_configuration,
     members_of,
 )
 from raftlog.core.progress import Progress, ProgressState
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Event, Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import RaftLeader, RoleEvent
 from raftlog.errors import ChangeRefused, Misconfigured, NotLeader
 from raftlog.messages import TimeoutNow
 from raftlog.types import Configuration, Entry, EntryKind, ReplicaId
 
 
 def propose(
-    replica: Replica, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...]
+    replica: RaftReplica, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...]
 ) -> Entry:
     """Append the first (or only) entry of a change to the given members."""
     leader = replica.state
-    if type(leader) is not Leader or not replica.confirmed:
+    if type(leader) is not RaftLeader or not replica.confirmed:
         raise NotLeader(
             f"group {replica.group}: only a confirmed leader changes the membership", replica.leader
         )
@@ -66,7 +66,7 @@ def _check_target(
         raise Misconfigured(f"group {group}: at most {MAX_MEMBERS} voters and as many learners")
 
 
-def _check_open(replica: Replica, leader: Leader) -> None:
+def _check_open(replica: RaftReplica, leader: RaftLeader) -> None:
     if leader.transfer is not None:
         raise ChangeRefused(f"group {replica.group}: leadership is being transferred; try again")
     if replica.membership.active.outgoing or replica.membership.index > replica.log.commit:
@@ -77,7 +77,7 @@ def _check_open(replica: Replica, leader: Leader) -> None:
 
 
 def _check_caught_up(
-    replica: Replica, leader: Leader, active: Configuration, voter: ReplicaId
+    replica: RaftReplica, leader: RaftLeader, active: Configuration, voter: ReplicaId
 ) -> None:
     if voter not in active.learners:
         raise ChangeRefused(
@@ -91,16 +91,16 @@ def _check_caught_up(
         )
 
 
-def caught_up(replica: Replica, progress: Progress) -> bool:
+def caught_up(replica: RaftReplica, progress: Progress) -> bool:
     """True if the follower is heard from and lacks at most one window of flow control: few entries,
     and all of them are on their way, so that they are few bytes too.
 
     It must also have an entry of this term. A snapshot may be older than that, and a replica that
-    has no more refuses every vote (`Replica.is_joining`).
+    has no more refuses every vote (`RaftReplica.is_joining`).
     """
     leader, lag = replica.state, replica.log.commit - progress.match
     return (
-        type(leader) is Leader
+        type(leader) is RaftLeader
         and progress.match >= leader.first_index
         and progress.state is ProgressState.REPLICATE
         and lag <= replica.timing.max_inflight_messages
@@ -109,7 +109,7 @@ def caught_up(replica: Replica, progress: Progress) -> bool:
     )
 
 
-def _append(replica: Replica, leader: Leader, configuration: Configuration) -> Entry:
+def _append(replica: RaftReplica, leader: RaftLeader, configuration: Configuration) -> Entry:
     log = replica.log
     payload = encode_configuration(configuration)
     index = log.last_index + 1
@@ -120,7 +120,9 @@ def _append(replica: Replica, leader: Leader, configuration: Configuration) -> E
     return entry
 
 
-def _reconfigure(replica: Replica, leader: Leader, log: Log, configuration: Configuration) -> None:
+def _reconfigure(
+    replica: RaftReplica, leader: RaftLeader, log: RaftLog, configuration: Configuration
+) -> None:
     """Update the leader's progress table to the configuration now in force."""
     peers, own = leader.peers, leader.own
     members = members_of(configuration)
@@ -135,7 +137,7 @@ def _reconfigure(replica: Replica, leader: Leader, log: Log, configuration: Conf
     leader.send_due = True
 
 
-def committed(replica: Replica, leader: Leader) -> None:
+def committed(replica: RaftReplica, leader: RaftLeader) -> None:
     """An entry of the leader's own term was committed: continue the change that it completes."""
     membership = replica.membership
     active = membership.active
@@ -147,15 +149,15 @@ def committed(replica: Replica, leader: Leader) -> None:
         _retire(replica, leader, active)
 
 
-def _retire(replica: Replica, leader: Leader, active: Configuration) -> None:
+def _retire(replica: RaftReplica, leader: RaftLeader, active: Configuration) -> None:
     """This leader's removal is committed: hand over to the voter with the longest log."""
     successor = max(active.voters, key=lambda voter: leader.peers[voter].match)
     term = replica.term
-    replica.become_follower(Event.REMOVED, term, None)
+    replica.become_follower(RoleEvent.REMOVED, term, None)
     replica.send(successor, TimeoutNow(term))
 
 
-def dismiss(replica: Replica, leader: Leader) -> None:
+def dismiss(replica: RaftReplica, leader: RaftLeader) -> None:
     """Drop removed members that know of their removal, or that are unreachable."""
     last = replica.membership.index
     for member in list(leader.departing):

@@ -14,13 +14,13 @@ without this replica, and needs nothing of it.
 
 from __future__ import annotations
 
-from raftlog.core.replica import Replica
-from raftlog.errors import Cause, Diverged, PeerFault, Reason
+from raftlog.core.replica import RaftReplica
+from raftlog.errors import Diverged, OfflineCause, OfflineReason, PeerFault
 from raftlog.messages import AppendRequest
 from raftlog.types import LogPosition, is_later_history
 
 
-def refuses_append(replica: Replica, request: AppendRequest) -> bool:
+def refuses_append(replica: RaftReplica, request: AppendRequest) -> bool:
     """Check an append that begins within the committed entries.
 
     Raises Diverged if the leader has committed other ones. If it only has other ones so far, the
@@ -40,26 +40,26 @@ def refuses_append(replica: Replica, request: AppendRequest) -> bool:
     return True
 
 
-def check_snapshot(replica: Replica, position: LogPosition) -> None:
+def check_snapshot(replica: RaftReplica, position: LogPosition) -> None:
     """Raise Diverged if a snapshot that ends within the committed entries has other ones."""
     if _contradicts(replica, position.index, position.term):
         raise _diverged(replica, position.index)
 
 
-def _contradicts(replica: Replica, index: int, term: int) -> bool:
+def _contradicts(replica: RaftReplica, index: int, term: int) -> bool:
     """Terms never fall along a log, which is all that can be checked below its start."""
     log = replica.log
     return term > log.start.term if index < log.start.index else term != log.term(index)
 
 
-def _precedes_restore(replica: Replica) -> bool:
+def _precedes_restore(replica: RaftReplica) -> bool:
     return is_later_history(replica.term, than=replica.log.last_term)
 
 
-def _diverged(replica: Replica, index: int) -> Diverged:
+def _diverged(replica: RaftReplica, index: int) -> Diverged:
     if _precedes_restore(replica):
         text = f"after a restore, its group has continued from before its entry {index}"
-        return Diverged(Reason(text, Cause.REWOUND))
+        return Diverged(OfflineReason(text, OfflineCause.REWOUND))
     return Diverged(
         f"its leader has committed another entry {index} than this replica. Were the other brokers "
         "restored from snapshots without `quorate cluster recover --restored-as`? This replica "

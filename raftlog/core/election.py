@@ -3,33 +3,34 @@
 Raft paper 5.2 and 5.4.1; pre-vote and leader stickiness from the dissertation, 9.6 and 4.2.3.
 
 - A vote is sent only once (term, vote) is durable. The same holds for a candidate's requests, and
-  its own vote counts only then. `Replica.send` and `vote_durable` ensure that.
+  its own vote counts only then. `RaftReplica.send` and `vote_durable` ensure that.
 - A replica that hears a leader refuses to vote for others, unless that leader hands over.
 - A refusal carries the voter's term, so that a candidate with an old term and the better log
   catches up with the terms of those it needs (without this, pre-vote can deadlock).
-- A later member does not vote before it has the entries that made it one (`Replica.is_joining`).
+- A later member does not vote before it has the entries that made it one
+  (`RaftReplica.is_joining`).
 """
 
 from __future__ import annotations
 
 from raftlog.core import heartbeats, replication
 from raftlog.core.membership import voters_of
-from raftlog.core.quorum import Outcome, outcome
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Candidate, Event, Follower, Leader
+from raftlog.core.quorum import ElectionOutcome, outcome
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import Candidate, Follower, RaftLeader, RoleEvent
 from raftlog.messages import VoteReply, VoteRequest
 from raftlog.types import ReplicaId, Role
 
 
-def campaign(replica: Replica) -> None:
+def campaign(replica: RaftReplica) -> None:
     """Start a pre-vote, which does not disturb a working leader."""
-    state = replica.become_candidate(Event.ELECTION_DUE)
+    state = replica.become_candidate(RoleEvent.ELECTION_DUE)
     state.votes[replica.me] = True
     _ask(replica, state)
     _count(replica, state)
 
 
-def leader_lost(replica: Replica, state: Follower, *, first: bool) -> None:
+def leader_lost(replica: RaftReplica, state: Follower, *, first: bool) -> None:
     """Act as if the leader had been silent for an election time-out: vote for others from now on.
 
     If the leader is alive after all, it is heard again soon, or the others refuse to replace it.
@@ -45,13 +46,13 @@ def leader_lost(replica: Replica, state: Follower, *, first: bool) -> None:
         state.since_us = replica.now_us - timing.election_min_us
 
 
-def campaign_now(replica: Replica, event: Event) -> None:
+def campaign_now(replica: RaftReplica, event: RoleEvent) -> None:
     """Enter the next term as a candidate; the vote requests are sent when that is durable."""
-    state = replica.become_candidate(event, forced=event is Event.TIMEOUT_NOW)
+    state = replica.become_candidate(event, forced=event is RoleEvent.TIMEOUT_NOW)
     _ask(replica, state)
 
 
-def vote_durable(replica: Replica) -> None:
+def vote_durable(replica: RaftReplica) -> None:
     """The candidate's (term, vote) is on disk: its own vote counts."""
     state = replica.state
     if replica.role is Role.CANDIDATE and type(state) is Candidate:
@@ -59,7 +60,7 @@ def vote_durable(replica: Replica) -> None:
         _count(replica, state)
 
 
-def tick(replica: Replica, state: Candidate) -> None:
+def tick(replica: RaftReplica, state: Candidate) -> None:
     """Resend requests to voters that have not answered, or start over."""
     if replica.now_us >= state.due_us and not replica.promise_open:
         state.due_us = replica.now_us + replica.draw_vote_timeout()  # a slow disk costs no terms
@@ -67,7 +68,7 @@ def tick(replica: Replica, state: Candidate) -> None:
         if replica.may_campaign():
             campaign(replica)
         else:
-            replica.become_follower(Event.VOTE_LOST, replica.term, None)
+            replica.become_follower(RoleEvent.VOTE_LOST, replica.term, None)
     elif replica.now_us >= state.resend_us:
         state.timeout_us *= 2
         state.resend_us = replica.now_us + state.timeout_us
@@ -75,7 +76,7 @@ def tick(replica: Replica, state: Candidate) -> None:
             _ask(replica, state)
 
 
-def on_request(replica: Replica, sender: ReplicaId, request: VoteRequest) -> None:
+def on_request(replica: RaftReplica, sender: ReplicaId, request: VoteRequest) -> None:
     """Answer a vote or pre-vote request of any term, from any sender.
 
     The sender need not be a member here: this replica's configuration may be outdated, and the
@@ -87,7 +88,7 @@ def on_request(replica: Replica, sender: ReplicaId, request: VoteRequest) -> Non
             _show_leadership(replica, sender)
             return
         if not request.pre_vote:
-            replica.become_follower(Event.HIGHER_TERM, request.term, None)
+            replica.become_follower(RoleEvent.HIGHER_TERM, request.term, None)
     if request.pre_vote:
         granted = request.term > replica.term and _up_to_date(replica, request)
         term = request.term if granted else replica.term
@@ -96,16 +97,16 @@ def on_request(replica: Replica, sender: ReplicaId, request: VoteRequest) -> Non
         replica.send(sender, VoteReply(replica.term, _vote(replica, sender, request), False))
 
 
-def _show_leadership(replica: Replica, sender: ReplicaId) -> None:
+def _show_leadership(replica: RaftReplica, sender: ReplicaId) -> None:
     """A replica that asks the leader for votes does not hear it, so send it a heartbeat soon. That
     it was heard does not count towards the quorum."""
     leader = replica.state
-    progress = leader.peers.get(sender) if type(leader) is Leader else None
-    if type(leader) is Leader and progress is not None and heartbeats.silent(replica, progress):
+    progress = leader.peers.get(sender) if type(leader) is RaftLeader else None
+    if type(leader) is RaftLeader and progress is not None and heartbeats.silent(replica, progress):
         heartbeats.hurry(replica, leader, progress)
 
 
-def _vote(replica: Replica, sender: ReplicaId, request: VoteRequest) -> bool:
+def _vote(replica: RaftReplica, sender: ReplicaId, request: VoteRequest) -> bool:
     state = replica.state
     if request.term < replica.term or type(state) is not Follower:
         return False
@@ -122,12 +123,12 @@ def _vote(replica: Replica, sender: ReplicaId, request: VoteRequest) -> bool:
     return True
 
 
-def on_reply(replica: Replica, sender: ReplicaId, reply: VoteReply) -> None:
+def on_reply(replica: RaftReplica, sender: ReplicaId, reply: VoteReply) -> None:
     """Count a voter's answer, or adopt a later term from a refusal."""
     if sender not in voters_of(replica.membership.active):
         return
     if reply.term > replica.term and not (reply.pre_vote and reply.granted):
-        replica.become_follower(Event.HIGHER_TERM, reply.term, None)
+        replica.become_follower(RoleEvent.HIGHER_TERM, reply.term, None)
         return
     state = replica.state
     if type(state) is not Candidate or reply.pre_vote != (replica.role is Role.PRE_CANDIDATE):
@@ -144,18 +145,18 @@ def _answers(term: int, reply: VoteReply) -> bool:
     return reply.term == term
 
 
-def _count(replica: Replica, state: Candidate) -> None:
+def _count(replica: RaftReplica, state: Candidate) -> None:
     result = outcome(replica.membership.active, state.votes)
-    if result is Outcome.LOST:
-        replica.become_follower(Event.VOTE_LOST, replica.term, None)
-    elif result is Outcome.WON:
+    if result is ElectionOutcome.LOST:
+        replica.become_follower(RoleEvent.VOTE_LOST, replica.term, None)
+    elif result is ElectionOutcome.WON:
         if replica.role is Role.PRE_CANDIDATE:
-            campaign_now(replica, Event.PRE_VOTE_WON)
+            campaign_now(replica, RoleEvent.PRE_VOTE_WON)
         else:
             replication.lead(replica)
 
 
-def _ask(replica: Replica, state: Candidate) -> None:
+def _ask(replica: RaftReplica, state: Candidate) -> None:
     pre_vote = replica.role is Role.PRE_CANDIDATE
     request = VoteRequest(
         replica.term + pre_vote,
@@ -169,19 +170,19 @@ def _ask(replica: Replica, state: Candidate) -> None:
             replica.send(voter, request)
 
 
-def _up_to_date(replica: Replica, request: VoteRequest) -> bool:
+def _up_to_date(replica: RaftReplica, request: VoteRequest) -> bool:
     if replica.is_joining:
         return False
     own = (replica.log.last_term, replica.log.last_index)
     return (request.last_term, request.last_index) >= own
 
 
-def pledged(replica: Replica) -> bool:
+def pledged(replica: RaftReplica) -> bool:
     """True while a leader may rely on a lease from this replica (lease reads only)."""
     return replica.now_us < replica.pledged_until_us
 
 
-def _sticks_to_leader(replica: Replica) -> bool:
+def _sticks_to_leader(replica: RaftReplica) -> bool:
     if replica.role is Role.LEADER:
         return True
     state = replica.state

@@ -14,21 +14,21 @@ from contextlib import suppress
 from raftlog.core import divergence, snapshots
 from raftlog.core.log import check_chain, check_offset
 from raftlog.core.membership import configuration_from_peer
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Event, Follower, Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import Follower, RaftLeader, RoleEvent
 from raftlog.errors import PeerFault, WouldBlock
 from raftlog.messages import AppendReply, AppendRequest, Heartbeat, HeartbeatReply
 from raftlog.types import Configuration, Entry, EntryKind, LogPosition, ReplicaId
 
 
-def hear_leader(replica: Replica, sender: ReplicaId) -> Follower:
+def hear_leader(replica: RaftReplica, sender: ReplicaId) -> Follower:
     """Follow `sender`, which leads the current term. PeerFault if another replica leads it."""
     state = replica.state
     replica.pledge()
     if type(state) is Follower and replica.leader == sender:
         state.since_us = replica.now_us
         return state
-    if type(state) is Leader or replica.leader is not None:
+    if type(state) is RaftLeader or replica.leader is not None:
         raise PeerFault(
             f"group {replica.group}: {sender} claims to lead term {replica.term}, "
             f"but {replica.leader} does"
@@ -39,12 +39,14 @@ def hear_leader(replica: Replica, sender: ReplicaId) -> Follower:
         replica.check_confirmed()
         state.since_us = replica.now_us
         return state
-    replica.become_follower(Event.LEADER_SEEN, replica.term, sender)
+    replica.become_follower(RoleEvent.LEADER_SEEN, replica.term, sender)
     assert type(replica.state) is Follower
     return replica.state
 
 
-def on_append(replica: Replica, state: Follower, sender: ReplicaId, request: AppendRequest) -> None:
+def on_append(
+    replica: RaftReplica, state: Follower, sender: ReplicaId, request: AppendRequest
+) -> None:
     """Append the leader's entries, or reject them with a hint where the logs may match."""
     log = replica.log
     previous, entries = request.prev_index, request.entries
@@ -79,7 +81,7 @@ def on_append(replica: Replica, state: Follower, sender: ReplicaId, request: App
         state.ack_due = True
 
 
-def resume(replica: Replica, state: Follower) -> None:
+def resume(replica: RaftReplica, state: Follower) -> None:
     """The host's read has ended: try again what was put off."""
     request, state.paused_append, state.paused = state.paused_append, None, False
     commit = min(state.paused_commit, replica.log.last_index)
@@ -90,7 +92,7 @@ def resume(replica: Replica, state: Follower) -> None:
             on_append(replica, state, replica.leader, request)
 
 
-def ack(replica: Replica, state: Follower) -> None:
+def ack(replica: RaftReplica, state: Follower) -> None:
     """Tell the leader up to which index this log is durable and matches its own."""
     state.ack_due = False
     if replica.leader is not None:
@@ -98,14 +100,14 @@ def ack(replica: Replica, state: Follower) -> None:
         replica.outbox.append((replica.leader, AppendReply(replica.term, True, state.acked)))
 
 
-def may_answer(replica: Replica, state: Follower) -> bool:
+def may_answer(replica: RaftReplica, state: Follower) -> bool:
     """Is an answer to the leader's data due, and does the limit for learners allow it?"""
     incoming = state.incoming
     is_due = state.ack_due or (incoming is not None and incoming.reply_due)
     return is_due and replica.promise_open and replica.may_acknowledge
 
 
-def answer(replica: Replica, state: Follower) -> None:
+def answer(replica: RaftReplica, state: Follower) -> None:
     """Acknowledge entries, or chunks of a snapshot, if `may_answer`."""
     if not may_answer(replica, state):
         return
@@ -115,19 +117,19 @@ def answer(replica: Replica, state: Follower) -> None:
         snapshots.ask_next(replica, state.incoming)
 
 
-def own_durable(replica: Replica, state: Follower) -> None:
+def own_durable(replica: RaftReplica, state: Follower) -> None:
     """More of the log is durable: send an ack if the leader does not know that yet."""
     if min(replica.log.stable, state.matched) > state.acked:
         state.ack_due = True
 
 
-def on_heartbeat(replica: Replica, sender: ReplicaId, heartbeat: Heartbeat) -> None:
+def on_heartbeat(replica: RaftReplica, sender: ReplicaId, heartbeat: Heartbeat) -> None:
     """Adopt the commit index, which the leader limits to matching entries, and answer."""
     on_commit(replica, heartbeat.commit)
     replica.send(sender, HeartbeatReply(replica.term, heartbeat.context, replica.log.commit))
 
 
-def on_commit(replica: Replica, commit: int) -> None:
+def on_commit(replica: RaftReplica, commit: int) -> None:
     """The leader says that this log matches its own, and is committed, up to `commit`."""
     log = replica.log
     commit = min(commit, log.last_index)
@@ -147,12 +149,12 @@ def _check_entries(request: AppendRequest) -> None:
         raise PeerFault(f"append of term {request.term}: {problem}")
 
 
-def _above_commit(replica: Replica, request: AppendRequest) -> tuple[Entry, ...]:
+def _above_commit(replica: RaftReplica, request: AppendRequest) -> tuple[Entry, ...]:
     """The entries above this replica's commit index; those below are known to match."""
     return request.entries[replica.log.commit - request.prev_index :]
 
 
-def _reject(replica: Replica, sender: ReplicaId, request: AppendRequest) -> None:
+def _reject(replica: RaftReplica, sender: ReplicaId, request: AppendRequest) -> None:
     if request.prev_index == replica.log.commit and divergence.refuses_append(replica, request):
         return
     hint_index, hint_term = replica.log.conflict_search(request.prev_index, request.prev_term)
@@ -160,7 +162,7 @@ def _reject(replica: Replica, sender: ReplicaId, request: AppendRequest) -> None
     replica.send(sender, reply)
 
 
-def _store(replica: Replica, state: Follower, entries: tuple[Entry, ...]) -> None:
+def _store(replica: RaftReplica, state: Follower, entries: tuple[Entry, ...]) -> None:
     log = replica.log
     first = _first_new(replica, entries)
     if first == len(entries):
@@ -181,7 +183,7 @@ def _store(replica: Replica, state: Follower, entries: tuple[Entry, ...]) -> Non
         replica.membership.append(index, configuration)
 
 
-def _first_new(replica: Replica, entries: tuple[Entry, ...]) -> int:
+def _first_new(replica: RaftReplica, entries: tuple[Entry, ...]) -> int:
     """Position in `entries` of the first one the log does not hold."""
     log = replica.log
     overlap = min(log.last_index, entries[-1].index) - entries[0].index + 1

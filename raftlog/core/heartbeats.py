@@ -20,12 +20,12 @@ from __future__ import annotations
 
 from raftlog.core.progress import Progress, ProgressState
 from raftlog.core.quorum import agreed
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Event, Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import RaftLeader, RoleEvent
 from raftlog.messages import Heartbeat
 
 
-def quiet(replica: Replica, leader: Leader) -> bool:
+def quiet(replica: RaftReplica, leader: RaftLeader) -> bool:
     """True if no follower needs anything, so that the leader may hibernate."""
     if leader.reads.waiting:
         return False
@@ -37,14 +37,14 @@ def quiet(replica: Replica, leader: Leader) -> bool:
     return leader.transfer is None
 
 
-def _may_rest_without(replica: Replica, leader: Leader, absent: Progress) -> bool:
+def _may_rest_without(replica: RaftReplica, leader: RaftLeader, absent: Progress) -> bool:
     """A leader without a majority needs its timer, to step down."""
     if leader.departing or leader.outgoing or not silent(replica, absent):
         return False
     return agreed([int(not progress.absent) for progress in leader.voters]) == 1
 
 
-def silent(replica: Replica, progress: Progress) -> bool:
+def silent(replica: RaftReplica, progress: Progress) -> bool:
     """True when the follower has not been heard for an election timeout."""
     heard = progress.heard_us
     return (
@@ -54,7 +54,7 @@ def silent(replica: Replica, progress: Progress) -> bool:
     )
 
 
-def knows_leader(replica: Replica, progress: Progress) -> bool:
+def knows_leader(replica: RaftReplica, progress: Progress) -> bool:
     """True if a heartbeat has left for the follower; after an uncovering, if it has answered."""
     if progress.was_covered:
         return progress.known_commit >= 0
@@ -62,21 +62,21 @@ def knows_leader(replica: Replica, progress: Progress) -> bool:
     return progress.beats > unsent and not silent(replica, progress)
 
 
-def wake(replica: Replica, leader: Leader) -> None:
+def wake(replica: RaftReplica, leader: RaftLeader) -> None:
     """Called before an event that may end hibernation, to reset the outdated due time."""
     if leader.heartbeat_us is not None and _resting(replica, leader):
         leader.silent_us = None if quiet(replica, leader) else leader.heartbeat_us
         leader.heartbeat_us = None
 
 
-def hurry(replica: Replica, leader: Leader, progress: Progress) -> None:
+def hurry(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
     """A silent follower was heard again: send it a heartbeat at the next tick."""
     progress.beat_us = 0
     if leader.heartbeat_us is not None:
         leader.heartbeat_us = min(leader.heartbeat_us, replica.now_us)
 
 
-def _resting(replica: Replica, leader: Leader) -> bool:
+def _resting(replica: RaftReplica, leader: RaftLeader) -> bool:
     """True if only silent or absent followers need messages."""
     if leader.reads.waiting:
         return False
@@ -89,7 +89,7 @@ def _resting(replica: Replica, leader: Leader) -> bool:
     return leader.transfer is None
 
 
-def beat(replica: Replica, leader: Leader, progress: Progress) -> None:
+def beat(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
     """Send one heartbeat, which carries the newest ReadIndex round while one is open."""
     commit = min(progress.match, replica.log.commit)
     context = leader.reads.last_round if leader.reads.rounds else 0
@@ -99,7 +99,7 @@ def beat(replica: Replica, leader: Leader, progress: Progress) -> None:
     replica.send(progress.replica, Heartbeat(replica.term, commit, context))
 
 
-def tick(replica: Replica, leader: Leader) -> bool:
+def tick(replica: RaftReplica, leader: RaftLeader) -> bool:
     """Send due heartbeats and check the quorum; returns True at each heartbeat interval."""
     now = replica.now_us
     if leader.heartbeat_us is None:
@@ -121,7 +121,7 @@ def tick(replica: Replica, leader: Leader) -> bool:
     return True
 
 
-def _needs_heartbeat(replica: Replica, leader: Leader, progress: Progress) -> bool:
+def _needs_heartbeat(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> bool:
     if leader.reads.rounds and (progress in leader.voters or progress in leader.outgoing):
         return True
     log = replica.log
@@ -133,7 +133,7 @@ def _needs_heartbeat(replica: Replica, leader: Leader, progress: Progress) -> bo
     return not is_asked and not silent(replica, progress)
 
 
-def _is_flowing(replica: Replica, progress: Progress) -> bool:
+def _is_flowing(replica: RaftReplica, progress: Progress) -> bool:
     """True if a heartbeat would tell the follower nothing, and its answer would change nothing."""
     return (
         progress.delegated
@@ -142,25 +142,27 @@ def _is_flowing(replica: Replica, progress: Progress) -> bool:
     )
 
 
-def delegate(replica: Replica, progress: Progress) -> int:
+def delegate(replica: RaftReplica, progress: Progress) -> int:
     """The commit index that the host shall tell a covered follower; 0 if it knows that one."""
     progress.delegated = True
     commit = min(progress.match, replica.log.commit)
     return commit if commit > progress.known_commit else 0
 
 
-def _check_quorum(replica: Replica, leader: Leader) -> None:
+def _check_quorum(replica: RaftReplica, leader: RaftLeader) -> None:
     heard = _heard_by_majority(replica, leader, leader.voters)
     if leader.outgoing:
         heard = min(heard, _heard_by_majority(replica, leader, leader.outgoing))
     limit = replica.timing.election_max_us
     if replica.now_us - heard >= limit:
-        replica.become_follower(Event.QUORUM_LOST, replica.term, None)
+        replica.become_follower(RoleEvent.QUORUM_LOST, replica.term, None)
     else:
         leader.check_us = heard + limit
 
 
-def _heard_by_majority(replica: Replica, leader: Leader, voters: tuple[Progress, ...]) -> int:
+def _heard_by_majority(
+    replica: RaftReplica, leader: RaftLeader, voters: tuple[Progress, ...]
+) -> int:
     """The latest time since which a majority of `voters` has been heard."""
     now = replica.now_us
     for progress in voters:

@@ -7,11 +7,11 @@ refuse or ignore what would break it.
 
 from __future__ import annotations
 
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Follower, Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import Follower, RaftLeader
 
 
-def check(replica: Replica) -> None:
+def check(replica: RaftReplica) -> None:
     """Raises AssertionError, also under `python -O`."""
     if broken := _of_log(replica) or _of_role(replica):
         log = replica.log
@@ -21,7 +21,7 @@ def check(replica: Replica) -> None:
         )
 
 
-def _of_log(replica: Replica) -> str:
+def _of_log(replica: RaftReplica) -> str:
     log = replica.log
     last = log.last_index
     if not log.start.index <= log.commit <= last:
@@ -39,11 +39,11 @@ def _of_log(replica: Replica) -> str:
     return ""
 
 
-def _of_role(replica: Replica) -> str:
+def _of_role(replica: RaftReplica) -> str:
     state, log = replica.state, replica.log
     if replica.held and replica.promise_open:
         return "messages are held although the term is durable"
-    if type(state) is Leader:
+    if type(state) is RaftLeader:
         if not replica.me == replica.leader == replica.vote:
             return "the leader has not voted for itself"
         if log.last_term != replica.term or replica.installing is not None:

@@ -20,7 +20,7 @@ MAX_APPEND_ENTRIES = 1024
 """The most entries in one append, even if they are small."""
 
 
-class Log:
+class RaftLog:
     """One replica's log. Indexes are Raft indexes; offsets are the application's."""
 
     __slots__ = (
@@ -240,7 +240,7 @@ def check_chain(previous: LogPosition, entries: tuple[Entry, ...]) -> str:
     return ""
 
 
-def check_offset(log: Log, entry: Entry) -> None:
+def check_offset(log: RaftLog, entry: Entry) -> None:
     """Raise CorruptLog if the entry's offset is not the log's next one: the log has diverged."""
     if entry.base != log.next_offset:
         raise Diverged(

@@ -23,7 +23,7 @@ _VERSION = 1
 _MEMBER = struct.Struct(">IB")
 
 
-class Membership:
+class RaftMembership:
     """The configurations of one log, from its snapshot's on, newest last."""
 
     __slots__ = ("_history", "active", "index")

@@ -18,9 +18,9 @@ from raftlog.core import (
 )
 from raftlog.core.membership import voters_of
 from raftlog.core.progress import Progress
-from raftlog.core.replica import Replica, Write
-from raftlog.core.roles import Candidate, Event, Follower, Leader
-from raftlog.core.throttle import Throttle
+from raftlog.core.replica import RaftReplica, Write
+from raftlog.core.roles import Candidate, Follower, RaftLeader, RoleEvent
+from raftlog.core.throttle import ReplicationThrottle
 from raftlog.core.timing import Randrange, Timing
 from raftlog.errors import PeerFault, RaftError
 from raftlog.messages import (
@@ -87,7 +87,7 @@ class Node:
         random: Randrange,
         now_us: int,
     ) -> None:
-        self._replica = Replica(group, me, storage, hard_state, timing, random, now_us)
+        self._replica = RaftReplica(group, me, storage, hard_state, timing, random, now_us)
         self._reported_commit = 0
         self._reported_soft: SoftState | None = None
         self._reported_configuration = self.configuration
@@ -114,9 +114,9 @@ class Node:
         replica.deposes_leader = True
         if len(voters) != 2:
             replica.is_suspect, replica.joined_after = True, MAX_TERM
-        replica.become_follower(Event.HIGHER_TERM, replica.term + 1, None)
+        replica.become_follower(RoleEvent.HIGHER_TERM, replica.term + 1, None)
 
-    def limit_learners(self, outbound: Throttle, inbound: Throttle) -> None:
+    def limit_learners(self, outbound: ReplicationThrottle, inbound: ReplicationThrottle) -> None:
         """Limit what learners are sent here, and what this replica receives as a learner."""
         self._replica.outbound = outbound
         self._replica.inbound = inbound
@@ -150,7 +150,7 @@ class Node:
         replica.deposes_leader = False
         if replica.is_suspect:
             replica.joined_after = term
-        replica.become_follower(Event.HIGHER_TERM, min(term + 1, MAX_TERM), None)
+        replica.become_follower(RoleEvent.HIGHER_TERM, min(term + 1, MAX_TERM), None)
         replica.send(leader, AppendReply(replica.term, False, 0))
 
     def _receive_vote(self, sender: ReplicaId, message: VoteRequest | VoteReply) -> None:
@@ -164,13 +164,13 @@ class Node:
     ) -> None:
         replica = self._replica
         leader = replica.state
-        if type(leader) is not Leader or message.term < replica.term:
+        if type(leader) is not RaftLeader or message.term < replica.term:
             return
         progress = leader.peers.get(sender)
         if progress is None:
             return
         if message.term > replica.term:
-            replica.become_follower(Event.HIGHER_TERM, message.term, None)
+            replica.become_follower(RoleEvent.HIGHER_TERM, message.term, None)
             return
         if heartbeats.silent(replica, progress):
             heartbeats.hurry(replica, leader, progress)
@@ -187,7 +187,7 @@ class Node:
     ) -> None:
         replica = self._replica
         if message.term > replica.term:
-            replica.become_follower(Event.HIGHER_TERM, message.term, sender)
+            replica.become_follower(RoleEvent.HIGHER_TERM, message.term, sender)
         state = following.hear_leader(replica, sender)
         if isinstance(message, AppendRequest):
             following.on_append(replica, state, sender, message)
@@ -196,7 +196,7 @@ class Node:
         elif isinstance(message, SnapshotChunk):
             snapshots.on_chunk(replica, state, sender, message)
         elif replica.may_campaign():
-            election.campaign_now(replica, Event.TIMEOUT_NOW)
+            election.campaign_now(replica, RoleEvent.TIMEOUT_NOW)
 
     def tick(self, now_us: int) -> None:
         """Handle all deadlines up to `now_us`. May be called when none is due."""
@@ -204,7 +204,7 @@ class Node:
         if now_us > replica.now_us:
             replica.now_us = now_us
         state = replica.state
-        if type(state) is Leader:
+        if type(state) is RaftLeader:
             if heartbeats.tick(replica, state):
                 snapshots.ask_again(replica, state)
                 if replica.outbound is not None and replica.membership.active.learners:
@@ -240,7 +240,7 @@ class Node:
         if last > replica.log.stable:
             replica.log.stable_to(last)
             state = replica.state
-            if type(state) is Leader:
+            if type(state) is RaftLeader:
                 replication.own_durable(replica, state)
             elif type(state) is Follower:
                 following.own_durable(replica, state)
@@ -249,7 +249,7 @@ class Node:
         """The read of a `PausedRead` has ended or failed: try again. Harmless if it is outdated."""
         replica = self._replica
         state = replica.state
-        if type(state) is Leader and follower is not None and follower in state.peers:
+        if type(state) is RaftLeader and follower is not None and follower in state.peers:
             replication.resume(replica, state, state.peers[follower])
         elif type(state) is Follower and follower is None:
             following.resume(replica, state)
@@ -262,7 +262,7 @@ class Node:
         """Begin a new term, as the leader that is the only voter."""
         replica = self._replica
         if replica.role is Role.LEADER and voters_of(self.configuration) == (replica.me,):
-            replica.become_follower(Event.HIGHER_TERM, replica.term + 1, None)
+            replica.become_follower(RoleEvent.HIGHER_TERM, replica.term + 1, None)
             self.leader_lost(now_us, first=True)
 
     # -- requests
@@ -323,7 +323,7 @@ class Node:
     ) -> None:
         """The host's answer to SnapshotWanted; ignored if it is no longer needed."""
         leader = self._replica.state
-        progress = leader.peers.get(follower) if type(leader) is Leader else None
+        progress = leader.peers.get(follower) if type(leader) is RaftLeader else None
         if progress is not None:
             chunk = SnapshotChunk(self._replica.term, meta, cursor, data, done)
             snapshots.send(self._replica, progress, chunk)
@@ -340,8 +340,8 @@ class Node:
     def cover(self, replica: ReplicaId, covered: bool) -> None:
         """Leader: the host's peer heartbeat covers `replica` from now on, or no longer."""
         leader = self._replica.state
-        progress = leader.peers.get(replica) if type(leader) is Leader else None
-        if type(leader) is not Leader or progress is None or progress.covered == covered:
+        progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
+        if type(leader) is not RaftLeader or progress is None or progress.covered == covered:
             return
         heartbeats.wake(self._replica, leader)
         progress.covered = covered
@@ -358,8 +358,8 @@ class Node:
         """Leader: the host has no connection to `replica`, or has one again. A host that says the
         first must say the second. Returns True if that is news."""
         leader = self._replica.state
-        progress = leader.peers.get(replica) if type(leader) is Leader else None
-        if type(leader) is not Leader or progress is None or progress.absent == absent:
+        progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
+        if type(leader) is not RaftLeader or progress is None or progress.absent == absent:
             return False
         heartbeats.wake(self._replica, leader)
         progress.absent = absent
@@ -368,7 +368,7 @@ class Node:
     def coverable(self, replica: ReplicaId) -> bool:
         """Leader: `replica` has the whole log and knows the commit index, so it may be covered."""
         leader = self._replica.state
-        if type(leader) is not Leader:
+        if type(leader) is not RaftLeader:
             return False
         progress = leader.peers.get(replica)
         log = self._replica.log
@@ -384,7 +384,7 @@ class Node:
         """Leader: until it is uncovered, the host tells `replica` every new commit index. Returns
         the one to tell now, or 0. The host asks again after each commit, and while `is_behind`."""
         leader = self._replica.state
-        progress = leader.peers.get(replica) if type(leader) is Leader else None
+        progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if progress is None or not progress.covered:
             return 0
         return heartbeats.delegate(self._replica, progress)
@@ -392,13 +392,13 @@ class Node:
     def is_behind(self, replica: ReplicaId) -> bool:
         """Leader: `replica` has not acknowledged all committed entries."""
         leader = self._replica.state
-        progress = leader.peers.get(replica) if type(leader) is Leader else None
+        progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         return progress is not None and progress.match < self._replica.log.commit
 
     def commit_arrived(self, replica: ReplicaId, commit: int) -> None:
         """Leader: `replica` has taken this result of `delegate_commit`."""
         leader = self._replica.state
-        progress = leader.peers.get(replica) if type(leader) is Leader else None
+        progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if progress is not None and progress.delegated and commit > progress.known_commit:
             progress.known_commit = commit
 
@@ -437,7 +437,7 @@ class Node:
     def heard(self, replica: ReplicaId, now_us: int) -> None:
         """Leader: the host heard `replica`'s process acknowledge its peer heartbeat."""
         leader = self._replica.state
-        if type(leader) is Leader:
+        if type(leader) is RaftLeader:
             progress = leader.peers.get(replica)
             if progress is not None and now_us > progress.heard_us:
                 progress.heard_us = now_us
@@ -462,7 +462,7 @@ class Node:
         ):
             return True
         state = replica.state
-        if type(state) is Leader:
+        if type(state) is RaftLeader:
             return state.send_due or (replica.confirmed and bool(state.reads.contexts))
         if type(state) is Follower and (state.ack_due or state.incoming is not None):
             return following.may_answer(replica, state)
@@ -472,7 +472,7 @@ class Node:
         """Take the decisions since the last call; `raftlog.ready` tells how to carry them out."""
         replica = self._replica
         state = replica.state
-        if type(state) is Leader:
+        if type(state) is RaftLeader:
             if state.send_due:
                 replication.broadcast(replica, state)
             if state.reads.contexts and replica.confirmed:
@@ -535,7 +535,7 @@ class Node:
         """When to call `tick` next; None: not before another event."""
         replica = self._replica
         state = replica.state
-        if type(state) is Leader:
+        if type(state) is RaftLeader:
             if heartbeats.quiet(replica, state):
                 return None
             if state.heartbeat_us is None:
@@ -553,7 +553,7 @@ class Node:
     def is_waking(self) -> bool:
         """True for a leader whose hibernation has just ended: `tick` is due at once."""
         state = self._replica.state
-        return type(state) is Leader and state.heartbeat_us is None
+        return type(state) is RaftLeader and state.heartbeat_us is None
 
     @property
     def group(self) -> int:
@@ -574,7 +574,7 @@ class Node:
     def successor(self) -> ReplicaId | None:
         """The target of a leadership transfer."""
         state = self._replica.state
-        if type(state) is not Leader or state.transfer is None:
+        if type(state) is not RaftLeader or state.transfer is None:
             return None
         return state.transfer.target
 
@@ -676,7 +676,7 @@ class Node:
     def lease_until_us(self) -> int:
         """Leader: until this time reads can be answered by lease; 0: there is no lease."""
         leader = self._replica.state
-        return leader.lease_until_us if type(leader) is Leader else 0
+        return leader.lease_until_us if type(leader) is RaftLeader else 0
 
     def caught_up(self, learner: ReplicaId) -> bool:
         """Leader: `learner` has enough of the log to take a voter's place. That includes the last
@@ -701,7 +701,7 @@ class Node:
         """
         replica = self._replica
         leader = replica.state
-        if type(leader) is not Leader:
+        if type(leader) is not RaftLeader:
             return 0
         live = [p.match for p in leader.peers.values() if not heartbeats.silent(replica, p)]
         return min(live, default=replica.log.last_index)
@@ -710,7 +710,7 @@ class Node:
     def progress(self) -> Mapping[ReplicaId, Progress]:
         """Leader: the progress of each other member; empty if not leader. Read only."""
         leader = self._replica.state
-        return leader.peers if type(leader) is Leader else {}
+        return leader.peers if type(leader) is RaftLeader else {}
 
     def statistics(self) -> NodeStatistics:
         """Metrics for an operator; costs a few microseconds."""
@@ -724,7 +724,7 @@ class Node:
             stable=replica.log.stable,
             last_index=replica.log.last_index,
             uncommitted_bytes=replica.log.uncommitted_bytes,
-            waiting_reads=state.reads.waiting if type(state) is Leader else 0,
+            waiting_reads=state.reads.waiting if type(state) is RaftLeader else 0,
             held_messages=len(replica.held),
             unstored_writes=len(replica.writes),
         )

@@ -12,7 +12,7 @@ from enum import Enum
 from raftlog.types import Configuration, ReplicaId
 
 
-class Outcome(Enum):
+class ElectionOutcome(Enum):
     """The outcome of an election so far."""
 
     PENDING = "pending"
@@ -33,24 +33,24 @@ def agreed(values: Collection[int]) -> int:
     return sorted(values)[(count - 1) // 2]
 
 
-def outcome(configuration: Configuration, votes: Mapping[ReplicaId, bool]) -> Outcome:
+def outcome(configuration: Configuration, votes: Mapping[ReplicaId, bool]) -> ElectionOutcome:
     """The outcome of an election in `configuration`, given the voters' answers so far."""
     halves = [_half(configuration.voters, votes)]
     if configuration.outgoing:
         halves.append(_half(configuration.outgoing, votes))
-    if Outcome.LOST in halves:
-        return Outcome.LOST
-    if Outcome.PENDING in halves:
-        return Outcome.PENDING
-    return Outcome.WON
+    if ElectionOutcome.LOST in halves:
+        return ElectionOutcome.LOST
+    if ElectionOutcome.PENDING in halves:
+        return ElectionOutcome.PENDING
+    return ElectionOutcome.WON
 
 
-def _half(voters: tuple[ReplicaId, ...], votes: Mapping[ReplicaId, bool]) -> Outcome:
+def _half(voters: tuple[ReplicaId, ...], votes: Mapping[ReplicaId, bool]) -> ElectionOutcome:
     needed = majority(len(voters))
     granted = sum(1 for voter in voters if votes.get(voter) is True)
     refused = sum(1 for voter in voters if votes.get(voter) is False)
     if granted >= needed:
-        return Outcome.WON
+        return ElectionOutcome.WON
     if len(voters) - refused < needed:
-        return Outcome.LOST
-    return Outcome.PENDING
+        return ElectionOutcome.LOST
+    return ElectionOutcome.PENDING

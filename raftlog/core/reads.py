@@ -10,8 +10,8 @@ Leases (`Timing.lease_reads`, off by default; dissertation, 6.4.1): a round that
 answered also proves that no other replica can lead for `election_min_us` after it started, if the
 clocks' rates differ by at most `clock_drift_ppm`. Until then reads need no further round. This
 relies on the replicas that answered: they vote for no candidate during that time
-(`Replica.pledge`), even after a restart, a change of term or a request to campaign. A leader that
-asks another to campaign loses its lease, and so does one whose membership changes.
+(`RaftReplica.pledge`), even after a restart, a change of term or a request to campaign. A leader
+that asks another to campaign loses its lease, and so does one whose membership changes.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ from __future__ import annotations
 from raftlog.core import heartbeats
 from raftlog.core.progress import Progress
 from raftlog.core.quorum import agreed
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import RaftLeader
 from raftlog.ready import ReadState
 
 MAX_WAITING_READS = 1024
 """The most pending contexts; further ones are answered with index -1, "try again"."""
 
 
-def ask(replica: Replica, context: int, now_us: int) -> None:
+def ask(replica: RaftReplica, context: int, now_us: int) -> None:
     """Queue a read; its round starts with the next Ready, unless the lease answers it."""
     leader = replica.state
-    if type(leader) is not Leader or leader.reads.waiting >= MAX_WAITING_READS:
+    if type(leader) is not RaftLeader or leader.reads.waiting >= MAX_WAITING_READS:
         replica.reads.append(ReadState(context, -1))
         return
     if 0 < now_us < leader.lease_until_us:
@@ -41,7 +41,7 @@ def ask(replica: Replica, context: int, now_us: int) -> None:
     leader.reads.waiting += 1
 
 
-def begin_round(replica: Replica, leader: Leader) -> None:
+def begin_round(replica: RaftReplica, leader: RaftLeader) -> None:
     """Start one round for all reads since the last round. Learners cannot confirm it, and are not
     asked: a large cluster has many, and all of them read."""
     reads = leader.reads
@@ -56,7 +56,7 @@ def begin_round(replica: Replica, leader: Leader) -> None:
     _answer(replica, leader)
 
 
-def acknowledge(replica: Replica, leader: Leader, progress: Progress, round_: int) -> None:
+def acknowledge(replica: RaftReplica, leader: RaftLeader, progress: Progress, round_: int) -> None:
     """The follower has confirmed round `round_`, and all before it, in this term."""
     if progress.read_round < round_ <= leader.reads.last_round:
         progress.read_round = round_
@@ -64,7 +64,7 @@ def acknowledge(replica: Replica, leader: Leader, progress: Progress, round_: in
             _answer(replica, leader)
 
 
-def _answer(replica: Replica, leader: Leader) -> None:
+def _answer(replica: RaftReplica, leader: RaftLeader) -> None:
     confirmed = agreed([progress.read_round for progress in leader.voters])
     if leader.outgoing:
         confirmed = min(confirmed, agreed([p.read_round for p in leader.outgoing]))

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from raftlog.core.log import Log
-from raftlog.core.membership import Membership, voters_of
-from raftlog.core.roles import Candidate, Event, Follower, Leader, next_role
-from raftlog.core.throttle import Throttle
+from raftlog.core.log import RaftLog
+from raftlog.core.membership import RaftMembership, voters_of
+from raftlog.core.roles import Candidate, Follower, RaftLeader, RoleEvent, next_role
+from raftlog.core.throttle import ReplicationThrottle
 from raftlog.core.timing import Randrange, Timing
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.messages import Message
@@ -42,7 +42,7 @@ class Write:
     snapshot: SnapshotInstall | None
 
 
-class Replica:
+class RaftReplica:
     """The state of one replica of one group. The protocol modules read and write it."""
 
     __slots__ = (
@@ -95,8 +95,8 @@ class Replica:
         self.timing = timing.validated()
         self.random = random
         self.now_us = now_us
-        self.log = Log(storage)
-        self.membership = Membership(storage.snapshot().configuration, storage.configurations())
+        self.log = RaftLog(storage)
+        self.membership = RaftMembership(storage.snapshot().configuration, storage.configurations())
         self.term, self.vote = hard_state
         if self.log.last_term > self.term:
             raise CorruptLog(
@@ -106,7 +106,7 @@ class Replica:
         self.role = Role.FOLLOWER
         self.leader: ReplicaId | None = None
         self.confirmed = False
-        self.state: Follower | Candidate | Leader = Follower(now_us, self.draw_timeout())
+        self.state: Follower | Candidate | RaftLeader = Follower(now_us, self.draw_timeout())
         self.number = 0
         self.writes: list[Write] = []
         self.hard_dirty = False
@@ -127,8 +127,8 @@ class Replica:
         """See `is_joining`."""
         self.deposes_leader = self.is_suspect = False
         """See `Node.catch_up_before_voting`."""
-        self.outbound: Throttle | None = None
-        self.inbound: Throttle | None = None
+        self.outbound: ReplicationThrottle | None = None
+        self.inbound: ReplicationThrottle | None = None
         """Limits for entries to and from other nodes' learners; shared by many groups."""
         self.pledge()
 
@@ -147,7 +147,7 @@ class Replica:
         adds it last."""
         return self.is_joining or self.me not in voters_of(self.membership.active)
 
-    def limit_to(self, member: ReplicaId) -> Throttle | None:
+    def limit_to(self, member: ReplicaId) -> ReplicationThrottle | None:
         """The limit for entries to `member`."""
         learners = self.membership.active.learners
         return self.outbound if learners and member in learners else None
@@ -212,21 +212,21 @@ class Replica:
         self.vote = vote
         self.hard_dirty = True
 
-    def become_follower(self, event: Event, term: int, leader: ReplicaId | None) -> None:
+    def become_follower(self, event: RoleEvent, term: int, leader: ReplicaId | None) -> None:
         """Follow `leader` in `term`, or wait for one if it is None."""
         role = next_role(self.role, event)
         state = self.state
         since, timeout = self.now_us, 0
         if type(state) is Follower and leader is None and not state.covered:
             since, timeout = state.since_us, state.timeout_us
-        elif type(state) is Leader:
+        elif type(state) is RaftLeader:
             self.abandon_reads(state)
         if term > self.term:
             self.promise(term, None)
         self.state = Follower(since, timeout or self.draw_timeout())
         self._change(role, leader)
 
-    def become_candidate(self, event: Event, forced: bool = False) -> Candidate:
+    def become_candidate(self, event: RoleEvent, forced: bool = False) -> Candidate:
         """Start a pre-vote or a vote; the role CANDIDATE comes with a new term."""
         role = next_role(self.role, event)
         if role is Role.CANDIDATE:
@@ -240,9 +240,9 @@ class Replica:
         self._change(role, None)
         return campaign
 
-    def become_leader(self, state: Leader) -> None:
+    def become_leader(self, state: RaftLeader) -> None:
         """Become the leader of the current term."""
-        role = next_role(self.role, Event.VOTE_WON)
+        role = next_role(self.role, RoleEvent.VOTE_WON)
         self.state = state
         self._change(role, self.me)
 
@@ -255,7 +255,7 @@ class Replica:
             self.terms_without_leader = 0
             self.check_confirmed()
 
-    def abandon_reads(self, state: Leader) -> None:
+    def abandon_reads(self, state: RaftLeader) -> None:
         """This replica no longer leads: answer its pending reads with "try again"."""
         reads = state.reads
         contexts = [context for round_ in reads.rounds for context in round_[3]]

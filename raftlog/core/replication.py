@@ -16,19 +16,19 @@
 from __future__ import annotations
 
 from raftlog.core import changes, heartbeats, reads, snapshots, transfer
-from raftlog.core.log import Log
+from raftlog.core.log import RaftLog
 from raftlog.core.membership import members_of
 from raftlog.core.progress import Progress, ProgressState
 from raftlog.core.quorum import agreed
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import RaftLeader
 from raftlog.errors import Compacted, NotLeader, Overloaded, PeerFault, WouldBlock
 from raftlog.messages import AppendReply, AppendRequest, HeartbeatReply
 from raftlog.ready import PausedRead
 from raftlog.types import Entry, EntryKind
 
 
-def lead(replica: Replica) -> None:
+def lead(replica: RaftReplica) -> None:
     """The election is won: set up the progress of all members and append the term's no-op."""
     log, now, configuration = replica.log, replica.now_us, replica.membership.active
     own = Progress(replica.me, log.last_index + 1, now)
@@ -37,7 +37,7 @@ def lead(replica: Replica) -> None:
         member: own if member == replica.me else Progress(member, log.last_index + 1, now)
         for member in members_of(configuration)
     }
-    state = Leader(
+    state = RaftLeader(
         own=own,
         peers={member: p for member, p in everyone.items() if p is not own},
         voters=tuple(everyone[voter] for voter in configuration.voters),
@@ -50,10 +50,10 @@ def lead(replica: Replica) -> None:
     _append(replica, state, EntryKind.NOOP, 0, b"")
 
 
-def propose(replica: Replica, kind: EntryKind, span: int, payload: bytes) -> Entry:
+def propose(replica: RaftReplica, kind: EntryKind, span: int, payload: bytes) -> Entry:
     """Append the application's entry; it is sent with the next Ready."""
     leader = replica.state
-    if type(leader) is not Leader or not replica.confirmed:
+    if type(leader) is not RaftLeader or not replica.confirmed:
         raise NotLeader(_why_not(replica), replica.leader)
     if leader.transfer is not None:
         target = leader.transfer.target
@@ -72,7 +72,9 @@ def propose(replica: Replica, kind: EntryKind, span: int, payload: bytes) -> Ent
     return _append(replica, leader, kind, span, payload)
 
 
-def _append(replica: Replica, leader: Leader, kind: EntryKind, span: int, payload: bytes) -> Entry:
+def _append(
+    replica: RaftReplica, leader: RaftLeader, kind: EntryKind, span: int, payload: bytes
+) -> Entry:
     log = replica.log
     entry = Entry(log.last_index + 1, replica.term, kind, log.next_offset, span, payload)
     log.append(entry)
@@ -80,7 +82,7 @@ def _append(replica: Replica, leader: Leader, kind: EntryKind, span: int, payloa
     return entry
 
 
-def _why_not(replica: Replica) -> str:
+def _why_not(replica: RaftReplica) -> str:
     if replica.leader is None:
         return f"group {replica.group} has no leader that this replica knows of"
     if replica.leader == replica.me:
@@ -91,7 +93,7 @@ def _why_not(replica: Replica) -> str:
 # -- sending
 
 
-def broadcast(replica: Replica, leader: Leader) -> None:
+def broadcast(replica: RaftReplica, leader: RaftLeader) -> None:
     """Send every follower the entries that flow control allows."""
     leader.send_due = False
     built: dict[int, tuple[AppendRequest, int]] = {}
@@ -100,8 +102,8 @@ def broadcast(replica: Replica, leader: Leader) -> None:
 
 
 def _feed(
-    replica: Replica,
-    leader: Leader,
+    replica: RaftReplica,
+    leader: RaftLeader,
     progress: Progress,
     built: dict[int, tuple[AppendRequest, int]],
 ) -> None:
@@ -139,7 +141,7 @@ def _feed(
             heartbeats.beat(replica, leader, progress)
 
 
-def resume(replica: Replica, leader: Leader, progress: Progress) -> None:
+def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
     """The host's read for this follower has ended, of entries or of a snapshot's chunk."""
     progress.paused = False
     if progress.state is ProgressState.SNAPSHOT:
@@ -148,7 +150,7 @@ def resume(replica: Replica, leader: Leader, progress: Progress) -> None:
         leader.send_due = True
 
 
-def _build(replica: Replica, low: int) -> tuple[AppendRequest, int] | None:
+def _build(replica: RaftReplica, low: int) -> tuple[AppendRequest, int] | None:
     """The append that starts at `low`, and its payload bytes; None if `low` is compacted."""
     log = replica.log
     try:
@@ -166,7 +168,7 @@ def _build(replica: Replica, low: int) -> tuple[AppendRequest, int] | None:
 
 
 def on_append_reply(
-    replica: Replica, leader: Leader, progress: Progress, reply: AppendReply
+    replica: RaftReplica, leader: RaftLeader, progress: Progress, reply: AppendReply
 ) -> None:
     """Handle a follower's ack or rejection."""
     if not reply.accepted:
@@ -190,13 +192,15 @@ def on_append_reply(
             transfer.advance(replica, leader, progress)
 
 
-def _logs_meet(progress: Progress, reply: AppendReply, log: Log) -> bool:
+def _logs_meet(progress: Progress, reply: AppendReply, log: RaftLog) -> bool:
     if progress.state is ProgressState.PROBE:
         return reply.index >= progress.match
     return progress.match >= log.start.index
 
 
-def _rejected(replica: Replica, leader: Leader, progress: Progress, reply: AppendReply) -> None:
+def _rejected(
+    replica: RaftReplica, leader: RaftLeader, progress: Progress, reply: AppendReply
+) -> None:
     if reply.index <= progress.match or progress.state is ProgressState.SNAPSHOT:
         return
     highest = reply.index
@@ -211,7 +215,7 @@ def _rejected(replica: Replica, leader: Leader, progress: Progress, reply: Appen
 
 
 def on_heartbeat_reply(
-    replica: Replica, leader: Leader, progress: Progress, reply: HeartbeatReply
+    replica: RaftReplica, leader: RaftLeader, progress: Progress, reply: HeartbeatReply
 ) -> None:
     """The follower is alive: check whether an ack is overdue."""
     if reply.commit > progress.known_commit:
@@ -231,7 +235,7 @@ def on_heartbeat_reply(
         _show_end(replica, progress, progress.next - 1)
 
 
-def _show_end(replica: Replica, progress: Progress, previous: int) -> None:
+def _show_end(replica: RaftReplica, progress: Progress, previous: int) -> None:
     """Request an ack or a rejection of everything sent so far, which ends at `previous`."""
     progress.progress_us = replica.now_us
     log = replica.log
@@ -245,7 +249,7 @@ def _show_end(replica: Replica, progress: Progress, previous: int) -> None:
 # -- commit
 
 
-def advance_commit(replica: Replica, leader: Leader) -> None:
+def advance_commit(replica: RaftReplica, leader: RaftLeader) -> None:
     """Commit the entries of this term that are durable on a quorum of each active voter list."""
     index = agreed([progress.match for progress in leader.voters])
     if leader.outgoing:
@@ -257,7 +261,7 @@ def advance_commit(replica: Replica, leader: Leader) -> None:
         changes.committed(replica, leader)
 
 
-def own_durable(replica: Replica, leader: Leader) -> None:
+def own_durable(replica: RaftReplica, leader: RaftLeader) -> None:
     """More of the leader's own log is durable: count it."""
     leader.own.match = replica.log.stable
     advance_commit(replica, leader)

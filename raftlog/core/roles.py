@@ -15,7 +15,7 @@ from raftlog.messages import AppendRequest
 from raftlog.types import ReplicaId, Role, SnapshotMeta
 
 
-class Event(Enum):
+class RoleEvent(Enum):
     """The events that change a role."""
 
     ELECTION_DUE = "no leader heard in time, or asked to campaign"
@@ -29,23 +29,23 @@ class Event(Enum):
     REMOVED = "removed from the voters, and that is committed"
 
 
-TRANSITIONS: dict[tuple[Role, Event], Role] = {
-    (Role.FOLLOWER, Event.ELECTION_DUE): Role.PRE_CANDIDATE,
-    (Role.FOLLOWER, Event.TIMEOUT_NOW): Role.CANDIDATE,
-    (Role.FOLLOWER, Event.HIGHER_TERM): Role.FOLLOWER,
-    (Role.PRE_CANDIDATE, Event.ELECTION_DUE): Role.PRE_CANDIDATE,
-    (Role.PRE_CANDIDATE, Event.PRE_VOTE_WON): Role.CANDIDATE,
-    (Role.PRE_CANDIDATE, Event.VOTE_LOST): Role.FOLLOWER,
-    (Role.PRE_CANDIDATE, Event.LEADER_SEEN): Role.FOLLOWER,
-    (Role.PRE_CANDIDATE, Event.HIGHER_TERM): Role.FOLLOWER,
-    (Role.CANDIDATE, Event.ELECTION_DUE): Role.PRE_CANDIDATE,
-    (Role.CANDIDATE, Event.VOTE_WON): Role.LEADER,
-    (Role.CANDIDATE, Event.VOTE_LOST): Role.FOLLOWER,
-    (Role.CANDIDATE, Event.LEADER_SEEN): Role.FOLLOWER,
-    (Role.CANDIDATE, Event.HIGHER_TERM): Role.FOLLOWER,
-    (Role.LEADER, Event.HIGHER_TERM): Role.FOLLOWER,
-    (Role.LEADER, Event.QUORUM_LOST): Role.FOLLOWER,
-    (Role.LEADER, Event.REMOVED): Role.FOLLOWER,
+TRANSITIONS: dict[tuple[Role, RoleEvent], Role] = {
+    (Role.FOLLOWER, RoleEvent.ELECTION_DUE): Role.PRE_CANDIDATE,
+    (Role.FOLLOWER, RoleEvent.TIMEOUT_NOW): Role.CANDIDATE,
+    (Role.FOLLOWER, RoleEvent.HIGHER_TERM): Role.FOLLOWER,
+    (Role.PRE_CANDIDATE, RoleEvent.ELECTION_DUE): Role.PRE_CANDIDATE,
+    (Role.PRE_CANDIDATE, RoleEvent.PRE_VOTE_WON): Role.CANDIDATE,
+    (Role.PRE_CANDIDATE, RoleEvent.VOTE_LOST): Role.FOLLOWER,
+    (Role.PRE_CANDIDATE, RoleEvent.LEADER_SEEN): Role.FOLLOWER,
+    (Role.PRE_CANDIDATE, RoleEvent.HIGHER_TERM): Role.FOLLOWER,
+    (Role.CANDIDATE, RoleEvent.ELECTION_DUE): Role.PRE_CANDIDATE,
+    (Role.CANDIDATE, RoleEvent.VOTE_WON): Role.LEADER,
+    (Role.CANDIDATE, RoleEvent.VOTE_LOST): Role.FOLLOWER,
+    (Role.CANDIDATE, RoleEvent.LEADER_SEEN): Role.FOLLOWER,
+    (Role.CANDIDATE, RoleEvent.HIGHER_TERM): Role.FOLLOWER,
+    (Role.LEADER, RoleEvent.HIGHER_TERM): Role.FOLLOWER,
+    (Role.LEADER, RoleEvent.QUORUM_LOST): Role.FOLLOWER,
+    (Role.LEADER, RoleEvent.REMOVED): Role.FOLLOWER,
 }
 
 _ASKS_NOBODY = "it has asked for no votes: late responses to an earlier campaign are ignored"
@@ -53,31 +53,31 @@ _NOT_LEADING = "only a leader checks whether a quorum responds"
 _FIRST_FOLLOWS = "the sender leads: its first message was LEADER_SEEN or HIGHER_TERM"
 _STAYS = "only a leader steps down for this: the others learn of it and stop campaigning"
 
-IMPOSSIBLE: dict[tuple[Role, Event], str] = {
-    (Role.FOLLOWER, Event.PRE_VOTE_WON): _ASKS_NOBODY,
-    (Role.FOLLOWER, Event.VOTE_WON): _ASKS_NOBODY,
-    (Role.FOLLOWER, Event.VOTE_LOST): _ASKS_NOBODY,
-    (Role.FOLLOWER, Event.LEADER_SEEN): "it notes the leader and stays a follower",
-    (Role.FOLLOWER, Event.QUORUM_LOST): _NOT_LEADING,
-    (Role.FOLLOWER, Event.REMOVED): _STAYS,
-    (Role.PRE_CANDIDATE, Event.TIMEOUT_NOW): _FIRST_FOLLOWS,
-    (Role.PRE_CANDIDATE, Event.VOTE_WON): "it has asked for pre-votes only",
-    (Role.PRE_CANDIDATE, Event.QUORUM_LOST): _NOT_LEADING,
-    (Role.PRE_CANDIDATE, Event.REMOVED): _STAYS,
-    (Role.CANDIDATE, Event.PRE_VOTE_WON): "it counts votes: late pre-votes are ignored",
-    (Role.CANDIDATE, Event.TIMEOUT_NOW): _FIRST_FOLLOWS,
-    (Role.CANDIDATE, Event.QUORUM_LOST): _NOT_LEADING,
-    (Role.CANDIDATE, Event.REMOVED): _STAYS,
-    (Role.LEADER, Event.ELECTION_DUE): "a leader has no election timeout",
-    (Role.LEADER, Event.PRE_VOTE_WON): _ASKS_NOBODY,
-    (Role.LEADER, Event.TIMEOUT_NOW): "no other replica leads its term: the message is refused",
-    (Role.LEADER, Event.VOTE_WON): "it has won: the votes that follow are ignored",
-    (Role.LEADER, Event.VOTE_LOST): "it has won: the votes that follow are ignored",
-    (Role.LEADER, Event.LEADER_SEEN): "no other replica leads its term: the message is refused",
+IMPOSSIBLE: dict[tuple[Role, RoleEvent], str] = {
+    (Role.FOLLOWER, RoleEvent.PRE_VOTE_WON): _ASKS_NOBODY,
+    (Role.FOLLOWER, RoleEvent.VOTE_WON): _ASKS_NOBODY,
+    (Role.FOLLOWER, RoleEvent.VOTE_LOST): _ASKS_NOBODY,
+    (Role.FOLLOWER, RoleEvent.LEADER_SEEN): "it notes the leader and stays a follower",
+    (Role.FOLLOWER, RoleEvent.QUORUM_LOST): _NOT_LEADING,
+    (Role.FOLLOWER, RoleEvent.REMOVED): _STAYS,
+    (Role.PRE_CANDIDATE, RoleEvent.TIMEOUT_NOW): _FIRST_FOLLOWS,
+    (Role.PRE_CANDIDATE, RoleEvent.VOTE_WON): "it has asked for pre-votes only",
+    (Role.PRE_CANDIDATE, RoleEvent.QUORUM_LOST): _NOT_LEADING,
+    (Role.PRE_CANDIDATE, RoleEvent.REMOVED): _STAYS,
+    (Role.CANDIDATE, RoleEvent.PRE_VOTE_WON): "it counts votes: late pre-votes are ignored",
+    (Role.CANDIDATE, RoleEvent.TIMEOUT_NOW): _FIRST_FOLLOWS,
+    (Role.CANDIDATE, RoleEvent.QUORUM_LOST): _NOT_LEADING,
+    (Role.CANDIDATE, RoleEvent.REMOVED): _STAYS,
+    (Role.LEADER, RoleEvent.ELECTION_DUE): "a leader has no election timeout",
+    (Role.LEADER, RoleEvent.PRE_VOTE_WON): _ASKS_NOBODY,
+    (Role.LEADER, RoleEvent.TIMEOUT_NOW): "no other replica leads its term: the message is refused",
+    (Role.LEADER, RoleEvent.VOTE_WON): "it has won: the votes that follow are ignored",
+    (Role.LEADER, RoleEvent.VOTE_LOST): "it has won: the votes that follow are ignored",
+    (Role.LEADER, RoleEvent.LEADER_SEEN): "no other replica leads its term: the message is refused",
 }
 
 
-def next_role(role: Role, event: Event) -> Role:
+def next_role(role: Role, event: RoleEvent) -> Role:
     """The role after `event`; AssertionError if the table does not allow it."""
     following = TRANSITIONS.get((role, event))
     if following is None:
@@ -156,7 +156,7 @@ class ReadRounds:
 
 
 @dataclass(slots=True)
-class Transfer:
+class TransferInProgress:
     """A leadership transfer in progress."""
 
     target: ReplicaId
@@ -166,7 +166,7 @@ class Transfer:
 
 
 @dataclass(slots=True)
-class Leader:
+class RaftLeader:
     """The state of a leader in one term."""
 
     own: Progress
@@ -185,7 +185,7 @@ class Leader:
     send_due: bool = True
     """True if there may be new messages to send since the last `ready`."""
     reads: ReadRounds = field(default_factory=ReadRounds)
-    transfer: Transfer | None = None
+    transfer: TransferInProgress | None = None
     departing: list[ReplicaId] = field(default_factory=list)
     """Removed members that are still in `peers`, until they learn of their removal."""
     lease_until_us: int = 0

@@ -13,8 +13,8 @@ from __future__ import annotations
 
 from raftlog.core import divergence, heartbeats
 from raftlog.core.progress import Progress, ProgressState
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Follower, Incoming, Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import Follower, Incoming, RaftLeader
 from raftlog.errors import PeerFault
 from raftlog.messages import SnapshotChunk, SnapshotReply
 from raftlog.ready import SnapshotInstall, SnapshotWanted
@@ -23,13 +23,13 @@ from raftlog.types import ReplicaId, SnapshotMeta
 # -- leader
 
 
-def begin(replica: Replica, progress: Progress) -> None:
+def begin(replica: RaftReplica, progress: Progress) -> None:
     """The follower's next entry is gone: send it a snapshot instead."""
     progress.snapshot()
     ask(replica, progress)
 
 
-def ask_again(replica: Replica, leader: Leader) -> None:
+def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
     """Request chunks again that were not answered for a heartbeat interval. Learners get more time:
     their own limit may delay the answer."""
     for progress in leader.peers.values():
@@ -41,7 +41,7 @@ def ask_again(replica: Replica, leader: Leader) -> None:
             ask(replica, progress)
 
 
-def send(replica: Replica, progress: Progress, chunk: SnapshotChunk) -> None:
+def send(replica: RaftReplica, progress: Progress, chunk: SnapshotChunk) -> None:
     """Send the host's chunk, unless the follower no longer needs it."""
     index = chunk.meta.position.index
     expected = index == progress.snapshot_index and chunk.cursor == progress.snapshot_cursor
@@ -57,7 +57,9 @@ def send(replica: Replica, progress: Progress, chunk: SnapshotChunk) -> None:
     replica.send(progress.replica, chunk)
 
 
-def on_reply(replica: Replica, leader: Leader, progress: Progress, reply: SnapshotReply) -> None:
+def on_reply(
+    replica: RaftReplica, leader: RaftLeader, progress: Progress, reply: SnapshotReply
+) -> None:
     """Ask for the next chunk, or go back to appends."""
     if reply.index > replica.log.last_index:
         raise PeerFault(f"snapshot reply for index {reply.index}, which does not exist")
@@ -72,7 +74,7 @@ def on_reply(replica: Replica, leader: Leader, progress: Progress, reply: Snapsh
             ask(replica, progress)
 
 
-def ask(replica: Replica, progress: Progress) -> None:
+def ask(replica: RaftReplica, progress: Progress) -> None:
     """Request the chunk at the follower's cursor from the host."""
     limit = replica.limit_to(progress.replica)
     if limit is not None and not limit.allows(replica.now_us, progress):
@@ -86,7 +88,9 @@ def ask(replica: Replica, progress: Progress) -> None:
 # -- follower
 
 
-def on_chunk(replica: Replica, state: Follower, sender: ReplicaId, chunk: SnapshotChunk) -> None:
+def on_chunk(
+    replica: RaftReplica, state: Follower, sender: ReplicaId, chunk: SnapshotChunk
+) -> None:
     """A chunk from the leader this replica follows."""
     position = chunk.meta.position
     log = replica.log
@@ -113,7 +117,7 @@ def on_chunk(replica: Replica, state: Follower, sender: ReplicaId, chunk: Snapsh
     replica.install = SnapshotInstall(sender, chunk.meta, chunk.cursor, chunk.data, chunk.done)
 
 
-def _not_needed(replica: Replica, state: Follower, sender: ReplicaId, index: int) -> None:
+def _not_needed(replica: RaftReplica, state: Follower, sender: ReplicaId, index: int) -> None:
     if index > replica.log.commit:
         replica.learn_commit(state, index)
     state.matched = max(state.matched, index)
@@ -122,14 +126,14 @@ def _not_needed(replica: Replica, state: Follower, sender: ReplicaId, index: int
         replica.send(sender, SnapshotReply(replica.term, index, 0, True))
 
 
-def stored(replica: Replica, install: SnapshotInstall) -> None:
+def stored(replica: RaftReplica, install: SnapshotInstall) -> None:
     """The host has stored a chunk; after the last one the log starts after the snapshot."""
     if install.done:
         _installed(replica, install.meta)
     _reply(replica, install)
 
 
-def _reply(replica: Replica, install: SnapshotInstall) -> None:
+def _reply(replica: RaftReplica, install: SnapshotInstall) -> None:
     state = replica.state
     if type(state) is not Follower or replica.leader != install.sender:
         return
@@ -140,7 +144,7 @@ def _reply(replica: Replica, install: SnapshotInstall) -> None:
         state.incoming.reply_due = True
 
 
-def ask_next(replica: Replica, incoming: Incoming) -> None:
+def ask_next(replica: RaftReplica, incoming: Incoming) -> None:
     """Tell the leader which chunk comes next."""
     incoming.reply_due = False
     index = incoming.meta.position.index
@@ -149,7 +153,7 @@ def ask_next(replica: Replica, incoming: Incoming) -> None:
         replica.send(replica.leader, reply)
 
 
-def _installed(replica: Replica, meta: SnapshotMeta) -> None:
+def _installed(replica: RaftReplica, meta: SnapshotMeta) -> None:
     replica.installing = None
     replica.log.restart(meta.position)
     replica.clip_writes(meta.position.index)

@@ -15,7 +15,7 @@ SAVED_US = 1_000_000
 reached."""
 
 
-class Throttle:
+class ReplicationThrottle:
     """A token bucket, measured in time: `_free_us` is when everything so far is paid for.
 
     The last message may exceed what is left, so that any size gets through; the next one waits

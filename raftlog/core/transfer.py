@@ -8,16 +8,16 @@ after an election time-out, the old one continues.
 from __future__ import annotations
 
 from raftlog.core.progress import Progress
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Leader, Transfer
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import RaftLeader, TransferInProgress
 from raftlog.errors import Misconfigured, NotLeader, RaftError
 from raftlog.messages import TimeoutNow
 from raftlog.types import ReplicaId
 
 
-def refusal(replica: Replica, target: ReplicaId) -> RaftError | None:
+def refusal(replica: RaftReplica, target: ReplicaId) -> RaftError | None:
     """The error that `begin` would raise."""
-    if type(replica.state) is not Leader:
+    if type(replica.state) is not RaftLeader:
         return NotLeader(
             f"group {replica.group}: only the leader can transfer leadership", replica.leader
         )
@@ -26,20 +26,20 @@ def refusal(replica: Replica, target: ReplicaId) -> RaftError | None:
     return None
 
 
-def begin(replica: Replica, target: ReplicaId) -> None:
+def begin(replica: RaftReplica, target: ReplicaId) -> None:
     """Start handing over to `target`; replaces a transfer in progress."""
     leader, error = replica.state, refusal(replica, target)
     if error is not None:
         raise error
-    assert type(leader) is Leader
+    assert type(leader) is RaftLeader
     if target == replica.me:
         leader.transfer = None
         return
-    leader.transfer = Transfer(target)
+    leader.transfer = TransferInProgress(target)
     advance(replica, leader, leader.peers[target])
 
 
-def advance(replica: Replica, leader: Leader, progress: Progress) -> None:
+def advance(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
     """Tell the target to campaign, once it has the whole log."""
     transfer = leader.transfer
     if transfer is None or transfer.told or transfer.target != progress.replica:
@@ -51,7 +51,7 @@ def advance(replica: Replica, leader: Leader, progress: Progress) -> None:
         replica.send(progress.replica, TimeoutNow(replica.term))
 
 
-def tick(replica: Replica, leader: Leader) -> None:
+def tick(replica: RaftReplica, leader: RaftLeader) -> None:
     """Cancel a transfer that has timed out."""
     transfer = leader.transfer
     if transfer is None:

@@ -31,7 +31,7 @@ FRAME_BYTES: Final = _CRC.size + _FRAME.size
 SNAPSHOT_HEADER_BYTES: Final = _SNAPSHOT.size + _CRC.size
 
 
-class Frame(NamedTuple):
+class FrameHeader(NamedTuple):
     """A frame's header: everything of an entry but its payload."""
 
     crc: int
@@ -66,16 +66,16 @@ def encode_frame(entry: Entry) -> bytes:
     return _CRC.pack(crc32c(payload, crc32c(fixed))) + fixed
 
 
-def decode_frame(data: Buffer, at: int = 0) -> Frame | None:
+def decode_frame(data: Buffer, at: int = 0) -> FrameHeader | None:
     """Decode the frame's header at `at`; None if `data` is too short."""
     try:
         length, index, term, base, span, kind = _FRAME.unpack_from(data, at + _CRC.size)
     except StructError:
         return None
-    return Frame(_CRC.unpack_from(data, at)[0], length, index, term, base, span, kind)
+    return FrameHeader(_CRC.unpack_from(data, at)[0], length, index, term, base, span, kind)
 
 
-def frame_is_valid(frame: Frame, payload: Buffer) -> bool:
+def frame_is_valid(frame: FrameHeader, payload: Buffer) -> bool:
     """True if the checksum is right and the kind is known."""
     if len(payload) != frame.length or frame.kind not in _KINDS:
         return False
@@ -83,7 +83,7 @@ def frame_is_valid(frame: Frame, payload: Buffer) -> bool:
     return crc32c(payload, crc32c(fixed)) == frame.crc
 
 
-def entry_of(frame: Frame, payload: bytes) -> Entry:
+def entry_of(frame: FrameHeader, payload: bytes) -> Entry:
     """The entry of a valid frame."""
     return Entry(frame.index, frame.term, EntryKind(frame.kind), frame.base, frame.span, payload)
 

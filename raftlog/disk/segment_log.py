@@ -21,7 +21,7 @@ from typing import Final
 from raftlog import former_names
 from raftlog.core.membership import configuration_from_disk
 from raftlog.disk.cold_reads import ColdReads, pread_nowait
-from raftlog.disk.segments import Segment, list_segments, segment_path
+from raftlog.disk.segments import RaftSegment, list_segments, segment_path
 from raftlog.disk.snapshot_file import (
     RECEIVED,
     TAKEN,
@@ -107,7 +107,7 @@ class SegmentLog:
         self._segment_bytes = segment_bytes
         self._meta = meta
         self._reader = SnapshotReader(fs, path)
-        self._segments: list[Segment] = []
+        self._segments: list[RaftSegment] = []
         self._renames = self._renames_synced = 0
         """Number of files made and removed, and how many of these changes are durable."""
         self._failed: OSError | None = None
@@ -121,7 +121,7 @@ class SegmentLog:
         """One token per unfinished sync job; storage threads remove theirs."""
         self._removed: list[File] = []
         """Unlinked files that a sync job may still use; see `release_job`."""
-        self._covered: list[Segment] = []
+        self._covered: list[RaftSegment] = []
         """Segments covered by the snapshot. `release_job` unlinks them once that is durable."""
 
     @classmethod
@@ -198,7 +198,7 @@ class SegmentLog:
                 raise CorruptLog(
                     f"{self._path}: entries {expected}..{first - 1} are missing between segments"
                 )
-            segment = Segment(self._fs, self._path, first, create=False)
+            segment = RaftSegment(self._fs, self._path, first, create=False)
             self._segments.append(segment)
             # A crash may have undone an unsynced truncation. Where two segments overlap, the later
             # one has the newer entries.
@@ -214,7 +214,7 @@ class SegmentLog:
                 self._fs.unlink(segment_path(self._path, first))
                 self._renames += 1
 
-    def _checked(self, segment: Segment, last: int) -> Iterator[Entry]:
+    def _checked(self, segment: RaftSegment, last: int) -> Iterator[Entry]:
         for entry in segment.load(last):
             if entry.index <= self._meta.position.index:
                 continue
@@ -261,7 +261,7 @@ class SegmentLog:
         if index > self._last.index:
             raise IndexError(f"{self._path}: entry {index} is after the last, {self._last.index}")
 
-    def _segment_of(self, index: int) -> Segment:
+    def _segment_of(self, index: int) -> RaftSegment:
         return self._segments[bisect_right(self._segments, index, key=_first_index) - 1]
 
     def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
@@ -328,7 +328,7 @@ class SegmentLog:
             offset += entry.span
         segments = self._segments
         if not segments or segments[-1].end >= self._segment_bytes:
-            segments.append(Segment(self._fs, self._path, entries[0].index, create=True))
+            segments.append(RaftSegment(self._fs, self._path, entries[0].index, create=True))
             self._renames += 1
         segments[-1].append(entries)
         self._note(entries)
@@ -363,7 +363,7 @@ class SegmentLog:
             self._configurations.pop()
         self._tail.cut_from(first)
 
-    def _remove(self, segment: Segment) -> None:
+    def _remove(self, segment: RaftSegment) -> None:
         self._fs.unlink(segment.path)
         self._renames += 1
         self._removed.append(segment.file)
@@ -423,7 +423,7 @@ class SegmentLog:
 
         return work
 
-    def _sync(self, pending: list[tuple[Segment, int]], renames: int) -> None:
+    def _sync(self, pending: list[tuple[RaftSegment, int]], renames: int) -> None:
         for segment, changes in pending:
             segment.file.sync()
             segment.synced = max(segment.synced, changes)
@@ -484,7 +484,8 @@ class SegmentLog:
         """A blocking job, for any thread, that durably writes a snapshot next to the current one.
 
         It takes effect with `compact`; until then another may overwrite it. Run one job at a time.
-        Raises DiskFull if the disk is full, which changes nothing. Other OSErrors are final.
+        Raises SnapshotDiskFull if the disk is full, which changes nothing. Other OSErrors are
+        final.
         """
         return partial(self.snapshot_writer(meta).write, parts, last=True)
 
@@ -548,7 +549,7 @@ def _first_of(run: tuple[int, int]) -> int:
     return run[0]
 
 
-def _first_index(segment: Segment) -> int:
+def _first_index(segment: RaftSegment) -> int:
     return segment.first
 
 

@@ -12,7 +12,7 @@ from raftlog.disk.segment_format import (
     FRAME_BYTES,
     PAYLOAD_BYTES_MAX,
     SEGMENT_HEADER_BYTES,
-    Frame,
+    FrameHeader,
     decode_frame,
     encode_frame,
     encode_segment_header,
@@ -28,7 +28,7 @@ SUFFIX: Final = ".seg"
 CHUNK_BYTES: Final = 1 << 20
 
 
-class Segment:
+class RaftSegment:
     """One file. Entry `first + i` lies at byte `positions[i]` and ends at offset `ends[i]`."""
 
     __slots__ = ("changes", "end", "ends", "file", "first", "path", "positions", "synced")
@@ -136,7 +136,7 @@ class Segment:
             self.file.truncate(self.end)
             self.changes += 1
 
-    def _load_entry(self, frame: Frame, size: int) -> Entry | None:
+    def _load_entry(self, frame: FrameHeader, size: int) -> Entry | None:
         length = frame.length
         if length > min(PAYLOAD_BYTES_MAX, size - self.end - FRAME_BYTES):
             return None
@@ -153,7 +153,7 @@ def list_segments(fs: FileSystem, directory: str) -> list[int]:
 def last_in_files(fs: FileSystem, directory: str) -> int:
     """The index of the last intact entry of the last segment file; 0 if there is no file."""
     for first in list_segments(fs, directory)[-1:]:
-        segment = Segment(fs, directory, first, create=False)
+        segment = RaftSegment(fs, directory, first, create=False)
         with closing(segment.file):
             return max((entry.index for entry in segment.load(sys.maxsize)), default=first - 1)
     return 0

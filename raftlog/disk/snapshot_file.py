@@ -32,7 +32,7 @@ RECEIVED: Final = "snapshot.new"
 _PIECE_BYTES: Final = 1024 * 1024
 
 
-class DiskFull(OSError):
+class SnapshotDiskFull(OSError):
     """The disk is full. The unfinished snapshot was removed."""
 
 
@@ -55,7 +55,7 @@ class SnapshotWriter:
     def write(self, parts: Sequence[bytes], *, last: bool) -> None:
         """Append parts durably. The file is a valid snapshot only after the `last` ones.
 
-        Raises OSError, DiskFull if the content does not fit on the disk, and CorruptLog.
+        Raises OSError, SnapshotDiskFull if the content does not fit on the disk, and CorruptLog.
         """
         if not self._fs.exists(self._directory):
             raise CorruptLog(f"{self._directory}: the log's directory is missing")
@@ -69,7 +69,9 @@ class SnapshotWriter:
                 if error.errno not in NO_SPACE:
                     raise
                 self._fs.unlink(self._path)
-                raise DiskFull(error.errno, f"no space for a snapshot: {error.strerror}") from error
+                raise SnapshotDiskFull(
+                    error.errno, f"no space for a snapshot: {error.strerror}"
+                ) from error
             file.sync()
         finally:
             file.close()

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from raftlog.engine.group import Group
 from raftlog.engine.pacing.late_cuts import queued_tail
-from raftlog.engine.pauses import State
+from raftlog.engine.pauses import PauseState
 from raftlog.errors import CorruptLog, DiskFailed
 from raftlog.seams import Reactor
 from raftlog.storage import Checkpoint
@@ -96,7 +96,10 @@ class Checkpoints:
 
     def _capture(self, group: Group) -> _Capture | None:
         """Of all pauses, only the wait for a read can outlast the disk's writes."""
-        if not self._runs(group) or group.pause.state not in (State.RUNNING, State.READING):
+        if not self._runs(group) or group.pause.state not in (
+            PauseState.RUNNING,
+            PauseState.READING,
+        ):
             return None
         try:
             checkpoint, job = group.log.checkpoint(), group.log.sync_job()

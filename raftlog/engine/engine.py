@@ -13,21 +13,21 @@ from raftlog.engine.callbacks import GuardedReactor
 from raftlog.engine.checkpoints import Checkpoints
 from raftlog.engine.group import Application, Group, Outcome
 from raftlog.engine.network import frames
-from raftlog.engine.network.links import Links
+from raftlog.engine.network.links import PeerLinks
 from raftlog.engine.network.transport import Transport
 from raftlog.engine.offline import OfflineGroups
 from raftlog.engine.pacing.late_cuts import LateCuts
 from raftlog.engine.pacing.log_reads import CoreReader, LogReads
 from raftlog.engine.pacing.write_back import WriteBack
-from raftlog.engine.pauses import Event, State
-from raftlog.engine.reachability import Reachability
+from raftlog.engine.pauses import PauseEvent, PauseState
+from raftlog.engine.reachability import PeerReachability
 from raftlog.engine.references import References
 from raftlog.engine.snapshot_transfer import SnapshotTransfer
 from raftlog.engine.statistics import EngineStatistics
-from raftlog.engine.timers import Schedule
+from raftlog.engine.timers import TickSchedule
 from raftlog.engine.wal_recycling import WalRecycler
 from raftlog.engine.wal_sync import PendingGroupCommit, WalSync
-from raftlog.errors import Cause, CorruptLog, DiskFailed, PeerFault, cause_of
+from raftlog.errors import CorruptLog, DiskFailed, OfflineCause, PeerFault, cause_of
 from raftlog.framing import PREFIX_BYTES
 from raftlog.histogram import HistogramCounts
 from raftlog.messages import AppendRequest, Message, SnapshotChunk
@@ -80,7 +80,7 @@ class Engine:
         self.on_bad_message: Callable[[int, ReplicaId, PeerFault], None] = _ignore_bad_message
         """Gets the group and the sender of a message that breaks Raft's rules, and was dropped."""
         self.on_rewound: Callable[[int], None] = lambda group: None
-        """Gets a group that is durably offline with `Cause.REWOUND`; see `restart_group`."""
+        """Gets a group that is durably offline with `OfflineCause.REWOUND`; see `restart_group`."""
         self.before_group_commit: Callable[[bool], None] = lambda is_election: None
         """May set control records of the write-ahead log. It is called before each group commit
         that has more than records of partitions, and before the others once in a heartbeat
@@ -103,8 +103,8 @@ class Engine:
         self._durable_callbacks: list[Callable[[], None]] = []
         self._turns = self._passes = self._in = self._unknown = 0
 
-        self.reachability = Reachability(me, timing)
-        self._schedule = Schedule(
+        self.reachability = PeerReachability(me, timing)
+        self._schedule = TickSchedule(
             reactor=reactor,
             tick=self._tick,
             reaches_majority=self.reachability.reaches_majority,
@@ -148,7 +148,7 @@ class Engine:
             stored=self._stored,
         )
         self.references = References(wal=wal, checkpoint=self.checkpoint)
-        self.links = Links(
+        self.links = PeerLinks(
             me=me,
             reactor=reactor,
             transport=transport,
@@ -337,7 +337,7 @@ class Engine:
             group.node.receive(self.reactor.now_us(), replica, message)
         except CorruptLog as error:
             self.take_offline(group, str(error))
-            if cause_of(str(error)) is Cause.REWOUND:
+            if cause_of(str(error)) is OfflineCause.REWOUND:
                 self.after_durable(partial(self.on_rewound, group.id))
         except PeerFault as fault:
             self.on_bad_message(group.id, replica, fault)
@@ -564,10 +564,10 @@ class Engine:
         """The core learns that Ready `number` is durable only when the group's files have it."""
         pause = group.pause
         pause.durable = number
-        if pause.state is State.CUTTING:
+        if pause.state is PauseState.CUTTING:
             self._late.advance(group)
-        elif pause.state is State.STORING or (
-            pause.state is State.REPLACING and number < pause.number
+        elif pause.state is PauseState.STORING or (
+            pause.state is PauseState.REPLACING and number < pause.number
         ):
             self._stored(group, number)
 
@@ -576,7 +576,7 @@ class Engine:
         if self._guard(group, group.node.stored, number):
             pause = group.pause
             if not pause.is_running and pause.number <= number:
-                pause.change(Event.STORED)
+                pause.change(PauseEvent.STORED)
             if not group.dirty:
                 self._mark(group)
 

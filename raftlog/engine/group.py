@@ -8,7 +8,7 @@ from typing import Final, Protocol, runtime_checkable
 
 from raftlog import former_names
 from raftlog.core import Node
-from raftlog.engine.pauses import Pause, State
+from raftlog.engine.pauses import GroupPause, PauseState
 from raftlog.errors import ChangeRefused, GroupOffline, Misconfigured, NotLeader, RaftError
 from raftlog.ready import SoftState
 from raftlog.storage import GroupLog
@@ -143,7 +143,7 @@ class Group:
         self.checkpoint_requested = False
         self.syncs_running = 0
         """Sync jobs of the log that have not reported their success."""
-        self.pause = Pause()
+        self.pause = GroupPause()
         """Whether the group may write, apply and acknowledge; see `raftlog.engine.pauses`."""
         self.waiters: list[tuple[int, Callable[[Outcome], None]]] = []
         self.new_reads: list[Callable[[Outcome], None]] = []
@@ -174,7 +174,7 @@ class Group:
     def replacing(self) -> int:
         """While a snapshot is installed in the background: the Ready that is stored afterwards."""
         pause = self.pause
-        return max(pause.number, pause.durable) if pause.state is State.REPLACING else 0
+        return max(pause.number, pause.durable) if pause.state is PauseState.REPLACING else 0
 
     def propose(
         self,

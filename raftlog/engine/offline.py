@@ -16,9 +16,9 @@ from collections.abc import Callable
 from functools import partial
 
 from raftlog.engine.group import Group
-from raftlog.engine.network.links import Links
-from raftlog.engine.reachability import Reachability
-from raftlog.engine.timers import Schedule
+from raftlog.engine.network.links import PeerLinks
+from raftlog.engine.reachability import PeerReachability
+from raftlog.engine.timers import TickSchedule
 from raftlog.errors import CorruptLog
 from raftlog.messages import TimeoutNow
 from raftlog.seams import Reactor
@@ -35,9 +35,9 @@ class OfflineGroups:
         wal: Wal,
         reactor: Reactor,
         groups: dict[int, Group],
-        schedule: Schedule,
-        links: Links,
-        reachability: Reachability,
+        schedule: TickSchedule,
+        links: PeerLinks,
+        reachability: PeerReachability,
         after_durable: Callable[[Callable[[], None]], None],
         failed: Callable[[BaseException], None],
     ) -> None:

@@ -18,7 +18,7 @@ from typing import Final
 from raftlog.ready import Ready
 
 
-class State(Enum):
+class PauseState(Enum):
     """What a group waits for."""
 
     RUNNING = "nothing: a Ready is written in its pass, and stored when its group commit is durable"
@@ -28,7 +28,7 @@ class State(Enum):
     STORING = "the core, which has to learn that the Ready that began the pause is durable"
 
 
-class Event(Enum):
+class PauseEvent(Enum):
     """The events that change the state."""
 
     CUT_STAGED = "a Ready truncates entries that recovery relies on"
@@ -41,33 +41,33 @@ class Event(Enum):
     STORED = "the core knows that the Ready that began the pause is durable"
 
 
-TRANSITIONS: Final[dict[tuple[State, Event], State]] = {
-    (State.RUNNING, Event.CUT_STAGED): State.CUTTING,
-    (State.RUNNING, Event.SNAPSHOT_STAGED): State.STORING,
-    (State.CUTTING, Event.CUT_STAGED): State.CUTTING,
-    (State.CUTTING, Event.READ_BEGUN): State.READING,
-    (State.CUTTING, Event.QUEUE_ENDED): State.STORING,
-    (State.READING, Event.CUT_STAGED): State.READING,
-    (State.READING, Event.READ_ENDED): State.CUTTING,
-    (State.STORING, Event.JOB_BEGUN): State.REPLACING,
-    (State.STORING, Event.STORED): State.RUNNING,
-    (State.REPLACING, Event.JOB_RECORDED): State.STORING,
+TRANSITIONS: Final[dict[tuple[PauseState, PauseEvent], PauseState]] = {
+    (PauseState.RUNNING, PauseEvent.CUT_STAGED): PauseState.CUTTING,
+    (PauseState.RUNNING, PauseEvent.SNAPSHOT_STAGED): PauseState.STORING,
+    (PauseState.CUTTING, PauseEvent.CUT_STAGED): PauseState.CUTTING,
+    (PauseState.CUTTING, PauseEvent.READ_BEGUN): PauseState.READING,
+    (PauseState.CUTTING, PauseEvent.QUEUE_ENDED): PauseState.STORING,
+    (PauseState.READING, PauseEvent.CUT_STAGED): PauseState.READING,
+    (PauseState.READING, PauseEvent.READ_ENDED): PauseState.CUTTING,
+    (PauseState.STORING, PauseEvent.JOB_BEGUN): PauseState.REPLACING,
+    (PauseState.STORING, PauseEvent.STORED): PauseState.RUNNING,
+    (PauseState.REPLACING, PauseEvent.JOB_RECORDED): PauseState.STORING,
 }
 
-_WHY_NOT: Final[dict[Event, str]] = {
-    Event.CUT_STAGED: "the core takes no entries until its snapshot is stored",
-    Event.READ_BEGUN: "only the first write of the queue reads, and once at a time",
-    Event.READ_ENDED: "no read has begun",
-    Event.QUEUE_ENDED: "there is no queue, or its first write waits for a read",
-    Event.SNAPSHOT_STAGED: "chunks are dropped while writes queue or a snapshot is not stored",
-    Event.JOB_BEGUN: "a job begins with the last chunk of its snapshot",
-    Event.JOB_RECORDED: "no job has begun",
-    Event.STORED: "the core is not told of that Ready before the files have it",
+_WHY_NOT: Final[dict[PauseEvent, str]] = {
+    PauseEvent.CUT_STAGED: "the core takes no entries until its snapshot is stored",
+    PauseEvent.READ_BEGUN: "only the first write of the queue reads, and once at a time",
+    PauseEvent.READ_ENDED: "no read has begun",
+    PauseEvent.QUEUE_ENDED: "there is no queue, or its first write waits for a read",
+    PauseEvent.SNAPSHOT_STAGED: "chunks are dropped while writes queue or a snapshot is not stored",
+    PauseEvent.JOB_BEGUN: "a job begins with the last chunk of its snapshot",
+    PauseEvent.JOB_RECORDED: "no job has begun",
+    PauseEvent.STORED: "the core is not told of that Ready before the files have it",
 }
 
-IMPOSSIBLE: Final[dict[tuple[State, Event], str]] = {
+IMPOSSIBLE: Final[dict[tuple[PauseState, PauseEvent], str]] = {
     (state, event): why
-    for state in State
+    for state in PauseState
     for event, why in _WHY_NOT.items()
     if (state, event) not in TRANSITIONS
 }
@@ -81,13 +81,13 @@ def diagram() -> str:
     return "\n".join(lines) + "\n"
 
 
-class Pause:
+class GroupPause:
     """The state of one group. Only `change` and `begin` change it."""
 
     __slots__ = ("durable", "is_running", "number", "queue", "queues_writes", "state")
 
     def __init__(self) -> None:
-        self.state = State.RUNNING
+        self.state = PauseState.RUNNING
         self.is_running = True
         self.queues_writes = False
         """True in CUTTING and READING."""
@@ -98,19 +98,19 @@ class Pause:
         self.queue: list[tuple[Ready, bool]] = []
         """The Readies that the files lack, each with whether it must be durable before."""
 
-    def begin(self, event: Event, number: int) -> None:
+    def begin(self, event: PauseEvent, number: int) -> None:
         """Ready `number` replaces entries. It begins a pause, or prolongs one."""
         self.change(event)
         self.number = number
 
-    def change(self, event: Event) -> None:
+    def change(self, event: PauseEvent) -> None:
         """Raises AssertionError if the table does not allow `event` now."""
         state = TRANSITIONS.get((self.state, event))
         if state is None:
             why = IMPOSSIBLE[self.state, event]
             raise AssertionError(f"{event.name} cannot happen while {self.state.name}: {why}")
         self.state = state
-        self.is_running = state is State.RUNNING
-        self.queues_writes = state is State.CUTTING or state is State.READING
+        self.is_running = state is PauseState.RUNNING
+        self.queues_writes = state is PauseState.CUTTING or state is PauseState.READING
         if self.is_running:
             self.number = self.durable = 0

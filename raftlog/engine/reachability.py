@@ -29,8 +29,9 @@ class NodeStatus(NamedTuple):
 WELL: Final = NodeStatus(False, False, False, False)
 
 
-class Reachability:
-    """The state of all peers. `Links` updates it; other code only reads it, or sets a status."""
+class PeerReachability:
+    """The state of all peers. `PeerLinks` updates it; other code only reads it, or sets a
+    status."""
 
     def __init__(self, me: ReplicaId, timing: Timing) -> None:
         self.peers: dict[int, Peer] = {}

@@ -20,7 +20,7 @@ allows for any length of time. So these are the rules:
 4. **Some never return.** A log that differs from its leader's may do so in entries of the same
    index and term, which no election or append would notice. One that a forced recovery has retired
    still has the former voters, and could elect a second leader with them. The offline record's
-   `Cause` tells.
+   `OfflineCause` tells.
 5. **The fault is gone.** A start reads little, so a replica with rot would return, lead, and go
    offline again. Unless its files were only out of reach, all of them are read first.
 6. **Durable first.** The proof runs over an overlay, and writes nothing. Then the entries are
@@ -36,15 +36,16 @@ from typing import Final, Protocol, runtime_checkable
 
 from raftlog.disk.access import DENIED, NO_SPACE, describe
 from raftlog.disk.overlay import OverlayFileSystem
-from raftlog.errors import Cause, CorruptLog, Inaccessible, Reason, cause_of
+from raftlog.errors import CorruptLog, Inaccessible, OfflineCause, OfflineReason, cause_of
 from raftlog.seams import FileSystem
 from raftlog.storage import Checkpoint, GroupLog
-from raftlog.wal.kept_entries import Tail
+from raftlog.wal.kept_entries import WalTail
 from raftlog.wal.wal import Recovered, RecoveredGroup, Wal
 
 RETIRED: Final = "continued without it after a forced recovery"
-HALF_RECOVERED: Final = Reason(
-    "its forced recovery was interrupted: repeat `quorate cluster recover`", Cause.HALF_RECOVERED
+HALF_RECOVERED: Final = OfflineReason(
+    "its forced recovery was interrupted: repeat `quorate cluster recover`",
+    OfflineCause.HALF_RECOVERED,
 )
 _PROBE: Final = "probe"
 
@@ -70,12 +71,12 @@ class Reopener(Protocol):
 
 def is_final(reason: str) -> bool:
     """Has a replica that went offline for this reason diverged, or was it retired?"""
-    return cause_of(reason) in (Cause.DIVERGED, Cause.RETIRED, Cause.REWOUND)
+    return cause_of(reason) in (OfflineCause.DIVERGED, OfflineCause.RETIRED, OfflineCause.REWOUND)
 
 
-def retired_by(who: str) -> Reason:
+def retired_by(who: str) -> OfflineReason:
     """The reason for a replica that `who` has continued without."""
-    return Reason(f"{who} {RETIRED}", Cause.RETIRED)
+    return OfflineReason(f"{who} {RETIRED}", OfflineCause.RETIRED)
 
 
 def hold_back(
@@ -122,7 +123,7 @@ def bring_back(
     """
     after = {group: each for group, each in known.items() if each.offline}
     for group, each in after.items():
-        if is_final(each.offline) or cause_of(each.offline) is Cause.HALF_RECOVERED:
+        if is_final(each.offline) or cause_of(each.offline) is OfflineCause.HALF_RECOVERED:
             continue
         try:
             checkpoint = _restore(wal, reopener, group, each)
@@ -163,7 +164,7 @@ def _restore(wal: Wal, reopener: Reopener, group: int, known: RecoveredGroup) ->
     return checkpoint
 
 
-def _prove(reopener: Reopener, group: int, known: RecoveredGroup, tail: Tail) -> None:
+def _prove(reopener: Reopener, group: int, known: RecoveredGroup, tail: WalTail) -> None:
     overlay, path = OverlayFileSystem(reopener.fs), reopener.path(group, known)
     whole = not tail.continues(known.trusted)
     with closing(reopener.reopen(overlay, group, known, whole=whole)) as log:
@@ -171,7 +172,7 @@ def _prove(reopener: Reopener, group: int, known: RecoveredGroup, tail: Tail) ->
             _check_uncut(reopener.fs, overlay, path, known.offline)
         _complete(log, known, tail)
         _check_term(log, known)
-        if whole or cause_of(known.offline) is not Cause.OUT_OF_REACH:
+        if whole or cause_of(known.offline) is not OfflineCause.OUT_OF_REACH:
             reopener.verify(log, known.offline)
 
 
@@ -180,7 +181,7 @@ def _check_term(log: GroupLog, known: RecoveredGroup) -> None:
         raise _unproven(f"its log ends in term {log.last().term}, after that of its vote")
 
 
-def _complete(log: GroupLog, known: RecoveredGroup, tail: Tail) -> None:
+def _complete(log: GroupLog, known: RecoveredGroup, tail: WalTail) -> None:
     """Append the entries that the files lack. Raises CorruptLog unless the log is whole then."""
     end, start = log.last().index, log.snapshot().position.index
     met = [entry for entry in tail.entries if start <= entry.index <= end][-1:]
@@ -202,7 +203,7 @@ def _complete(log: GroupLog, known: RecoveredGroup, tail: Tail) -> None:
 
 def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> None:
     """Rule 3. `opened` has the files as they are after the log was opened."""
-    if cause_of(reason) is Cause.CUT_BY_REPLAY:
+    if cause_of(reason) is OfflineCause.CUT_BY_REPLAY:
         raise _unproven(f"an earlier release may have cut its files, and has said: {reason}")
     for name in fs.listdir(path):
         if name[0].isdigit() and _size(opened, f"{path}/{name}") < _size(fs, f"{path}/{name}"):

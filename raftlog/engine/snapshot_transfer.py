@@ -8,7 +8,7 @@ from functools import partial
 from raftlog.disk.snapshot_file import SnapshotWriter
 from raftlog.engine.group import BackgroundSink, Group, SnapshotSink
 from raftlog.engine.pacing.log_reads import LogReads, nowait
-from raftlog.engine.pauses import Event
+from raftlog.engine.pauses import PauseEvent
 from raftlog.errors import CorruptLog, PeerFault, WouldBlock
 from raftlog.messages import SnapshotChunk
 from raftlog.ready import SnapshotInstall, SnapshotWanted
@@ -102,7 +102,7 @@ class SnapshotTransfer:
         sink.write(chunk.cursor, chunk.data)
         if chunk.done:
             group.sink = None
-            group.pause.begin(Event.SNAPSHOT_STAGED, number)
+            group.pause.begin(PauseEvent.SNAPSHOT_STAGED, number)
             self._install(group, sink, chunk.meta)
         elif type(sink) is SpooledSnapshot:
             sink.spool()
@@ -121,7 +121,7 @@ class SnapshotTransfer:
         group.truncations += 1
         if isinstance(sink, BackgroundSink):
             job, done = sink.install_job(), partial(self._replaced, group, sink, meta)
-            group.pause.change(Event.JOB_BEGUN)
+            group.pause.change(PauseEvent.JOB_BEGUN)
             self._after_durable(lambda: self._reactor.offload(job, done, background=True))
             return
         self._sync_now()
@@ -145,7 +145,7 @@ class SnapshotTransfer:
         self._after_durable(partial(self._installed, group))
 
     def _installed(self, group: Group) -> None:
-        group.pause.change(Event.JOB_RECORDED)
+        group.pause.change(PauseEvent.JOB_RECORDED)
         self._stored(group, group.pause.durable)
 
 

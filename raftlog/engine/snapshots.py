@@ -26,7 +26,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 
 from raftlog.disk.segment_log import SegmentLog
-from raftlog.disk.snapshot_file import DiskFull, SnapshotWriter
+from raftlog.disk.snapshot_file import SnapshotDiskFull, SnapshotWriter
 from raftlog.engine.engine import Engine
 from raftlog.engine.group import Group
 from raftlog.errors import CannotSave, CorruptLog
@@ -75,7 +75,7 @@ class _PendingSnapshot:
         """The next batch is complete, and waits for the one that is being written."""
 
 
-class Snapshots:
+class SnapshotScheduler:
     """Decides when to take a snapshot and when to compact the log, and reads it for followers."""
 
     def __init__(
@@ -223,7 +223,7 @@ class Snapshots:
         if isinstance(error, CorruptLog):
             self._group.take_offline(str(error))
             return
-        if error is not None and not isinstance(error, DiskFull):
+        if error is not None and not isinstance(error, SnapshotDiskFull):
             raise error  # ends the process, even if this snapshot is no longer needed
         if not self._goes_on(pending):
             return

@@ -20,7 +20,7 @@ from raftlog.engine.applied import AppliedLog
 from raftlog.engine.engine import Engine
 from raftlog.engine.group import Group, Outcome, SnapshotSink
 from raftlog.engine.snapshot_transfer import SpooledSnapshot
-from raftlog.engine.snapshots import BufferedSnapshot, Snapshots
+from raftlog.engine.snapshots import BufferedSnapshot, SnapshotScheduler
 from raftlog.engine.stepwise import Stepper, StepwiseMachine
 from raftlog.errors import GroupOffline, Overloaded
 from raftlog.ready import SoftState
@@ -110,7 +110,7 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._takes_position = former_names.takes_position(machine, machine.apply)
         self._group: Group | None = None
         self._command_bytes_max = command_bytes_max
-        self._snapshots = Snapshots(
+        self._snapshots = SnapshotScheduler(
             self.save, max_entries=snapshot_entries, max_bytes=snapshot_bytes
         )
         self._eager_commit = eager_commit

@@ -14,7 +14,7 @@ from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine.engine import Engine
 from raftlog.engine.group import Group
 from raftlog.engine.snapshot_transfer import SNAPSHOT_CHUNK_BYTES
-from raftlog.engine.snapshots import PAUSE_US, Snapshots
+from raftlog.engine.snapshots import PAUSE_US, SnapshotScheduler
 from raftlog.errors import CorruptLog, ReadFailed, WouldBlock
 from raftlog.thresholds import threshold
 from raftlog.types import Entry
@@ -48,7 +48,7 @@ class Stepper:
     def __init__(
         self,
         machine: StepwiseMachine,
-        snapshots: Snapshots,
+        snapshots: SnapshotScheduler,
         execute: Callable[[Entry], None],
         on_reached: Callable[[int], None],
     ) -> None:

@@ -12,7 +12,7 @@ from raftlog.seams import Reactor
 from raftlog.types import Role
 
 
-class Schedule:
+class TickSchedule:
     """Calls `tick` when a group's deadline has passed."""
 
     def __init__(

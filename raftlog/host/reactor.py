@@ -81,13 +81,13 @@ class _StorageThread:
     def __init__(self, name: str) -> None:
         self.jobs: SimpleQueue[tuple[Job, Done] | None] = SimpleQueue()
         self.results: deque[tuple[Done, BaseException | None]] = deque()
-        self.event: system.Wakeup
+        self.event: system.WakeupDescriptor
         self.thread = threading.Thread(target=self._run, name=name, daemon=True)
 
     @contextmanager
     def running(self) -> Iterator[None]:
         """Run the thread. At the end of the block it finishes the queued jobs."""
-        self.event = system.Wakeup()
+        self.event = system.WakeupDescriptor()
         with closing(self.event):
             self.thread.start()
             try:

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
 from raftlog.histogram import HistogramCounts
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
 TEXT = "text/plain; version=0.0.4; charset=utf-8"
 OPENMETRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
@@ -22,14 +22,14 @@ Row = tuple[tuple[str, ...], Value]
 """Label values, in the order of the metric's labels, and the value."""
 
 
-class Rows(NamedTuple):
+class MetricRows(NamedTuple):
     """A metric's rows; `make` may be called more than once, for the aliases."""
 
     name: str
     make: Callable[[], Iterable[Row]]
 
 
-class Table:
+class MetricTable:
     """All metrics that a page may have."""
 
     def __init__(self, *sections: Section) -> None:
@@ -40,12 +40,14 @@ class Table:
             self.names.setdefault(metric.alias_of or metric.name, []).append(metric)
 
 
-def one(name: str, value: Value) -> Rows:
+def one(name: str, value: Value) -> MetricRows:
     """A metric that has no labels."""
-    return Rows(name, lambda: (((), value),))
+    return MetricRows(name, lambda: (((), value),))
 
 
-def pieces(table: Table, families: Iterable[Rows | None], *, openmetrics: bool) -> Iterator[bytes]:
+def pieces(
+    table: MetricTable, families: Iterable[MetricRows | None], *, openmetrics: bool
+) -> Iterator[bytes]:
     """The whole text, at most PIECE_LINES lines at a time; what lies between two pieces is short.
 
     None among the families marks a pause for other tasks; it becomes an empty piece.
@@ -82,7 +84,7 @@ def _joined(lines: list[str]) -> bytes:
 
 def _head(metric: Metric, *, openmetrics: bool) -> list[str]:
     name = metric.name
-    if openmetrics and metric.kind is Kind.COUNTER:
+    if openmetrics and metric.kind is MetricKind.COUNTER:
         name = name.removesuffix("_total")
     meaning = metric.meaning.replace("\\", "\\\\").replace("\n", "\\n")
     return [f"# HELP {name} {meaning}", f"# TYPE {name} {metric.kind.value}"]

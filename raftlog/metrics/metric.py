@@ -8,7 +8,7 @@ from typing import NamedTuple
 PARTITION = ("topic", "partition")
 
 
-class Kind(Enum):
+class MetricKind(Enum):
     """Prometheus' types."""
 
     COUNTER = "counter"
@@ -20,7 +20,7 @@ class Metric(NamedTuple):
     """One metric family."""
 
     name: str
-    kind: Kind
+    kind: MetricKind
     labels: tuple[str, ...]
     """In the order of a row's label values. A label with an empty value is omitted."""
     meaning: str

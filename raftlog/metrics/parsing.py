@@ -16,7 +16,7 @@ _LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _ESCAPED = re.compile(r"\\(.)")
 
 
-class Sample(NamedTuple):
+class MetricSample(NamedTuple):
     """One value of a metric."""
 
     metric: str
@@ -33,11 +33,11 @@ class Family(NamedTuple):
     lines: list[tuple[str, str, str]]
     """Of each sample the name, what is between its braces, and the value."""
 
-    def samples(self) -> Iterator[Sample]:
+    def samples(self) -> Iterator[MetricSample]:
         """The lines, decoded."""
         for name, labels, value in self.lines:
             pairs = {key: _ESCAPED.sub(_unescaped, text) for key, text in _LABEL.findall(labels)}
-            yield Sample(name, pairs, float(value))
+            yield MetricSample(name, pairs, float(value))
 
 
 def families(page: bytes, wanted: Container[str] | None = None) -> Iterator[Family]:

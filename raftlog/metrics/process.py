@@ -11,10 +11,10 @@ from functools import cache, partial
 
 from raftlog import __version__, log_writer, system
 from raftlog.launcher import compiled
-from raftlog.metrics.exposition import Row, Rows, one
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.exposition import MetricRows, Row, one
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
-_C, _G = Kind.COUNTER, Kind.GAUGE
+_C, _G = MetricKind.COUNTER, MetricKind.GAUGE
 PROCESS = Section(
     "Process",
     (
@@ -53,7 +53,7 @@ PROCESS = Section(
 _started = cache(system.start_time)
 
 
-def rows(cluster_id: str, node: int) -> Iterator[Rows]:
+def rows(cluster_id: str, node: int) -> Iterator[MetricRows]:
     """The rows of the process section."""
     times = os.times()
     yield one("process_cpu_seconds_total", round(times.user + times.system, 2))
@@ -65,11 +65,11 @@ def rows(cluster_id: str, node: int) -> Iterator[Rows]:
         ("python_gc_collections_total", "collections"),
         ("python_gc_objects_collected_total", "collected"),
     ):
-        yield Rows(
+        yield MetricRows(
             name,
             partial(_by_generation, generations, key),
         )
-    yield Rows(
+    yield MetricRows(
         "quorate_build_info",
         lambda: [((__version__, platform.python_version(), cluster_id, str(node)), 1)],
     )
@@ -81,13 +81,13 @@ def _by_generation(generations: list[dict[str, int]], key: str) -> list[Row]:
     return [((str(n),), each[key]) for n, each in enumerate(generations)]
 
 
-def _memory() -> Iterator[Rows]:
+def _memory() -> Iterator[MetricRows]:
     if used := system.memory_used():
         yield one("process_virtual_memory_bytes", used.virtual)
         yield one("process_resident_memory_bytes", used.resident)
 
 
-def _descriptors() -> Iterator[Rows]:
+def _descriptors() -> Iterator[MetricRows]:
     if count := system.open_descriptors():
         yield one("process_open_fds", count)
     yield one("process_max_fds", resource.getrlimit(resource.RLIMIT_NOFILE)[0])

@@ -21,7 +21,7 @@ try:
         unacknowledged_s,
     )
     from raftlog.system.descriptors import (
-        Wakeup,
+        WakeupDescriptor,
         open_descriptors,
         raise_descriptor_limit,
         reader_left,
@@ -37,7 +37,13 @@ try:
         trim_heap,
         use_one_arena,
     )
-    from raftlog.system.processes import Process, can_preload, describe, exit_descriptor, start_time
+    from raftlog.system.processes import (
+        RunningProcess,
+        can_preload,
+        describe,
+        exit_descriptor,
+        start_time,
+    )
     from raftlog.system.service_manager import NotifySocket, notify
     from raftlog.system.socket_owners import (
         Address,
@@ -56,8 +62,8 @@ __all__ = [
     "CloseWatch",
     "Memory",
     "NotifySocket",
-    "Process",
-    "Wakeup",
+    "RunningProcess",
+    "WakeupDescriptor",
     "can_preload",
     "cgroup_memory_limits",
     "client_context",

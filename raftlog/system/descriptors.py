@@ -32,7 +32,7 @@ def spare_descriptor() -> int:
     return os.open("/", getattr(os, "O_PATH", os.O_RDONLY))
 
 
-class Wakeup:
+class WakeupDescriptor:
     """A descriptor that other threads make readable: an eventfd, or a pipe."""
 
     def __init__(self) -> None:

@@ -35,7 +35,7 @@ def exit_descriptor(pid: int) -> int | None:
         return None
 
 
-class Process(NamedTuple):
+class RunningProcess(NamedTuple):
     """A running process."""
 
     name: str
@@ -43,12 +43,12 @@ class Process(NamedTuple):
     arguments: list[str]
 
 
-def describe(pid: int) -> Process | None:
+def describe(pid: int) -> RunningProcess | None:
     """None if there is no such process, or the system does not tell."""
     if kernel.has_proc():
         # The name is in parentheses, and may contain anything. The state and the parent follow.
         name, _, rest = kernel.read(f"/proc/{pid}/stat").partition("(")[2].rpartition(")")
         arguments = kernel.read(f"/proc/{pid}/cmdline").split("\0")[:-1]
-        return Process(name, int(rest.split()[1]), arguments) if rest else None
+        return RunningProcess(name, int(rest.split()[1]), arguments) if rest else None
     words = kernel.output("ps", "-ww", "-o", "ppid=", "-o", "args=", "-p", str(pid)).split()
-    return Process(Path(words[1]).name, int(words[0]), words[1:]) if words[1:] else None
+    return RunningProcess(Path(words[1]).name, int(words[0]), words[1:]) if words[1:] else None

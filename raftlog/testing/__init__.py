@@ -21,8 +21,8 @@ Rules:
 - Simulations run the production code (`simulation`); the checker observes it from outside
   (`invariants`).
 - Faults are drawn per seed (`simulation.options`): a few kinds per run, all kinds over many runs.
-- Rare code paths are counted (`Result.probes`): a sweep that never truncated a log proves nothing
-  about truncation.
+- Rare code paths are counted (`SeedResult.probes`): a sweep that never truncated a log proves
+  nothing about truncation.
 
 Where to start reading: `reactor` (time), `disk`, `network`; then `simulation`, which runs many
 seeds, and `shrinking`, which minimizes a failure. Applications that embed raftlog start with

@@ -15,12 +15,12 @@ from raftlog.errors import Misconfigured
 from raftlog.testing.shrinking.player import play
 from raftlog.testing.shrinking.schedule import parse
 from raftlog.testing.shrinking.shrink import shrink
-from raftlog.testing.simulation.cluster import SimCluster
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.cluster import RaftSimulation
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.overrides import add_to, count, overridden, override
 from raftlog.testing.simulation.probes import SWEEP_SEEDS, missing
-from raftlog.testing.simulation.progress import Progress
-from raftlog.testing.simulation.runner import Failure, Summary, failure, run_many
+from raftlog.testing.simulation.progress import SweepProgress
+from raftlog.testing.simulation.runner import FailedSeed, Summary, failure, run_many
 
 MONTH_S = 30 * 24 * 3600
 
@@ -39,7 +39,7 @@ def main(arguments: list[str] | None = None) -> int:
         return _replay(given.replay)
     if given.seed is not None:
         try:
-            drawn = Options.draw(given.seed, seconds=given.seconds)
+            drawn = SimOptions.draw(given.seed, seconds=given.seconds)
             options = override(drawn, given)
         except (ValueError, Misconfigured) as error:
             parser.error(str(error))
@@ -56,7 +56,7 @@ def _run_many(given: argparse.Namespace) -> int:
     progress = None
     if given.state is not None:
         sweep = {"first": given.first, "seconds": given.seconds}
-        progress = Progress(given.state, sweep)
+        progress = SweepProgress(given.state, sweep)
 
     def on_progress(summary: Summary) -> None:
         if summary.seeds % 25 == 0:
@@ -79,7 +79,7 @@ def _run_many(given: argparse.Namespace) -> int:
     for failed in summary.failures:
         print(failed.report, file=sys.stderr)
     for failed in summary.failures[:1]:
-        drawn = Options.draw(failed.seed, seconds=given.seconds)
+        drawn = SimOptions.draw(failed.seed, seconds=given.seconds)
         _shrink(drawn, failed, given)
     if summary.failures:
         return 1
@@ -95,9 +95,9 @@ def _unreached(summary: Summary) -> int:
     return 1
 
 
-def _run_one(options: Options, given: argparse.Namespace) -> int:
-    cluster = SimCluster(options, whole_trace=True)
-    failed: Failure | None = None
+def _run_one(options: SimOptions, given: argparse.Namespace) -> int:
+    cluster = RaftSimulation(options, whole_trace=True)
+    failed: FailedSeed | None = None
     try:
         result = cluster.run()
     except Exception as error:
@@ -117,7 +117,7 @@ def _run_one(options: Options, given: argparse.Namespace) -> int:
     return 1 if failed else 0
 
 
-def _shrink(options: Options, failed: Failure, given: argparse.Namespace) -> None:
+def _shrink(options: SimOptions, failed: FailedSeed, given: argparse.Namespace) -> None:
     """Shrink the failure and print it; write it to the file of --save."""
     if given.no_shrink:
         return

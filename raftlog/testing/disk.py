@@ -30,7 +30,7 @@ from functools import lru_cache
 from random import Random
 from typing import NoReturn
 
-from raftlog.testing.disk_nodes import SECTOR_BYTES, Change, Directory, Inode
+from raftlog.testing.disk_nodes import SECTOR_BYTES, DirectoryChange, Inode, SimDirectory
 from raftlog.types import Buffer
 
 __all__ = ["SECTOR_BYTES", "PowerCut", "VirtualDisk", "VirtualFile"]
@@ -206,7 +206,7 @@ class VirtualDisk:
             raise ValueError(f"page_bytes must be a multiple of {SECTOR_BYTES}")
         self.random = random
         self.page_bytes = page_bytes
-        self.root = Directory()
+        self.root = SimDirectory()
         self.faults = Faults()
         self.incarnation = 0
         self.calls = 0
@@ -270,7 +270,7 @@ class VirtualDisk:
         nodes = [self.root if parent is None else parent.entries.get(name)]
         while nodes:
             node = nodes.pop()
-            if isinstance(node, Directory):
+            if isinstance(node, SimDirectory):
                 nodes += node.entries.values()
             elif node is not None and not share:
                 node.cold.clear()
@@ -338,8 +338,8 @@ class VirtualDisk:
                 self._unlinked.remove(inode)
                 self.on_last_close(path)
 
-    def _unlinking(self, node: Inode | Directory, path: str) -> None:
-        if isinstance(node, Directory):
+    def _unlinking(self, node: Inode | SimDirectory, path: str) -> None:
+        if isinstance(node, SimDirectory):
             for name, below in node.entries.items():
                 self._unlinking(below, f"{path}/{name}")
             return
@@ -367,9 +367,9 @@ class VirtualDisk:
             if not create:
                 raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
             node = Inode(self.page_bytes)
-            parent.change(Change({name: node}))
+            parent.change(DirectoryChange({name: node}))
             self.count("create")
-        if isinstance(node, Directory):
+        if isinstance(node, SimDirectory):
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), path)
         return VirtualFile(self, node, path)
 
@@ -379,9 +379,9 @@ class VirtualDisk:
 
     def exists(self, path: str) -> bool:
         """True for a file or a directory."""
-        node: Inode | Directory | None = self.root
+        node: Inode | SimDirectory | None = self.root
         for name in _names(path):
-            node = node.entries.get(name) if isinstance(node, Directory) else None
+            node = node.entries.get(name) if isinstance(node, SimDirectory) else None
         return node is not None
 
     def modified_ms(self, path: str) -> int:
@@ -400,8 +400,8 @@ class VirtualDisk:
             below = node.entries.get(name)
             if below is None:
                 self._need_permission(path)
-                below = Directory()
-                node.change(Change({name: below}))
+                below = SimDirectory()
+                node.change(DirectoryChange({name: below}))
                 self.count("mkdir")
             if isinstance(below, Inode):
                 raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), path)
@@ -416,14 +416,14 @@ class VirtualDisk:
         if node is None:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), old)
         there = target.entries.get(new_name)
-        if isinstance(there, Directory) and there.entries:
+        if isinstance(there, SimDirectory) and there.entries:
             raise OSError(errno.ENOTEMPTY, os.strerror(errno.ENOTEMPTY), new)
         if source is target:
-            source.change(Change({old_name: None, new_name: node}))
+            source.change(DirectoryChange({old_name: None, new_name: node}))
         else:
-            removal = Change({old_name: None})
+            removal = DirectoryChange({old_name: None})
             source.change(removal)
-            target.change(Change({new_name: node}, counterpart=removal))
+            target.change(DirectoryChange({new_name: node}, counterpart=removal))
         self.count("rename")
 
     def unlink(self, path: str) -> None:
@@ -431,7 +431,7 @@ class VirtualDisk:
         self._need_permission(path.rpartition("/")[0])
         parent, name = self._parent(path)
         self._unlinking(self._inode(path), path)
-        parent.change(Change({name: None}))
+        parent.change(DirectoryChange({name: None}))
         self.count("unlink")
 
     def rmtree(self, path: str) -> None:
@@ -439,7 +439,7 @@ class VirtualDisk:
         self._need_descriptor(path)
         parent, name = self._parent(path)
         self._unlinking(self._directory(path), path)
-        parent.change(Change({name: None}))
+        parent.change(DirectoryChange({name: None}))
         self.count("rmtree")
 
     def sync_directory(self, path: str) -> None:
@@ -462,20 +462,20 @@ class VirtualDisk:
 
     # Paths ----------------------------------------------------------------------------
 
-    def _directory(self, path: str) -> Directory:
+    def _directory(self, path: str) -> SimDirectory:
         return self._walk(_names(path), path)
 
-    def _walk(self, names: Sequence[str], path: str) -> Directory:
-        node: Inode | Directory | None = self.root
+    def _walk(self, names: Sequence[str], path: str) -> SimDirectory:
+        node: Inode | SimDirectory | None = self.root
         for name in names:
-            node = node.entries.get(name) if isinstance(node, Directory) else None
+            node = node.entries.get(name) if isinstance(node, SimDirectory) else None
         if node is None:
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), path)
         if isinstance(node, Inode):
             raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), path)
         return node
 
-    def _parent(self, path: str) -> tuple[Directory, str]:
+    def _parent(self, path: str) -> tuple[SimDirectory, str]:
         names = _names(path)
         if not names:
             raise ValueError("the root is not a file")

@@ -176,13 +176,15 @@ class Inode:
         self.content[first + kept : first + self.page_bytes] = whole[kept:]
 
 
-class Change:
+class DirectoryChange:
     """One atomic change of a directory, which maps names to a node or to None (removed)."""
 
     __slots__ = ("kept", "names", "counterpart")
 
     def __init__(
-        self, names: dict[str, Inode | Directory | None], counterpart: Change | None = None
+        self,
+        names: dict[str, Inode | SimDirectory | None],
+        counterpart: DirectoryChange | None = None,
     ) -> None:
         self.names = names
         self.kept: bool | None = None
@@ -200,33 +202,33 @@ class Change:
         return self.kept
 
 
-class Directory:
+class SimDirectory:
     """Current names (`entries`), durable names, and the changes between the two in order."""
 
     __slots__ = ("changes", "durable", "entries")
 
     def __init__(self) -> None:
-        self.entries: dict[str, Inode | Directory] = {}
-        self.durable: dict[str, Inode | Directory] = {}
-        self.changes: list[Change] = []
+        self.entries: dict[str, Inode | SimDirectory] = {}
+        self.durable: dict[str, Inode | SimDirectory] = {}
+        self.changes: list[DirectoryChange] = []
 
-    def copy(self) -> Directory:
+    def copy(self) -> SimDirectory:
         """Another directory with copies of the current entries, all of them durable."""
-        copy = Directory()
+        copy = SimDirectory()
         for name, node in self.entries.items():
             copy.entries[name] = node.copy()
         copy.synced()
         return copy
 
-    def synced_copy(self) -> Directory:
+    def synced_copy(self) -> SimDirectory:
         """Another directory with only the names and contents that are durable."""
-        copy = Directory()
+        copy = SimDirectory()
         for name, node in self.durable.items():
             copy.entries[name] = node.synced_copy()
         copy.synced()
         return copy
 
-    def change(self, change: Change) -> None:
+    def change(self, change: DirectoryChange) -> None:
         """Apply a change, which is at risk until `synced`."""
         _apply(self.entries, change)
         self.changes.append(change)
@@ -257,7 +259,7 @@ class Directory:
         )
 
 
-def _apply(entries: dict[str, Inode | Directory], change: Change) -> None:
+def _apply(entries: dict[str, Inode | SimDirectory], change: DirectoryChange) -> None:
     for name, node in change.names.items():
         if node is None:
             entries.pop(name, None)
@@ -265,5 +267,5 @@ def _apply(entries: dict[str, Inode | Directory], change: Change) -> None:
             entries[name] = node
 
 
-def _name(item: tuple[str, Inode | Directory]) -> str:
+def _name(item: tuple[str, Inode | SimDirectory]) -> str:
     return item[0]

@@ -77,9 +77,11 @@ class RecordKind(IntEnum):
     RESET = 7
     """index, term, base = the snapshot's position; payload = encoded configuration."""
     OFFLINE = 8
-    """The replica is out of service; term = the `Cause`; payload = a text; flag: index = last."""
+    """The replica is out of service; term = the `OfflineCause`; payload = a text; flag: index =
+    last."""
     REFERENCE = 9
-    """Like ENTRY, but payload = a `Reference` to the entry's. Earlier releases refuse the log."""
+    """Like ENTRY, but payload = a `PayloadReference` to the entry's. Earlier releases refuse the
+    log."""
     CONTROL = 10
     """Belongs to no group: index = its key, payload = its value. Earlier releases refuse the
     log."""
@@ -95,7 +97,7 @@ FLAG_LOST: Final = 2
 """Row flag of a REFERENCE whose payload an earlier release did not find. It decides nothing."""
 
 
-class Reference(NamedTuple):
+class PayloadReference(NamedTuple):
     """The place of an entry's payload, and its CRC-32C."""
 
     position: int
@@ -109,10 +111,10 @@ def encode_reference(path: str, position: int, payload: Buffer) -> bytes:
     return _REFERENCE.pack(position, len(payload), crc32c(payload)) + path.encode()
 
 
-def decode_reference(data: bytes) -> Reference:
+def decode_reference(data: bytes) -> PayloadReference:
     """Decode the payload of a verified REFERENCE record."""
     position, length, crc = _REFERENCE.unpack_from(data)
-    return Reference(position, length, crc, data[_REFERENCE.size :].decode())
+    return PayloadReference(position, length, crc, data[_REFERENCE.size :].decode())
 
 
 class WalSegmentHeader(NamedTuple):

@@ -33,15 +33,15 @@ from raftlog.wal.format import (
 )
 from raftlog.wal.references import as_entry, read_payload
 from raftlog.wal.replay import RecoveredGroup, describe_loss
-from raftlog.wal.scan import Row, read_group_commit
-from raftlog.wal.state import GroupState, WalSegment
+from raftlog.wal.scan import ScannedRow, read_group_commit
+from raftlog.wal.state import WalGroupState, WalSegment
 
 FOLDER: Final = "offline"
 _MAGIC: Final = b"QKept\x00\x00\x01"
 _CRC_BYTES: Final = 4
 _UNFINISHED: Final = "unfinished"
 
-_Record = tuple[Row, bytes]
+_Record = tuple[ScannedRow, bytes]
 _Wanted = dict[int, tuple[str, range]]
 """By group, the stem of its files' names and the indexes of its entries."""
 
@@ -54,7 +54,7 @@ class _File(NamedTuple):
     replaced: list[str]
 
 
-class Tail(NamedTuple):
+class WalTail(NamedTuple):
     """What the write-ahead log has of an offline group, after its checkpoint."""
 
     entries: list[Entry]
@@ -80,7 +80,7 @@ class KeptEntries:
         self._folder = f"{directory}/{FOLDER}"
         self._listed: dict[str, list[str]] | None = None
         """The names by their stem are listed once, because thousands of groups may ask."""
-        self._unsaved: list[tuple[WalSegment, dict[int, list[Row]]]] | None = None
+        self._unsaved: list[tuple[WalSegment, dict[int, list[ScannedRow]]]] | None = None
         """The rows that `preview` has found in the segments, by group."""
         self.is_saved = False
         """Was a `tail` read since the last group went offline? Then all jobs have run."""
@@ -89,12 +89,12 @@ class KeptEntries:
         """Another group has gone offline, or the start is over."""
         self._listed, self._unsaved, self.is_saved = None, None, False
 
-    def job(self, segment: WalSegment, states: Iterable[GroupState]) -> Callable[[], None]:
+    def job(self, segment: WalSegment, states: Iterable[WalGroupState]) -> Callable[[], None]:
         """A job that durably copies these groups' entries from a complete segment. OSError."""
         return partial(self._copy, segment, _wanted(segment, states))
 
-    def _rows(self, segment: WalSegment, wanted: _Wanted) -> dict[int, list[Row]]:
-        rows: dict[int, list[Row]] = {group: [] for group in wanted}
+    def _rows(self, segment: WalSegment, wanted: _Wanted) -> dict[int, list[ScannedRow]]:
+        rows: dict[int, list[ScannedRow]] = {group: [] for group in wanted}
         with closing(self._fs.open(f"{self._directory}/{segment.name}")) as file:
             own = WalSegment(
                 segment.name, file, segment.sequence, segment.epoch, segment.first_round
@@ -111,7 +111,7 @@ class KeptEntries:
         return rows
 
     def _file_of(
-        self, segment: WalSegment, rows: list[Row], stem: str, names: Iterable[str]
+        self, segment: WalSegment, rows: list[ScannedRow], stem: str, names: Iterable[str]
     ) -> _File:
         with closing(self._fs.open(f"{self._directory}/{segment.name}")) as file:
             records = [(row, file.pread(row.length, row.position)) for row in rows]
@@ -158,7 +158,7 @@ class KeptEntries:
                     return as_entry(row, payload)
         return record
 
-    def _is_torn(self, row: Row, encoded: bytes) -> bool:
+    def _is_torn(self, row: ScannedRow, encoded: bytes) -> bool:
         """No crash makes a file unreadable, so that is not taken for a torn write."""
         if row.kind == RecordKind.REFERENCE and row.flags & FLAG_TORN:
             with suppress(OSError):
@@ -176,7 +176,7 @@ class KeptEntries:
             file.sync()
         self._fs.rename(f"{self._folder}/{_UNFINISHED}", f"{self._folder}/{name}")
 
-    def tail(self, group: int, known: RecoveredGroup) -> Tail:
+    def tail(self, group: int, known: RecoveredGroup) -> WalTail:
         """The entries of an offline group whose jobs have run. From then on they are durable
         without its own files, which may be cut at their checkpoint."""
         stem = _stem(group, known.creation, known.hard_state)
@@ -190,8 +190,8 @@ class KeptEntries:
         group: int,
         known: RecoveredGroup,
         segments: Iterable[WalSegment],
-        unkept: Callable[[WalSegment], list[GroupState]],
-    ) -> Tail:
+        unkept: Callable[[WalSegment], list[WalGroupState]],
+    ) -> WalTail:
         """What `tail` will return after the jobs for the `unkept` groups. It only reads."""
         if self._unsaved is None:
             self._unsaved = [
@@ -213,12 +213,12 @@ class KeptEntries:
             self._listed = self._by_stem()
         return self._listed
 
-    def _joined(self, known: RecoveredGroup, files: Iterable[Sequence[_Record]]) -> Tail:
+    def _joined(self, known: RecoveredGroup, files: Iterable[Sequence[_Record]]) -> WalTail:
         run: list[_Record] = []
         for records in files:
             for record in records:
                 _extend(run, record)
-        tail = Tail([], {}, known.last_index if known.has_end else None)
+        tail = WalTail([], {}, known.last_index if known.has_end else None)
         for row, payload in run:
             if row.index <= known.trusted or (known.has_end and row.index > known.last_index):
                 continue
@@ -261,7 +261,7 @@ class KeptEntries:
         return listed
 
 
-def _wanted(segment: WalSegment, states: Iterable[GroupState]) -> _Wanted:
+def _wanted(segment: WalSegment, states: Iterable[WalGroupState]) -> _Wanted:
     return {
         state.group: (
             _stem(state.group, state.creation, state.hard_state or NO_HARD_STATE),
@@ -290,7 +290,7 @@ def _decode(data: bytes) -> Iterator[_Record]:
     at = len(_MAGIC) if data.startswith(_MAGIC) else len(data)
     while at + _CRC_BYTES + ROW_BYTES <= len(data):
         head = at + _CRC_BYTES
-        row = Row._make((*ROW.unpack_from(data, head), head + ROW_BYTES))
+        row = ScannedRow._make((*ROW.unpack_from(data, head), head + ROW_BYTES))
         end = row.position + row.length
         if crc32c(memoryview(data)[head:end]) != int.from_bytes(data[at:head], "little"):
             return

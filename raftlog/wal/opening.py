@@ -13,7 +13,7 @@ from raftlog.seams import FileSystem
 from raftlog.volumes import usable_bytes
 from raftlog.wal.format import WalSegmentHeader, new_epoch
 from raftlog.wal.recovered_groups import ScannedGroups
-from raftlog.wal.recovery import SUFFIX, Listing, Scan, file_name, list_files, scan
+from raftlog.wal.recovery import SUFFIX, WalListing, WalScan, file_name, list_files, scan
 from raftlog.wal.references import Payloads
 from raftlog.wal.replay import Recovered, RecoveredGroup, recovered_groups
 from raftlog.wal.spare_files import Spares
@@ -45,7 +45,7 @@ def recover(
     with ExitStack() as on_refusal:
         with _as_disk_failure(directory):
             synced = last_synced(fs, directory)
-            listing = list_files(fs, directory) if fs.exists(directory) else Listing()
+            listing = list_files(fs, directory) if fs.exists(directory) else WalListing()
             for item in listing.found:
                 on_refusal.callback(item.segment.file.close)
             result = scan(listing, directory)
@@ -66,7 +66,12 @@ def _as_disk_failure(directory: str) -> Iterator[None]:
 
 
 def _repair(
-    fs: FileSystem, directory: str, listing: Listing, result: Scan, spares: Spares, random: Random
+    fs: FileSystem,
+    directory: str,
+    listing: WalListing,
+    result: WalScan,
+    spares: Spares,
+    random: Random,
 ) -> OpenedLog:
     _make_directory(fs, directory)
     witness = Witness(fs, directory)
@@ -104,7 +109,7 @@ def _repair(
     )
 
 
-def _remove_dead(fs: FileSystem, directory: str, listing: Listing, live: set[str]) -> None:
+def _remove_dead(fs: FileSystem, directory: str, listing: WalListing, live: set[str]) -> None:
     """Remove segments strictly from the oldest on, each removal durable before the next, so that a
     crash never leaves a gap. Names do not show the order of segments, because files are reused."""
     for item in listing.found:
@@ -119,7 +124,7 @@ def _remove_dead(fs: FileSystem, directory: str, listing: Listing, live: set[str
     fs.sync_directory(directory)
 
 
-def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: Scan) -> None:
+def _refuse_lost(fs: FileSystem, directory: str, synced: int, result: WalScan) -> None:
     """Raise CorruptLog when the log ends before a group commit that was known to be durable."""
     if result.last_round >= synced:
         if fs.exists(directory + MARKER_SUFFIX) and not result.last_round:
@@ -147,7 +152,7 @@ def _make_directory(fs: FileSystem, directory: str) -> None:
         fs.sync_directory("/".join(names[:depth]))
 
 
-def _make_space(fs: FileSystem, directory: str, listing: Listing, result: Scan) -> None:
+def _make_space(fs: FileSystem, directory: str, listing: WalListing, result: WalScan) -> None:
     """Remove unfinished copies, and the spares if this one may not fit otherwise. The segments that
     it replaces are removed afterwards, so there is space for new ones."""
     for name in listing.unfinished:
@@ -163,8 +168,8 @@ def _make_space(fs: FileSystem, directory: str, listing: Listing, result: Scan) 
 def _replace_tail(
     fs: FileSystem,
     directory: str,
-    listing: Listing,
-    result: Scan,
+    listing: WalListing,
+    result: WalScan,
     payloads: Payloads,
     random: Random,
 ) -> list[WalSegment]:

@@ -12,8 +12,8 @@ from raftlog.storage import Checkpoint
 from raftlog.types import HardState, LogPosition, ReplicaId
 from raftlog.wal.format import FLAG_HAS_CHECKPOINT, FLAG_HAS_END, RecordKind
 from raftlog.wal.offline_reasons import offline_reason
-from raftlog.wal.scan import GroupCommit, Row
-from raftlog.wal.state import Fact, GroupState, WalSegment
+from raftlog.wal.scan import GroupCommit, ScannedRow
+from raftlog.wal.state import GroupFact, WalGroupState, WalSegment
 
 Cuts = list[tuple[int, int]]
 """(ordinal of the truncating record, first index removed), both rising."""
@@ -25,7 +25,7 @@ class ScannedGroup:
     __slots__ = ("created", "lowest_cut", "references", "run_start", "state")
 
     def __init__(self, group: int) -> None:
-        self.state = GroupState(group, b"")
+        self.state = WalGroupState(group, b"")
         self.state.last = -1
         self.created = False
         self.run_start = 0
@@ -67,7 +67,7 @@ class ScannedGroups:
             else:
                 self._fact(segment, number, scanned, row)
 
-    def _entry(self, segment: WalSegment, scanned: ScannedGroup, row: Row) -> None:
+    def _entry(self, segment: WalSegment, scanned: ScannedGroup, row: ScannedRow) -> None:
         state = scanned.state
         if state.last < 0 or row.index != state.last + 1:
             if state.last >= 0:
@@ -79,18 +79,20 @@ class ScannedGroups:
         state.last = row.index
         segment.entries[row.group] = row.index
 
-    def _fact(self, segment: WalSegment, number: int, scanned: ScannedGroup, row: Row) -> None:
+    def _fact(
+        self, segment: WalSegment, number: int, scanned: ScannedGroup, row: ScannedRow
+    ) -> None:
         state = scanned.state
         payload = segment.file.pread(row.length, row.position) if row.length else b""
         kind = row.kind
         if kind == RecordKind.CREATE:
             state.creation = payload
-            state.held[Fact.CREATION] = number
+            state.held[GroupFact.CREATION] = number
             scanned.created = True
         elif kind == RecordKind.HARD_STATE:
             vote = ReplicaId(row.index, payload) if row.base else None
             state.hard_state = HardState(row.term, vote)
-            state.held[Fact.HARD_STATE] = number
+            state.held[GroupFact.HARD_STATE] = number
         elif kind == RecordKind.TRUNCATE:
             self._truncate(segment, scanned, row.index)
         elif kind == RecordKind.CHECKPOINT:
@@ -98,7 +100,7 @@ class ScannedGroups:
             present = row.flags & FLAG_HAS_CHECKPOINT
             state.checkpoint = Checkpoint(position, payload) if present else None
             state.trusted = row.extra
-            state.held[Fact.CHECKPOINT] = number
+            state.held[GroupFact.CHECKPOINT] = number
             scanned.lowest_cut = row.extra + 1 if present and row.extra < row.index else 0
         elif kind == RecordKind.DROP:
             self._cut(row.group, 0)
@@ -108,7 +110,7 @@ class ScannedGroups:
             self._reset(segment, number, scanned, row)
         elif kind == RecordKind.OFFLINE:
             state.offline = offline_reason(row.term, payload.decode(errors="replace"))
-            state.held[Fact.OFFLINE] = number
+            state.held[GroupFact.OFFLINE] = number
             state.is_marked_with_end = bool(row.flags & FLAG_HAS_END)
             if state.is_marked_with_end:
                 state.last = row.index
@@ -128,12 +130,14 @@ class ScannedGroups:
             scanned.run_start = min(scanned.run_start or first, first)
         segment.entries[state.group] = first - 1
 
-    def _reset(self, segment: WalSegment, number: int, scanned: ScannedGroup, row: Row) -> None:
+    def _reset(
+        self, segment: WalSegment, number: int, scanned: ScannedGroup, row: ScannedRow
+    ) -> None:
         state = scanned.state
         self._cut(row.group, 0)
         state.checkpoint = None
         state.trusted = state.last = row.index
-        state.held[Fact.CHECKPOINT] = number
+        state.held[GroupFact.CHECKPOINT] = number
         scanned.run_start = row.index + 1
         scanned.lowest_cut = 0
         segment.entries.pop(row.group, None)

@@ -48,7 +48,7 @@ class Found(NamedTuple):
 
 
 @dataclass(slots=True)
-class Listing:
+class WalListing:
     """The files of the directory, sorted by the kind of their headers."""
 
     found: list[Found] = field(default_factory=list)
@@ -64,7 +64,7 @@ class Listing:
 
 
 @dataclass(slots=True)
-class Scan:
+class WalScan:
     """The result of scanning all group commits."""
 
     segments: list[WalSegment] = field(default_factory=list)
@@ -104,9 +104,9 @@ class Scan:
             self.useless.append(self.segments.pop())
 
 
-def list_files(fs: FileSystem, directory: str) -> Listing:
+def list_files(fs: FileSystem, directory: str) -> WalListing:
     """Read all headers. Raises CorruptLog for a file with a damaged or foreign header."""
-    listing = Listing()
+    listing = WalListing()
     headers: list[tuple[WalSegmentHeader, str]] = []
     for name in fs.listdir(directory):
         stem = name.removesuffix(SUFFIX)
@@ -176,7 +176,7 @@ def _in_force(
     return kept
 
 
-def scan(listing: Listing, directory: str) -> Scan:
+def scan(listing: WalListing, directory: str) -> WalScan:
     """Scan all group commits. Segments before the first needed one are left out."""
     found = listing.found
     while True:
@@ -190,19 +190,19 @@ def scan(listing: Listing, directory: str) -> Scan:
         result.useless = retired + result.useless
         if _begins_too_late(found, result, low):
             _refuse_missing(directory, found, result, low)
-            return Scan(useless=[item.segment for item in listing.found])
+            return WalScan(useless=[item.segment for item in listing.found])
         result.drop_shutdown_marker()
         result.scanned_groups.finish(result.segments)
         return result
 
 
-def _begins_too_late(found: list[Found], result: Scan, low: int) -> bool:
+def _begins_too_late(found: list[Found], result: WalScan, low: int) -> bool:
     if result.segments:
         return result.segments[0].first_round > low
     return bool(found) and found[0].header.first_round > low
 
 
-def _refuse_missing(directory: str, found: list[Found], result: Scan, low: int) -> None:
+def _refuse_missing(directory: str, found: list[Found], result: WalScan, low: int) -> None:
     """Raise CorruptLog if the missing beginning of the log had been durable."""
     durable = max(result.durable, *(item.header.durable for item in found))
     if durable >= low:
@@ -213,8 +213,8 @@ def _refuse_missing(directory: str, found: list[Found], result: Scan, low: int) 
         )
 
 
-def _walk(found: list[Found], directory: str) -> Scan:
-    result = Scan()
+def _walk(found: list[Found], directory: str) -> WalScan:
+    result = WalScan()
     expected = found[0].header.first_round if found else 1
     for position, item in enumerate(found):
         item.segment.entries.clear()
@@ -243,7 +243,7 @@ def _continued_at(item: Found, later: list[Found]) -> int:
     return 0
 
 
-def _walk_segment(item: Found, stop: int, result: Scan) -> int:
+def _walk_segment(item: Found, stop: int, result: WalScan) -> int:
     segment = item.segment
     segment.last_round = segment.first_round - 1
     position = SEGMENT_HEADER_BYTES

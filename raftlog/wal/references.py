@@ -35,12 +35,12 @@ from raftlog.storage import PinnedFile
 from raftlog.wal.format import (
     FLAG_TORN,
     ROW,
+    PayloadReference,
     RecordKind,
-    Reference,
     decode_reference,
 )
 from raftlog.wal.recovered_groups import ScannedGroups
-from raftlog.wal.scan import GroupCommit, Row
+from raftlog.wal.scan import GroupCommit, ScannedRow
 from raftlog.wal.state import WalSegment
 
 Job = Callable[[], None]
@@ -137,7 +137,7 @@ class Payloads:
             payloads.append(record[1])
         return b"".join(rows), payloads
 
-    def _entry(self, number: int, row: Row, encoded: bytes) -> tuple[Row, bytes]:
+    def _entry(self, number: int, row: ScannedRow, encoded: bytes) -> tuple[ScannedRow, bytes]:
         reference = decode_reference(encoded)
         try:
             payload = read_payload(self._fs, reference)
@@ -154,12 +154,12 @@ class Payloads:
         return row._replace(flags=flags), encoded
 
 
-def as_entry(row: Row, payload: bytes) -> tuple[Row, bytes]:
+def as_entry(row: ScannedRow, payload: bytes) -> tuple[ScannedRow, bytes]:
     """The record that takes the place of a reference."""
     return row._replace(kind=RecordKind.ENTRY, flags=0, length=len(payload)), payload
 
 
-def read_payload(fs: FileSystem, reference: Reference) -> bytes | None:
+def read_payload(fs: FileSystem, reference: PayloadReference) -> bytes | None:
     """The bytes that a reference means; None if they are missing or differ. Raises OSError."""
     try:
         file = fs.open(reference.path)

@@ -14,7 +14,7 @@ from raftlog.thresholds import threshold
 from raftlog.types import NO_HARD_STATE, Entry, EntryKind, HardState, LogPosition
 from raftlog.wal.format import RecordKind, decode_reference
 from raftlog.wal.recovered_groups import Cuts, ScannedGroups
-from raftlog.wal.scan import Row, group_commits_of
+from raftlog.wal.scan import ScannedRow, group_commits_of
 from raftlog.wal.state import WalSegment
 
 BATCH_BYTES = threshold(1 << 20, tiny=(500,))
@@ -186,7 +186,7 @@ def _refuse(group: int, reason: str) -> None:
     raise CorruptLog(f"group {group}: {reason}")
 
 
-def _offer(cursor: _Cursor, ordinal: int, row: Row, batches: _Batches) -> None:
+def _offer(cursor: _Cursor, ordinal: int, row: ScannedRow, batches: _Batches) -> None:
     later = bisect_right(cursor.ordinals, ordinal)
     if later < len(cursor.cuts) and cursor.cuts[later][1] <= row.index:
         return
@@ -215,7 +215,7 @@ class _Batches:
         self._entries: list[Entry] = []
         self._bytes = 0
 
-    def add(self, row: Row) -> None:
+    def add(self, row: ScannedRow) -> None:
         if self._entries and (
             row.group != self._group
             or self._bytes + row.length > BATCH_BYTES

@@ -23,7 +23,7 @@ CHUNK_BYTES: Final = 1 << 20
 """The largest read, which bounds recovery's memory, except for a record's payload."""
 
 
-class Row(NamedTuple):
+class ScannedRow(NamedTuple):
     """A record's row, and the position of its payload in the file."""
 
     kind: int
@@ -50,11 +50,11 @@ class GroupCommit(NamedTuple):
         """Position after the group commit."""
         return self.position + GROUP_COMMIT_HEADER_BYTES + self.header.body_bytes
 
-    def rows(self) -> Iterator[Row]:
+    def rows(self) -> Iterator[ScannedRow]:
         """The records in order."""
         at = self.position + GROUP_COMMIT_HEADER_BYTES + len(self.table)
         for fields in ROW.iter_unpack(self.table):
-            yield Row._make((*fields, at))
+            yield ScannedRow._make((*fields, at))
             at += fields[3]
 
 

@@ -5,13 +5,22 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Sequence
 
-from raftlog.wal.state import DROPPED, NOT_RECORDED, Fact, GroupState, PendingChange, WalSegment
+from raftlog.wal.state import (
+    DROPPED,
+    NOT_RECORDED,
+    GroupFact,
+    PendingChange,
+    WalGroupState,
+    WalSegment,
+)
 
 
 class SegmentContents:
     """The live segments, the groups, and the changes whose records are not durable yet."""
 
-    def __init__(self, segments: list[WalSegment], groups: dict[int, GroupState], low: int) -> None:
+    def __init__(
+        self, segments: list[WalSegment], groups: dict[int, WalGroupState], low: int
+    ) -> None:
         self.segments = segments
         """Oldest first. The last one is being written to, unless it is from an earlier run."""
         self.groups = groups
@@ -29,10 +38,10 @@ class SegmentContents:
                 self._cut(state, change)
             else:
                 state.held[change.fact] = change.round
-                if change.fact is Fact.CHECKPOINT:
+                if change.fact is GroupFact.CHECKPOINT:
                     state.safe_trusted = change.value
 
-    def _cut(self, state: GroupState, change: PendingChange) -> None:
+    def _cut(self, state: WalGroupState, change: PendingChange) -> None:
         if change.value == DROPPED:
             del self.groups[state.group]
             for segment in self.segments:
@@ -65,10 +74,10 @@ class SegmentContents:
             for group, index in sorted(entries.items())
             if group in groups
             and index > groups[group].safe_trusted
-            and groups[group].held[Fact.OFFLINE] == NOT_RECORDED
+            and groups[group].held[GroupFact.OFFLINE] == NOT_RECORDED
         ]
 
-    def held(self, segment: WalSegment, among: Sequence[int] | None = None) -> list[GroupState]:
+    def held(self, segment: WalSegment, among: Sequence[int] | None = None) -> list[WalGroupState]:
         """Groups for which `segment`, or an older one, holds the only durable record of a fact."""
         states = map(self.groups.get, sorted(self.groups) if among is None else among)
         return [state for state in states if state is not None and state.held_in(segment)]

@@ -17,8 +17,8 @@ PAGE_BYTES: Final = 4096
 _ZEROS: Final = memoryview(bytes(PAGE_BYTES))
 
 
-class Fact(IntEnum):
-    """Facts of a group that outlive a recycled segment; an index into `GroupState.held`."""
+class GroupFact(IntEnum):
+    """Facts of a group that outlive a recycled segment; an index into `WalGroupState.held`."""
 
     CREATION = 0
     HARD_STATE = 1
@@ -87,7 +87,7 @@ class WalSegment:
         return []
 
 
-class GroupState:
+class WalGroupState:
     """The staged state of a group. `held` and `safe_trusted` tell which of it is durable."""
 
     __slots__ = (
@@ -123,8 +123,8 @@ class GroupState:
         self.referenced = 0
         """No entry after this index was staged as a reference by this process."""
         self.last = 0
-        self.held = [NOT_RECORDED] * len(Fact)
-        """The group commit of the newest durable record, for each Fact."""
+        self.held = [NOT_RECORDED] * len(GroupFact)
+        """The group commit of the newest durable record, for each GroupFact."""
         self.safe_trusted = 0
         """The value of `trusted` that is durable in the log."""
 
@@ -145,7 +145,7 @@ class PendingChange:
 
     __slots__ = ("fact", "round", "state", "value")
 
-    def __init__(self, state: GroupState, fact: Fact | None, value: int) -> None:
+    def __init__(self, state: WalGroupState, fact: GroupFact | None, value: int) -> None:
         self.state = state
         self.fact = fact
         """None for a truncation (`value` = first index removed; -1: the group was dropped)."""

@@ -31,7 +31,7 @@ from crc32c import crc32c
 
 from raftlog import former_names
 from raftlog.core.membership import encode_configuration
-from raftlog.errors import DiskFailed, Reason, cause_of
+from raftlog.errors import DiskFailed, OfflineReason, cause_of
 from raftlog.seams import File, FileSystem
 from raftlog.storage import Checkpoint, PinnedFile
 from raftlog.types import NO_HARD_STATE, Buffer, Entry, HardState, SnapshotMeta
@@ -56,7 +56,7 @@ from raftlog.wal.format import (
     encode_segment_header,
     new_epoch,
 )
-from raftlog.wal.kept_entries import KeptEntries, Tail
+from raftlog.wal.kept_entries import KeptEntries, WalTail
 from raftlog.wal.references import ReferencedFiles, RunAll, in_order
 from raftlog.wal.replay import Recovered, RecoveredGroup
 from raftlog.wal.segment_contents import SegmentContents
@@ -64,10 +64,10 @@ from raftlog.wal.spare_files import Spares
 from raftlog.wal.state import (
     DROPPED,
     NOT_RECORDED,
-    Fact,
-    GroupState,
+    GroupFact,
     PendingChange,
     RetirablePart,
+    WalGroupState,
     WalSegment,
     WalStatistics,
     make_durable,
@@ -113,7 +113,7 @@ class Wal:
         groups = {group: scanned.state for group, scanned in opening.scanned_groups.groups.items()}
         self._contents = SegmentContents(opening.segments, groups, opening.low)
         self._cuts_staged = 0
-        self._open: dict[int, GroupState] = dict(groups)
+        self._open: dict[int, WalGroupState] = dict(groups)
         """Groups that accept records. `_contents` keeps dropped ones until that is durable."""
         self._rows: list[bytes] = []
         self._payloads: list[Buffer] = []
@@ -187,7 +187,7 @@ class Wal:
         """Create a group. Recovery returns `creation` for as long as the group exists."""
         if group in self._contents.groups:
             raise ValueError(f"group {group} exists; ids are never reused")
-        state = self._open[group] = self._contents.groups[group] = GroupState(group, creation)
+        state = self._open[group] = self._contents.groups[group] = WalGroupState(group, creation)
         self._stage_creation(state)
 
     def stage_entries(self, group: int, entries: Sequence[Entry]) -> None:
@@ -276,7 +276,7 @@ class Wal:
         self._row(RecordKind.TRUNCATE, group, first_index)
         state.truncate(first_index - 1)
         for change in (*self._contents.pending, *self._changes):
-            if change.state is state and change.fact is Fact.CHECKPOINT:
+            if change.state is state and change.fact is GroupFact.CHECKPOINT:
                 # A checkpoint that is not durable yet must not raise `safe_trusted` again.
                 change.value = min(change.value, first_index - 1)
         self._staged_last[group] = state.last
@@ -347,13 +347,15 @@ class Wal:
         """
         state = self._open[group]
         if replace or not state.offline:
-            state.offline = Reason(reason[:OFFLINE_REASON_MAX] or "unknown", cause_of(reason))
+            state.offline = OfflineReason(
+                reason[:OFFLINE_REASON_MAX] or "unknown", cause_of(reason)
+            )
             self.kept.forget_listing()
             self._stage_offline(state)
         elif state.has_end and not state.is_marked_with_end:
             self._stage_offline(state)
 
-    def tail(self, group: int, known: RecoveredGroup) -> Tail:
+    def tail(self, group: int, known: RecoveredGroup) -> WalTail:
         """Before the loop: the entries of a durably offline group. Blocks; OSError."""
         if not self.kept.is_saved:
             for segment in list(self._contents.segments):
@@ -362,7 +364,7 @@ class Wal:
                     job()
         return self.kept.tail(group, known)
 
-    def preview_tail(self, group: int, known: RecoveredGroup) -> Tail:
+    def preview_tail(self, group: int, known: RecoveredGroup) -> WalTail:
         """Like `tail`, but it writes nothing, so the entries may still need the group's files."""
         return self.kept.preview(group, known, self._contents.segments, self._unkept)
 
@@ -374,7 +376,7 @@ class Wal:
         """
         state = self._open[group]
         state.offline, state.has_end, state.is_marked_with_end = "", True, False
-        state.held[Fact.OFFLINE] = NOT_RECORDED
+        state.held[GroupFact.OFFLINE] = NOT_RECORDED
         state.checkpoint, state.hard_state = checkpoint, hard_state
         state.last = state.trusted = checkpoint.position.index
         self._row(RecordKind.DROP, group)
@@ -389,7 +391,7 @@ class Wal:
         """Put a durably offline group in service with an empty log, and return its vote, which it
         keeps. Like `stage_return`, this drops the group and creates it again."""
         hard_state = self._open[group].hard_state or NO_HARD_STATE
-        state = self._open[group] = self._contents.groups[group] = GroupState(group, creation)
+        state = self._open[group] = self._contents.groups[group] = WalGroupState(group, creation)
         state.hard_state = hard_state
         self._row(RecordKind.DROP, group)
         self._stage_creation(state)
@@ -430,7 +432,7 @@ class Wal:
         state.trusted = state.last = position.index
         self._staged_last.pop(group, None)
         self._cut(state, 0)
-        self._changes.append(PendingChange(state, Fact.CHECKPOINT, position.index))
+        self._changes.append(PendingChange(state, GroupFact.CHECKPOINT, position.index))
 
     def trusted_index(self, group: int) -> int:
         """Index up to which recovery relies on the group's own files; see `stage_truncate`."""
@@ -481,24 +483,24 @@ class Wal:
         self._payloads.append(payload)
         self._payload_bytes += len(payload)
 
-    def _cut(self, state: GroupState, value: int) -> None:
+    def _cut(self, state: WalGroupState, value: int) -> None:
         state.cut_stamp = self._cuts_staged = self._cuts_staged + 1
         self._changes.append(PendingChange(state, None, value))
 
-    def _stage_creation(self, state: GroupState) -> None:
+    def _stage_creation(self, state: WalGroupState) -> None:
         self._row(RecordKind.CREATE, state.group, payload=state.creation)
-        self._changes.append(PendingChange(state, Fact.CREATION, 0))
+        self._changes.append(PendingChange(state, GroupFact.CREATION, 0))
 
-    def _stage_hard_state(self, state: GroupState) -> None:
+    def _stage_hard_state(self, state: WalGroupState) -> None:
         if state.hard_state is None:
             return
         term, vote = state.hard_state
         node, directory = vote if vote is not None else (0, b"")
         voted = int(vote is not None)
         self._row(RecordKind.HARD_STATE, state.group, node, term, voted, payload=directory)
-        self._changes.append(PendingChange(state, Fact.HARD_STATE, 0))
+        self._changes.append(PendingChange(state, GroupFact.HARD_STATE, 0))
 
-    def _stage_offline(self, state: GroupState) -> None:
+    def _stage_offline(self, state: WalGroupState) -> None:
         if state.offline:
             state.is_marked_with_end = state.has_end
             flags, reason = FLAG_HAS_END if state.has_end else 0, state.offline.encode()
@@ -506,9 +508,9 @@ class Wal:
             self._row(
                 RecordKind.OFFLINE, state.group, state.last, code, flags=flags, payload=reason
             )
-            self._changes.append(PendingChange(state, Fact.OFFLINE, 0))
+            self._changes.append(PendingChange(state, GroupFact.OFFLINE, 0))
 
-    def _stage_checkpoint(self, state: GroupState) -> None:
+    def _stage_checkpoint(self, state: WalGroupState) -> None:
         position, detail = state.checkpoint or ((0, 0, 0), b"")
         flags = FLAG_HAS_CHECKPOINT if state.checkpoint is not None else 0
         self._row(
@@ -519,7 +521,7 @@ class Wal:
             flags=flags,
             payload=detail,
         )
-        self._changes.append(PendingChange(state, Fact.CHECKPOINT, state.trusted))
+        self._changes.append(PendingChange(state, GroupFact.CHECKPOINT, state.trusted))
 
     def carry_forward(self, sequence: int, groups: Sequence[int] | None = None) -> None:
         """Stage again all records except entries that only segment `sequence` or older segments
@@ -529,7 +531,7 @@ class Wal:
                 self._stage_creation(state)
                 self._stage_hard_state(state)
                 self._stage_offline(state)
-                if state.trusted or state.held[Fact.CHECKPOINT] != NOT_RECORDED:
+                if state.trusted or state.held[GroupFact.CHECKPOINT] != NOT_RECORDED:
                     self._stage_checkpoint(state)
 
     # Writing --------------------------------------------------------------------------
@@ -837,7 +839,7 @@ class Wal:
         states = self._unkept(segment)
         return self.kept.job(segment, states) if states else None
 
-    def _unkept(self, segment: WalSegment) -> list[GroupState]:
+    def _unkept(self, segment: WalSegment) -> list[WalGroupState]:
         return [
             state
             for group, state in self._open.items()

@@ -8,7 +8,15 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.client import Client, Coordinator, Retry, TopicPartition, offsets, records, topics
+from partitions.client import (
+    Client,
+    CoordinatorDestination,
+    RetryPolicy,
+    TopicPartition,
+    offsets,
+    records,
+    topics,
+)
 from partitions.coordinators.groups.classic.consumer_metadata import encode_assignment
 from partitions.records import Record, build_batch
 from partitions.testing import SimCluster
@@ -39,7 +47,7 @@ class Broker:
         self.run = cluster.run
         cluster.start()
         send_commands_to(cluster, monkeypatch)
-        retry = Retry(30, wait_for_cluster=True)
+        retry = RetryPolicy(30, wait_for_cluster=True)
         self.client = Client(cluster.network(), cluster.bootstrap, retry=retry)
         self.create("t", 2)
         self.write(T0, [1] * 33 + [LATE_MS] * 67)
@@ -63,7 +71,7 @@ class Broker:
 
     def ask(self, request: Any, version: int | None = None) -> Any:
         """The response of the coordinator of the request's group."""
-        to = Coordinator(request.group_id)
+        to = CoordinatorDestination(request.group_id)
         return self.run(self.client.request(to, request, version=version, idempotent=True))
 
     def join(self, group: str, assignment: bytes | None = None) -> str:

@@ -13,7 +13,7 @@ from cli.commands.consume import watched
 from cli.records.ranges import watermarks
 from cli.shared_options import Address, Target
 from cli.terminal.interrupts import Interrupts
-from cli.terminal.progress import Reachability
+from cli.terminal.progress import ReachabilityReporter
 from partitions.tools.errors import Failed
 
 PLACE = TopicPartition("t", 0)
@@ -81,6 +81,6 @@ def test_a_reader_that_has_left_ends_it_though_no_record_comes() -> None:
             yield []
 
     with open(writing, "wb") as sink, Interrupts() as interrupts, pytest.raises(BrokenPipeError):
-        for batch in watched(silence(), interrupts, Reachability(()), sink):
+        for batch in watched(silence(), interrupts, ReachabilityReporter(()), sink):
             assert batch == []
     assert asked == 3

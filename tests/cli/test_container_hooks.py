@@ -13,12 +13,12 @@ from cli.container.discovery import PAUSE_S, Discovery
 from cli.container.kubernetes import node_label
 from cli.container.stopping import ALIVE_S, SILENCES_MAX, wait_until_spared
 from partitions.ops.stopping import as_json, ticket_of
-from partitions.replicas.redundancy import Cause, Risk
+from partitions.replicas.redundancy import RiskCause, StopRisk
 from partitions.tools.errors import PreconditionFailed
 from raftlog.disk.tickets import ticket_in
 
 YES = as_json(1, True, []).encode()
-NO = as_json(1, False, [Risk("t", 0, Cause.OTHERS_BEHIND)]).encode()
+NO = as_json(1, False, [StopRisk("t", 0, RiskCause.OTHERS_BEHIND)]).encode()
 
 
 def broker_finds(directory, ticket) -> bool:
@@ -34,7 +34,7 @@ def broker_finds(directory, ticket) -> bool:
     ("answers", "can_stop"),
     [
         ([NO, NO, YES], True),
-        ([NO, as_json(1, False, [Risk("t", 0, Cause.NO_TICKET)]).encode()], False),
+        ([NO, as_json(1, False, [StopRisk("t", 0, RiskCause.NO_TICKET)]).encode()], False),
         ([NO] * 6, False),
         ([b"", b"", NO, b"", b"", NO], False),
         ([b"not ready: the volume is empty"] * SILENCES_MAX, True),

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from cli.copying.objects import BACKUP_INPUTS, Location, open_objects
+from cli.copying.objects import BACKUP_INPUTS, BackupLocation, open_objects
 from cli.exits import ExitCode
 from partitions.copy.cluster.describing import HIDDEN_TOPICS
 from partitions.object_stores import cloud, cloud_errors
@@ -17,7 +17,7 @@ from tests.partitions.tools.admin.test_security import server
 
 def test_a_backup_needs_the_parent_of_its_folder(tmp_path):
     with pytest.raises(PreconditionFailed, match=r"parent folder .*missing must exist"):
-        open_objects(Location(str(tmp_path / "missing" / "sub")), creates=True)
+        open_objects(BackupLocation(str(tmp_path / "missing" / "sub")), creates=True)
     assert not list(tmp_path.iterdir())
 
 
@@ -63,7 +63,7 @@ def test_errors_of_buckets_name_what_the_command_reads():
     errors = [cloud_errors.explained(OSError(each), "S3", names=BACKUP_INPUTS) for each in said]
     for url in ("https://host/bucket", "s3://id:key@bucket", "s3://host:9000/bucket"):
         with pytest.raises(Invalid) as refusal:
-            Location(url).parsed()
+            BackupLocation(url).parsed()
         errors.append(refusal.value)
     unusable = [each.format(names=BACKUP_INPUTS) for each in cloud._UNUSABLE.values()]
     for text in [*map(str, errors), *unusable]:

@@ -10,7 +10,7 @@ import pytest
 from cli.exits import ExitCode
 from cli.shared_options import Address
 from partitions import wire
-from partitions.client import ClientError, Failure
+from partitions.client import ClientError, FailureStage
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
 from partitions.tools.admin.log_dirs import row, without_copies
@@ -115,12 +115,12 @@ def test_a_topic_that_no_broker_has_is_found_out_when_all_have_answered() -> Non
     rows = [row(3, AT, log_dirs(), {"b", "mistyped"})]
     assert without_copies(rows, ["b", "mistyped"]) == ["mistyped"]
     assert without_copies(rows, []) == []
-    rows.append(row(4, AT, ClientError("connection refused", Failure.UNREACHABLE), set()))
+    rows.append(row(4, AT, ClientError("connection refused", FailureStage.UNREACHABLE), set()))
     assert without_copies(rows, ["mistyped"]) == [], "the silent one may have it"
 
 
 def test_brokers_that_do_not_answer_or_not_well() -> None:
-    silent = row(3, AT, ClientError("connection refused", Failure.UNREACHABLE), set())
+    silent = row(3, AT, ClientError("connection refused", FailureStage.UNREACHABLE), set())
     assert silent["reason"] == "unreachable, connection refused"
     denied = row(3, AT, log_dirs(ErrorCode.CLUSTER_AUTHORIZATION_FAILED), set())
     assert denied["reason"] == "CLUSTER_AUTHORIZATION_FAILED"

@@ -18,7 +18,7 @@ import pytest
 from cli.commands.dev import data_directory, welcome
 from cli.dev import plan as plans
 from cli.dev import temporary
-from cli.dev.options import Options
+from cli.dev.options import DevOptions
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode
 from raftlog.disk.properties import DirectoryLock
@@ -122,7 +122,7 @@ def test_the_suggestions_are_for_the_brokers_that_are_up(tmp_path: Path) -> None
     plan = plans.create(tmp_path, 3, 9092)
     said = {}
     for down in ({}, {2: "gone"}):
-        supervisor = Supervisor(plan, Options(), print, refused=down)
+        supervisor = Supervisor(plan, DevOptions(), print, refused=down)
         said[len(down)] = welcome(plan, supervisor)
     assert said[0].startswith("3 brokers serve.")
     assert "kill -9" in said[0]
@@ -131,10 +131,10 @@ def test_the_suggestions_are_for_the_brokers_that_are_up(tmp_path: Path) -> None
     assert "kill -9" not in said[1]
     assert "--partitions 6 --replication-factor 2\n" in said[1]
     five = plans.create(tmp_path, 5, 9092)
-    text = welcome(five, Supervisor(five, Options(), print, refused={1: "gone"}))
+    text = welcome(five, Supervisor(five, DevOptions(), print, refused={1: "gone"}))
     assert "(that is broker 5)" in text, "an observer: both voters stay"
     one = plans.create(tmp_path, 1, 9092)
-    text = welcome(one, Supervisor(one, Options(), print))
+    text = welcome(one, Supervisor(one, DevOptions(), print))
     assert text.startswith("1 broker serves.")
     assert "kill -9" not in text
 

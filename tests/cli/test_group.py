@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from cli.exits import ExitCode
-from cli.input.values import Duration, Moment
+from cli.input.values import Duration, MomentType
 from partitions import wire
 from partitions.client.groups import resets
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.resets import Goal, Move, move
 from partitions.client.groups.share_consumer import JOINS, LEAVES, heartbeat
 from partitions.errors import ErrorCode
@@ -42,7 +42,7 @@ def described(quorate: Runner, group: str) -> Any:
 
 
 def test_groups_are_listed_by_name_state_and_type(quorate: Runner, broker: Broker) -> None:
-    broker.run(resets.set_offsets(broker.client, "jobs", Kind.SHARE, {T0: 10}))
+    broker.run(resets.set_offsets(broker.client, "jobs", GroupProtocol.SHARE, {T0: 10}))
     idle = described(quorate, "idle")["lag"]
     assert json.loads(quorate("group", "list", "-o", "json").out) == [
         {"group": "busy", "state": "Stable", "type": "Classic", "simple": False, "lag": 60},
@@ -236,7 +236,7 @@ def test_a_shift_needs_something_to_shift(quorate: Runner, broker: Broker) -> No
 
 
 def test_times_and_durations() -> None:
-    moment: Any = Moment().convert
+    moment: Any = MomentType().convert
     assert moment("1970-01-02T00:00:00", None, None) == 86_400_000
     assert moment("1970-01-01T01:00:00.250+01:00", None, None) == 250
     duration: Any = Duration().convert
@@ -303,7 +303,7 @@ def test_a_share_group_has_the_same_commands(quorate: Runner, broker: Broker) ->
 def test_an_unknown_error_code_is_shown_by_number(
     quorate: Runner, broker: Broker, key: ApiKey, command: str
 ) -> None:
-    broker.run(resets.set_offsets(broker.client, "jobs", Kind.SHARE, {T0: 10}))
+    broker.run(resets.set_offsets(broker.client, "jobs", GroupProtocol.SHARE, {T0: 10}))
     broker.tamper(key, lambda response: setattr(response, "error_code", LATER))
     result = quorate("group", *command.split())
     assert (result.code, "error 9999" in result.err) == (ExitCode.FAILED, True), result

@@ -8,7 +8,7 @@ import pytest
 
 from metadata.input.partition_names import some_of
 from partitions.client import Client, configs, pending_operations
-from partitions.health_causes import Cause, HealthWarning, of_partitions, told
+from partitions.health_causes import HealthCause, HealthWarning, of_partitions, told
 from raftlog.boundary import watching
 from tests.cli.test_failures import ACLS
 from tests.cli.test_pending_operations import level, scene
@@ -40,16 +40,16 @@ def test_lists_begin_with_the_topics_of_users():
 def test_a_hidden_topic_takes_no_cause_away():
     warnings = [
         HealthWarning(
-            Cause.DELAY_TOPIC_STUCK, "the target secret of open is gone", ["open", "secret"]
+            HealthCause.DELAY_TOPIC_STUCK, "the target secret of open is gone", ["open", "secret"]
         ),
-        HealthWarning(Cause.MOVE, "open-0 cannot move", ["open"]),
-        of_partitions(Cause.WRITES_REFUSED, "writes fail", [("secret", 0), ("open", 1)]),
+        HealthWarning(HealthCause.MOVE, "open-0 cannot move", ["open"]),
+        of_partitions(HealthCause.WRITES_REFUSED, "writes fail", [("secret", 0), ("open", 1)]),
     ]
     assert dict(told(2, warnings, lambda topic: topic == "open")) == {
-        Cause.DELAY_TOPIC_STUCK: "broker 2 finds waiting_room_stuck for 1 topic that you may not "
-        "describe",
-        Cause.MOVE: "open-0 cannot move",
-        Cause.WRITES_REFUSED: "writes fail: open-1 and 1 partition that you may not describe",
+        HealthCause.DELAY_TOPIC_STUCK: "broker 2 finds waiting_room_stuck for 1 topic that "
+        "you may not describe",
+        HealthCause.MOVE: "open-0 cannot move",
+        HealthCause.WRITES_REFUSED: "writes fail: open-1 and 1 partition that you may not describe",
     }
 
 
@@ -132,7 +132,7 @@ def test_hidden_topics_count_without_their_names(quorate, simulated):
             result = quorate(*words.split(), "-o", output)
             said += result.out + result.err
     for node, address in enumerate(simulated.bootstrap[:2], 1):
-        kind, keys = configs.ResourceType.BROKER, ["health.warnings"]
+        kind, keys = configs.ConfigOwnerType.BROKER, ["health.warnings"]
         said += repr(
             simulated.run(
                 configs.describe(

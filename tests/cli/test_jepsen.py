@@ -18,7 +18,7 @@ from jepsen.adapter import Option
 from jepsen.clients.client import Client, Unsuitable
 from jepsen.faults.schedule import FaultSet
 from jepsen.live import periodic_check, runner
-from jepsen.live.nemesis import Nemesis
+from jepsen.live.nemesis import LiveNemesis
 from jepsen.presets import PRESETS, Preset
 from jepsen.systems import SYSTEMS
 from jepsen.systems.system import System
@@ -202,8 +202,8 @@ def test_a_fault_without_an_effect_is_reported_everywhere(
         while not self._writes():  # noqa: ASYNC110
             await trio.sleep(0.01)
 
-    make = Nemesis._make
-    monkeypatch.setattr(Nemesis, "_make", until_a_write)
+    make = LiveNemesis._make
+    monkeypatch.setattr(LiveNemesis, "_make", until_a_write)
     result = run(UnstoppableSystem, "--nemesis", "pause:all", "--junit", "ci/run.xml")
     assert (result.code, "no fault had an effect" in result.out) == (2, True)
     assert "no effect: nodes 1, 2 and 3 paused at " in result.err

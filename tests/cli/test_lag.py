@@ -8,7 +8,14 @@ import pytest
 
 from cli.servers.console.views import lags
 from partitions import wire
-from partitions.client import Client, Coordinator, Retry, TopicPartition, offsets, topics
+from partitions.client import (
+    Client,
+    CoordinatorDestination,
+    RetryPolicy,
+    TopicPartition,
+    offsets,
+    topics,
+)
 from partitions.client.groups import descriptions
 from partitions.internal_topics import CONSUMER_OFFSETS
 from tests.partitions.kit import batch_of
@@ -21,7 +28,7 @@ FIRST = TopicPartition("t", 0)
 def test_a_partition_without_a_commit_counts_everywhere(quorate, simulated):
     """Each broker has one partition, so the coordinator has to ask the others."""
     client = Client(
-        simulated.network(), simulated.bootstrap, retry=Retry(30, wait_for_cluster=True)
+        simulated.network(), simulated.bootstrap, retry=RetryPolicy(30, wait_for_cluster=True)
     )
     writer, run = simulated.client(), simulated.run
     run(writer.create_topic("t", 3, 1, {"min.insync.replicas": "1"}))
@@ -33,7 +40,7 @@ def test_a_partition_without_a_commit_counts_everywhere(quorate, simulated):
         request = wire.consumer_group_heartbeat.ConsumerGroupHeartbeatRequest(
             group_id="billing", member_id="m", **fields
         )
-        run(client.request(Coordinator("billing"), request, idempotent=True))
+        run(client.request(CoordinatorDestination("billing"), request, idempotent=True))
 
     def everywhere(group):
         (described,) = json.loads(quorate("group", "describe", group, "-o", "json").out)

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from cli.records.parsing import Text, text_records
+from cli.records.parsing import TextOptions, text_records
 from partitions.testing import SimCluster
 from partitions.testing.network import SimConnection
 from tests.cli.conftest import send_commands_to
@@ -130,7 +130,7 @@ def test_lists_and_descriptions(quorate, cluster):
 
 def test_the_key_of_a_line_wins_over_that_of_all(tmp_path):
     (tmp_path / "lines").write_text("a:1\n2\n")
-    records = text_records(tmp_path / "lines", Text(b":", key=b"k"))
+    records = text_records(tmp_path / "lines", TextOptions(b":", key=b"k"))
     assert [each[:2] for each in records] == [(b"a", b"1"), (b"k", b"2")]
 
 

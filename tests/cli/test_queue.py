@@ -14,7 +14,7 @@ import pytest
 
 from cli.commands.queue.commands import CommandRunner, environment
 from cli.commands.queue.starting import CannotStart
-from cli.commands.queue.worker import Worker
+from cli.commands.queue.worker import QueueWorker
 from cli.exits import ExitCode
 from partitions.client import TopicPartition
 from partitions.client.groups.share_consumer import (
@@ -23,7 +23,7 @@ from partitions.client.groups.share_consumer import (
     RELEASE,
     RENEW,
     UNUSED,
-    Message,
+    AcquiredRecord,
     PartitionId,
 )
 from partitions.records.record import Record
@@ -35,9 +35,9 @@ PATIENCE_S = 30.0
 SESSION: Any = SimpleNamespace(lock_s=30.0, is_closed=False)
 
 
-def message(offset: int = 0, deliveries: int = 1, **fields: Any) -> Message:
+def message(offset: int = 0, deliveries: int = 1, **fields: Any) -> AcquiredRecord:
     record = Record(offset=offset, timestamp=5, **{"value": b"text", **fields})
-    return Message(PartitionId(bytes(16), 0), record, deliveries, SESSION)
+    return AcquiredRecord(PartitionId(bytes(16), 0), record, deliveries, SESSION)
 
 
 @pytest.mark.parametrize(
@@ -88,13 +88,13 @@ class FakeMember:
     async def keep(self) -> None:
         pass
 
-    async def fetch(self, count: int, wait_s: float) -> list[Message]:
+    async def fetch(self, count: int, wait_s: float) -> list[AcquiredRecord]:
         found, self.waiting = self.waiting[:count], self.waiting[count:]
         self.locked |= {each.record.offset for each in found}
         self.locked_max = max(self.locked_max, len(self.locked))
         return found
 
-    async def acknowledge(self, each: Message, kind: int) -> None:
+    async def acknowledge(self, each: AcquiredRecord, kind: int) -> None:
         if kind == RENEW:
             self.renewed.set()
             return
@@ -109,19 +109,19 @@ class FakeMember:
 def test_a_worker_locks_only_what_it_works_on(monkeypatch) -> None:
     monkeypatch.setattr("cli.commands.queue.worker.RENEWALS", 1000)
 
-    def run(each: Message) -> int:
+    def run(each: AcquiredRecord) -> int:
         return ACCEPT if member.renewed.wait(PATIENCE_S) else RELEASE
 
     member: Any = FakeMember(6)
     with ThreadPoolExecutor(2) as pool:
-        worker = Worker(member, run, pool, 2)
+        worker = QueueWorker(member, run, pool, 2)
         worker.work(lambda: len(member.acknowledged) < 6)
     assert member.locked_max == 2
     assert worker.finished == {ACCEPT: 6}
 
 
 def test_an_isolated_message_runs_alone() -> None:
-    def run(each: Message) -> int:
+    def run(each: AcquiredRecord) -> int:
         if each.is_isolated:
             assert not Event().wait(0.05) and member.locked == {2}
         return ACCEPT
@@ -129,14 +129,14 @@ def test_an_isolated_message_runs_alone() -> None:
     member: Any = FakeMember(6)
     member.waiting[2] = member.waiting[2]._replace(is_isolated=True)
     with ThreadPoolExecutor(2) as pool:
-        Worker(member, run, pool, 2).work(lambda: len(member.acknowledged) < 6)
+        QueueWorker(member, run, pool, 2).work(lambda: len(member.acknowledged) < 6)
     assert sorted(member.acknowledged) == list(range(6)) and member.unused
 
 
 def failing_once(error: CannotStart):
     errors = [error]
 
-    def run(each: Message) -> int:
+    def run(each: AcquiredRecord) -> int:
         if each.record.offset == 1 and errors:
             raise errors.pop()
         return ACCEPT
@@ -147,7 +147,7 @@ def failing_once(error: CannotStart):
 def test_a_message_whose_command_cannot_start_is_given_back() -> None:
     member: Any = FakeMember(5)
     with ThreadPoolExecutor(1) as pool, pytest.raises(CannotStart, match="gone"):
-        Worker(member, failing_once(CannotStart("gone")), pool, 1).work(lambda: True)
+        QueueWorker(member, failing_once(CannotStart("gone")), pool, 1).work(lambda: True)
     assert (member.acknowledged, member.unused, member.locked) == ([0], [1], set())
 
 
@@ -157,7 +157,7 @@ def test_a_worker_outlasts_a_shortage(short_of, monkeypatch) -> None:
         monkeypatch.setattr(Thread, "start", original)
         raise RuntimeError("can't start new thread")
 
-    def run(each: Message) -> int:
+    def run(each: AcquiredRecord) -> int:
         kind = failing(each) if short_of == "processes" else ACCEPT
         ran.append(each.record.offset)
         return kind
@@ -168,7 +168,7 @@ def test_a_worker_outlasts_a_shortage(short_of, monkeypatch) -> None:
         monkeypatch.setattr(Thread, "start", start)
     member: Any = FakeMember(3)
     with ThreadPoolExecutor(1) as pool:
-        Worker(member, run, pool, 1).work(lambda: len(member.acknowledged) < 3)
+        QueueWorker(member, run, pool, 1).work(lambda: len(member.acknowledged) < 3)
     assert ran == member.acknowledged == [0, 1, 2]
     assert len(member.unused) == 1
 

@@ -13,7 +13,7 @@ import pytest
 from cli.exits import ExitCode
 from cli.offline.recovery import GroupSelection
 from metadata.quorum.groups import STORE_GROUP
-from partitions.recover import Copy
+from partitions.recover import LocalReplica
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import LOCK_NAME, DirectoryLock, read_properties
 from raftlog.types import METADATA_GROUP, NO_HARD_STATE, ZERO_POSITION, Configuration
@@ -246,7 +246,7 @@ def test_a_write_ahead_log_that_cannot_be_trusted_is_not_built_on(
 
 @pytest.mark.parametrize("damage", ["", "segment 1 is damaged"])
 def test_a_store_that_is_lost_does_not_keep_the_metadata_from_being_recovered(damage: str) -> None:
-    metadata = Copy(
+    metadata = LocalReplica(
         *(METADATA_GROUP, None, -1, NO_HARD_STATE, ZERO_POSITION, ZERO_POSITION),
         *(Configuration(()), ""),
     )

@@ -12,7 +12,7 @@ from cli.dev import plan as plans
 from cli.dev.directories import prepare
 from cli.exits import ExitCode
 from metadata.cluster.records import ScramCredentialSet
-from metadata.cluster.scram_credentials import NOBODY, Mechanism, credential, salted
+from metadata.cluster.scram_credentials import NOBODY, ScramMechanism, credential, salted
 from metadata.quorum.first_users import read_first_users
 from raftlog.disk.fs import OsFileSystem
 from raftlog.disk.properties import FILE_NAME, mark_directory, read_properties
@@ -198,8 +198,8 @@ def test_the_first_users_of_a_new_cluster(quorate: Runner, tmp_path: Path) -> No
     assert [record.user for record in records] == [NOBODY[0], "admin", "a,b"]
     made = records[2].credential
     assert made is not None
-    salted_password = salted(Mechanism.SCRAM_SHA_512, "x,y", made.salt, 8192)
-    assert made == credential(Mechanism.SCRAM_SHA_512, salted_password, made.salt, 8192)
+    salted_password = salted(ScramMechanism.SCRAM_SHA_512, "x,y", made.salt, 8192)
+    assert made == credential(ScramMechanism.SCRAM_SHA_512, salted_password, made.salt, 8192)
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ import pytest
 
 from cli.commands.queue.commands import CommandRunner
 from cli.commands.queue.locks import MessageLocks
-from cli.commands.queue.worker import Worker
+from cli.commands.queue.worker import QueueWorker
 from cli.supervision.user_command import UserCommand
 from metadata import blocking
 from partitions.client import ClientError
@@ -108,7 +108,7 @@ def test_a_worker_ends_the_command_of_a_lost_message(broker, capsys):
     queue, locks, ended = Member(1), MessageLocks(), Event()
     queue.waiting[0] = queue.waiting[0]._replace(session=SimpleNamespace(lock_s=2, is_closed=False))
     with ThreadPoolExecutor(1) as pool:
-        worker = Worker(queue, run, pool, 1, locks)
+        worker = QueueWorker(queue, run, pool, 1, locks)
         worker.work(lambda: bool(queue.waiting))
     assert worker.finished == {RELEASE: 1}
     assert "so its command was ended" in capsys.readouterr().err

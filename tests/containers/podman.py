@@ -20,7 +20,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from jepsen.links import namespaces
-from jepsen.systems.kafka_jars import CACHE, Missing
+from jepsen.systems.kafka_jars import CACHE, MissingTool
 from tests.containers.engine import CHECKOUT, PACKAGING
 
 HOME = CACHE / "quorate" / "podman"
@@ -56,13 +56,13 @@ runroot = "{runtime}/storage"
 
 
 def require() -> None:
-    """Raises Missing."""
+    """Raises MissingTool."""
     if absent := [name for name in PROGRAMS if shutil.which(name) is None]:
-        raise Missing(f"there is no {absent[0]} (Debian: {PACKAGES})")
+        raise MissingTool(f"there is no {absent[0]} (Debian: {PACKAGES})")
     if os.geteuid() != 0:
-        raise Missing("podman is run as root")
+        raise MissingTool("podman is run as root")
     if reason := namespaces.missing():
-        raise Missing(reason)
+        raise MissingTool(reason)
 
 
 class Podman:

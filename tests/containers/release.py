@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.containers.engine import PACKAGING, PATIENCE_S, Spec
 from tests.interop import conda, kubernetes
 from tests.live.waiting import wait_for
@@ -28,7 +28,7 @@ def control_plane(directory: Path) -> Iterator[kubernetes.ApiServer]:
         manager = conda.program("kubernetes-server", "kube-controller-manager")
         conda.program("kubernetes-helm", "helm")
         conda.program("etcd")
-    except Missing as missing:
+    except MissingTool as missing:
         pytest.skip(str(missing))
     with kubernetes.etcd(directory) as url, kubernetes.api_server(directory, [url]) as server:
         command = [manager, f"--kubeconfig={server.kubeconfig}", "--secure-port=0"]

@@ -10,7 +10,7 @@ import subprocess
 import pytest
 import trustme
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.containers.engine import PACKAGING, Spec, instruction, open_engine, wait_until_healthy
 from tests.interop import conda
 
@@ -23,7 +23,7 @@ WORDS = "one\ntwo\n"
 def services(file):
     try:
         compose = conda.program("docker-compose")
-    except Missing as missing:
+    except MissingTool as missing:
         pytest.skip(str(missing))
     command = [compose, "-f", PACKAGING / "compose" / file, "config", "--format", "json"]
     text = subprocess.check_output(command, env={**os.environ, "QUORATE_PEER_SECRET": "word"})

@@ -7,18 +7,18 @@ import json
 import pytest
 
 from cli.container import decisions, volume
-from cli.container.decisions import Refusal, Seat, Wait
+from cli.container.decisions import Seat, StartLater, StartRefusal
 from cli.container.settings import INTERNAL_FACTORS, read_container
-from cli.container.waiting import Waiting
+from cli.container.waiting import WaitingContainer
 from cli.main import main
 from metadata.settings import load_settings
 from metadata.settings.authentication import plain_passwords
-from partitions.ops.membership import Membership, of_broker
+from partitions.ops.membership import BrokerMembership, of_broker
 from partitions.tools.errors import Failed
 from raftlog.errors import Misconfigured
 
-WAITING = [Membership(node, f"{node:032x}") for node in (1, 2, 3)]
-WIPED = Membership(1, "f" * 32)
+WAITING = [BrokerMembership(node, f"{node:032x}") for node in (1, 2, 3)]
+WIPED = BrokerMembership(1, "f" * 32)
 
 
 def seats(*responses):
@@ -40,11 +40,11 @@ def test_all_voters_found_the_same_cluster():
 
 def test_bootstrapping_needs_every_voter_and_no_trace_of_a_cluster():
     survivor = of_broker(BOOTSTRAPPED, None)
-    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:2], None), [], ""), Wait)
-    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:2], survivor), [], ""), Refusal)
-    assert isinstance(decisions.bootstrap(1, seats(*WAITING), [survivor], ""), Refusal)
-    assert isinstance(decisions.bootstrap(4, seats(*WAITING), [], ""), Refusal)
-    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:1] * 3), [], ""), Refusal)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:2], None), [], ""), StartLater)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:2], survivor), [], ""), StartRefusal)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING), [survivor], ""), StartRefusal)
+    assert isinstance(decisions.bootstrap(4, seats(*WAITING), [], ""), StartRefusal)
+    assert isinstance(decisions.bootstrap(1, seats(*WAITING[:1] * 3), [], ""), StartRefusal)
 
 
 def test_an_empty_volume_joins_only_a_cluster_with_a_controller():
@@ -54,7 +54,7 @@ def test_an_empty_volume_joins_only_a_cluster_with_a_controller():
     joined = decisions.join(WIPED, [of_broker(recovered, 3)], "")
     assert (joined.cluster_id, joined.recovery) == (BOOTSTRAPPED.cluster_id, recovered.recovery)
     assert joined.replica not in joined.founders
-    assert isinstance(decisions.join(WIPED, [of_broker(BOOTSTRAPPED, 3)], "another"), Wait)
+    assert isinstance(decisions.join(WIPED, [of_broker(BOOTSTRAPPED, 3)], "another"), StartLater)
 
 
 def test_without_variables_it_is_one_broker_for_this_machine():
@@ -150,7 +150,7 @@ def test_a_variable_that_cannot_be_honoured_stops_the_start(variable, text):
 def test_several_voters_do_not_bootstrap_themselves():
     variables = {"QUORATE_CONTROLLER_QUORUM_VOTERS": "1@a:1,2@b:1", "QUORATE_PEER_SECRET": "word"}
     with pytest.raises(Failed, match="single broker"):
-        Waiting(read_container(None, variables | {"QUORATE_FOUND_IF_EMPTY": "true"}))
+        WaitingContainer(read_container(None, variables | {"QUORATE_FOUND_IF_EMPTY": "true"}))
 
 
 def test_a_volume_with_other_data_is_not_empty(tmp_path):

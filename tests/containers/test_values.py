@@ -11,7 +11,7 @@ import pytest
 
 from cli.container.settings import INTERNAL_FACTORS
 from cli.monitoring.alerts import as_yaml, rule_file
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.containers.engine import PACKAGING, PATIENCE_S
 from tests.containers.release import CHART
 from tests.interop import conda
@@ -25,7 +25,7 @@ def template(values="", *flags, image=None):
     """The installation of the manual, with these values; the objects, or else the error."""
     try:
         helm = conda.program("kubernetes-helm", "helm")
-    except Missing as missing:
+    except MissingTool as missing:
         pytest.skip(str(missing))
     documented = re.search(r"helm install quorate \S+ (.*)", PAGE.read_text())[1].split()
     done = subprocess.run(

@@ -11,10 +11,10 @@ from unittest.mock import Mock, patch
 from metadata.etcd.gateway.connection import GatewayConnection
 from metadata.etcd.grpc.connection import GrpcConnection
 from metadata.host.etcd import api_of
-from metadata.host.peers import Peers
+from metadata.host.peers import StorePeers
 from metadata.store.auth import changes, passwords
 from metadata.store.auth.changes import AddToken, ChangeAuth
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.metrics import collector
 from metadata.store.operations import Delete, Grant, Put
 from metadata.store.state.feature_levels import LEVEL_MAX
@@ -72,15 +72,15 @@ def running(options: int, nodes: int = 1) -> Iterator[VirtualStore]:
         assert again.machine.keys.revision >= member.machine.keys.revision
 
 
-def _hosted(store: VirtualStore) -> Member:
+def _hosted(store: VirtualStore) -> StoreMember:
     """The first member, with what its host does for the list of members. Nothing is dialled."""
     member, disk = store.members[1], store.service.nodes[1].disk
     host = Mock(me=member.me, properties=Mock(voters=()))
-    member.membership.on_present = Peers(disk, host, "member:1").changed
+    member.membership.on_present = StorePeers(disk, host, "member:1").changed
     return member
 
 
-def _check_state(member: Member) -> None:
+def _check_state(member: StoreMember) -> None:
     assert all(is_address(each.address) for each in member.membership.listed)
     assert collector.page(member, "fuzz")
     saved = b"".join(member.machine.snapshot())

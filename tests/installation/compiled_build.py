@@ -69,7 +69,7 @@ reactor.run_until(100)
 """
 BOUNDARY = """
 from partitions.api.framework.context import RequestContext, guarded
-from partitions.replicas.watchers import Watchers
+from partitions.replicas.watchers import ReplicaWatchers
 from partitions.security import ANONYMOUS
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
@@ -81,7 +81,7 @@ boundary, replica = cluster.brokers[1].broker.engine.boundary, cluster.replicas(
 context = RequestContext(
     ANONYMOUS, "", "", None, 0, 0, 0, 0, 0, lambda key, error: print(boundary.is_fatal(error))
 )
-group, watchers = replica.group_handle, Watchers()
+group, watchers = replica.group_handle, ReplicaWatchers()
 group.when_heard(lambda: 1 / 0)
 watchers.add(lambda: 1 / 0)
 for call in (

@@ -19,8 +19,8 @@ from unittest.mock import patch
 
 from bench import kafka as apache
 from jepsen.systems import kafka_jars as jars
-from jepsen.systems.brokers import Brokers
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.brokers import BrokerSystem
+from jepsen.systems.kafka import KafkaSystem
 from jepsen.systems.quorate import Quorate
 from metadata.settings.loading import environment_name
 from tests.interop import (
@@ -63,7 +63,7 @@ def is_installed(what: str, install: Callable[[], None]) -> bool:
     """Install it, or say why it is not run."""
     try:
         install()
-    except jars.Missing as missing:
+    except jars.MissingTool as missing:
         print(f"not run: {what}: {missing}")
         return False
     return True
@@ -182,7 +182,7 @@ def call_and_test(only: str, java: bool, go: bool) -> Iterator[tuple[str, list[R
 
 
 def run_programs(
-    programs: Sequence[type[Program]], systems: Sequence[type[Brokers]]
+    programs: Sequence[type[Program]], systems: Sequence[type[BrokerSystem]]
 ) -> Iterator[tuple[str, list[Result]]]:
     """Each program, and what became of it on new clusters of each system."""
     for program in programs:
@@ -223,7 +223,7 @@ def compare(given: argparse.Namespace, schemas: list[registry.Row]) -> int:
     installs = [row for row in installation.ROWS if given.only in row]
     installs = installs if installs and is_installed("install", installation.install) else []
     versions = installed_pythons(given.only)
-    systems = (Quorate, Kafka) if java and not given.only else (Quorate,)
+    systems = (Quorate, KafkaSystem) if java and not given.only else (Quorate,)
     stores = etcd_servers.SYSTEMS[: 1 if given.only else None]
     rows = chain(
         table(systems, call_and_test(given.only, java, go)),

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from cli.main import main
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 from tests.interop import console, groups
 from tests.interop.results import FAILED, PASSED, Result
 
@@ -104,7 +104,7 @@ READING = {"list", "describe", "get", "stats", "status", "health"}
 def run(settings: Mapping[str, str]) -> Iterator[tuple[str, list[Result]]]:
     """One row, which has what the failed steps have printed. `settings` turn ACLs on."""
     with tempfile.TemporaryDirectory(prefix="quorate-interop-") as name:
-        kafka = Kafka(Path(name), nodes=(1,), settings=settings)
+        kafka = KafkaSystem(Path(name), nodes=(1,), settings=settings)
         try:
             kafka.start()
             failures = "".join(failure(step, kafka.bootstrap(), name) for step in STEPS)

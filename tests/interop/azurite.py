@@ -13,7 +13,7 @@ from email.utils import formatdate
 from http.client import HTTPConnection
 from pathlib import Path
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from raftlog import free_ports
 from tests.live.waiting import wait_for
 
@@ -28,12 +28,12 @@ def install() -> None:
     if PROGRAM.exists():
         return
     if shutil.which("npm") is None:
-        raise Missing("there is no npm on this machine")
+        raise MissingTool("there is no npm on this machine")
     command = ["npm", "install", "--ignore-scripts", "--no-audit", "--no-fund"]
     command += ["--prefix", str(BUILD), PACKAGE]
     done = subprocess.run(command, capture_output=True, text=True, timeout=LIMIT_S, check=False)
     if done.returncode:
-        raise Missing(f"npm has failed: {done.stderr.strip()[-500:]}")
+        raise MissingTool(f"npm has failed: {done.stderr.strip()[-500:]}")
 
 
 @contextmanager

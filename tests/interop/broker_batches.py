@@ -130,7 +130,7 @@ def imported(cluster: Cluster, topic: str, codec: str) -> list[Message]:
         )
         for group in written
     )
-    pieces = {TopicPartition(topic, 0): imports.Piece(0, data, start + 2**32 + 1000, start)}
+    pieces = {TopicPartition(topic, 0): imports.ImportPiece(0, data, start + 2**32 + 1000, start)}
     addresses = parse_addresses(cluster.access.brokers, 9092)
     with closing(OwnClient(sockets.Sockets("interop"), addresses)) as client:
         (filled,) = sockets.run(imports.append(client, pieces)).values()

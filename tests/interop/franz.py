@@ -72,13 +72,13 @@ fails if `__consumer_offsets`, which it also subscribes to, was one of them."""
 
 
 def install() -> None:
-    """Fetch the module and build the program of its tests. Raises `jars.Missing`."""
+    """Fetch the module and build the program of its tests. Raises `jars.MissingTool`."""
     if shutil.which("go") is None:
-        raise jars.Missing("there is no go on this machine")
+        raise jars.MissingTool("there is no go on this machine")
     command = ["go", "test", "-c", "-o", str(PROGRAM), PACKAGE]
     done = subprocess.run(command, cwd=MODULE, capture_output=True, text=True, check=False)
     if done.returncode:
-        raise jars.Missing(f"go could not build it: {done.stderr.strip()[:500]}")
+        raise jars.MissingTool(f"go could not build it: {done.stderr.strip()[:500]}")
 
 
 def run(tests: str, bootstrap: str) -> dict[str, Result]:

@@ -7,7 +7,7 @@ from contextlib import closing
 from confluent_kafka import Consumer, Producer
 
 from partitions import wire
-from partitions.client import Address, Client, Coordinator, sockets, topics
+from partitions.client import Address, Client, CoordinatorDestination, sockets, topics
 from partitions.client.groups.share_consumer import JOINS, heartbeat
 from tests.partitions.api.streams_groups.kit import heartbeat_request
 
@@ -45,8 +45,8 @@ async def _join(client: Client) -> None:
         subscribed_topic_names=["t"],
         topic_partitions=[],
     )
-    await client.request(Coordinator("consumer"), request, idempotent=True)
+    await client.request(CoordinatorDestination("consumer"), request, idempotent=True)
     await client.request(
-        Coordinator("streams"), heartbeat_request("streams", "one", 0), idempotent=True
+        CoordinatorDestination("streams"), heartbeat_request("streams", "one", 0), idempotent=True
     )
     await heartbeat(client, "share", "one", JOINS, ["t"])

@@ -48,7 +48,7 @@ _TEST = re.compile(r'^run_test (\d) "--model (\S+) .*?(histories/[^\s"]+)(.*)"',
 def _judged(folder: Path, name: str, expected: bool, *options: Any) -> Iterator[Compared]:
     if (folder / name).exists():
         found = completed(files.read(folder / name))
-        yield name, expected, analysis.judge(found, analysis.Options(*options))
+        yield name, expected, analysis.judge(found, analysis.AnalysisOptions(*options))
     else:
         print(f"not run: {folder / name} is missing")
 

@@ -21,7 +21,7 @@ from pathlib import Path
 from hatchling.builders.sdist import SdistBuilder
 from hatchling.builders.wheel import WheelBuilder
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.archives import extract
 from tests.installation import project
 from tests.interop.results import FAILED, PASSED, Result
@@ -56,20 +56,20 @@ def identity() -> dict:
 
 
 def python() -> str:
-    """One that the user may run. Raises Missing."""
+    """One that the user may run. Raises MissingTool."""
     suitable = "import ensurepip, sys; assert sys.version_info >= (3, 11)"
     for each in (os.path.realpath(sys.executable), "/usr/bin/python3"):
         command = ["env", each, "-c", suitable]
         if not subprocess.run(command, capture_output=True, check=False, **identity()).returncode:
             return each
-    raise Missing("a user who is not root has no Python 3.11 with venv (Debian: python3-venv)")
+    raise MissingTool("a user who is not root has no Python 3.11 with venv (Debian: python3-venv)")
 
 
 def install() -> None:
-    """Raises Missing."""
+    """Raises MissingTool."""
     python()
     if shutil.which("git") is None:
-        raise Missing("git is not installed")
+        raise MissingTool("git is not installed")
 
 
 class User:

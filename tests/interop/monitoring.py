@@ -18,7 +18,7 @@ from typing import Any
 
 from cli.monitoring.alerts import rule_file
 from cli.monitoring.dashboards import DASHBOARDS, for_grafana
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from jepsen.systems.store import StoreAsEtcd
 from raftlog import free_ports
 from tests.interop.etcd import servers
@@ -37,7 +37,7 @@ _OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 def install() -> None:
     if shutil.which("prometheus") is None:
-        raise Missing("install Debian's prometheus")
+        raise MissingTool("install Debian's prometheus")
 
 
 class Members(servers.Quorate):

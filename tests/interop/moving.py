@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 
 from jepsen.links import namespaces
 from jepsen.systems import kafka_jars
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 from tests.interop.results import FAILED, PASSED, Result
 from tests.live.waiting import wait_for
 from tests.pages.cluster import checkout, deploy
@@ -66,7 +66,7 @@ FIRST = "first order on quorate"
 
 def install() -> None:
     if reason := namespaces.missing():
-        raise kafka_jars.Missing(reason)
+        raise kafka_jars.MissingTool(reason)
     kafka_jars.install()
 
 
@@ -79,7 +79,9 @@ def attempt() -> Result:
     with TemporaryDirectory(prefix="quorate-interop-") as name, open_site(Path(name)) as site:
         site.machine(KAFKA)
         (site.directory / "kafka").mkdir()
-        kafka = Kafka(site.directory / "kafka", site.switch, nodes=(KAFKA,), settings=LISTENERS)
+        kafka = KafkaSystem(
+            site.directory / "kafka", site.switch, nodes=(KAFKA,), settings=LISTENERS
+        )
         try:
             kafka.begin()
             move(site)

@@ -17,7 +17,7 @@ from confluent_kafka import Consumer, KafkaException, TopicPartition
 
 from jepsen.clients.kafka import silent
 from jepsen.systems import kafka_jars
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 from jepsen.systems.quorate import Quorate
 from tests.interop.programs.outputs import Topic
 from tests.interop.programs.program import DONE_S, PARTITIONS
@@ -67,7 +67,7 @@ def run() -> Iterator[tuple[str, list[Result]]]:
 
 def move(directory: Path, stack: ExitStack) -> None:
     clusters = []
-    for system in (Kafka, EmptyBroker):
+    for system in (KafkaSystem, EmptyBroker):
         (directory / system.__name__).mkdir()
         clusters.append(system(directory / system.__name__, nodes=(1,)))
         stack.callback(clusters[-1].stop)

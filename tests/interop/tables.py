@@ -9,7 +9,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 from tests.interop.results import FAILED, PASSED, Result
 from tests.partitions.tools.tables.reading import CHECKS, Topic
 
@@ -19,7 +19,7 @@ NAME = "tables: read_table reads Apache Kafka"
 def run() -> Iterator[tuple[str, list[Result]]]:
     """The row, and its result."""
     with TemporaryDirectory(prefix="quorate-interop-") as directory:
-        kafka, result = Kafka(Path(directory), nodes=(1,)), Result(PASSED, "")
+        kafka, result = KafkaSystem(Path(directory), nodes=(1,)), Result(PASSED, "")
         try:
             kafka.start()
             for check in CHECKS:

@@ -20,7 +20,7 @@ from unittest.mock import patch
 from confluent_kafka import Producer
 
 from jepsen.systems import kafka_jars as jars
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 from metadata.settings.loading import environment_name
 from raftlog import free_ports, launcher
 from tests.interop import azurite, conda
@@ -207,7 +207,7 @@ def _steps_of_a_backup(directory: Path, endpoint: str) -> Iterator[tuple[str, st
         return sorted(_quorate(at, "consume old --until-end -o json").splitlines())
 
     (directory / "kafka").mkdir()
-    kafka = Kafka(directory / "kafka", nodes=(1,))
+    kafka = KafkaSystem(directory / "kafka", nodes=(1,))
     try:
         kafka.start()
         at = kafka.bootstrap()

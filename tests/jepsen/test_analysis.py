@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen.analysis import Options, check_model, judge
+from jepsen.analysis import AnalysisOptions, check_model, judge
 from jepsen.histories.foreign import completed
 from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, RUN, Op
 from jepsen.reports.fault_windows import windows
@@ -31,7 +31,9 @@ WRITES = '0 ok txn [["write", "x", 1], ["write", "y", 1]]; 1 ok txn [["read", "y
     ],
 )
 def test_each_checker_tells_right_from_wrong(workload, text, good, bad):
-    verdicts = [judge(completed(history(text % each)), Options(workload)) for each in (good, bad)]
+    verdicts = [
+        judge(completed(history(text % each)), AnalysisOptions(workload)) for each in (good, bad)
+    ]
     assert [verdict.valid for verdict in verdicts] == [True, False]
 
 
@@ -45,26 +47,30 @@ def test_each_checker_tells_right_from_wrong(workload, text, good, bad):
     ],
 )
 def test_a_history_that_tests_nothing_is_unknown(workload, text):
-    assert judge(completed(history(text)), Options(workload)).valid is None
+    assert judge(completed(history(text)), AnalysisOptions(workload)).valid is None
 
 
 def test_a_register_may_have_an_initial_value():
     found = completed(history("0 ok read 0; 0 ok write 1"))
-    assert [judge(found, Options("register", initial=x)).valid for x in (None, 0)] == [False, True]
+    assert [judge(found, AnalysisOptions("register", initial=x)).valid for x in (None, 0)] == [
+        False,
+        True,
+    ]
 
 
 def test_completions_alone_have_only_the_order_of_each_process():
     ops = [Op(OK, 0, "write", 1), Op(OK, 0, "write", 2), Op(OK, 1, "read", 1)]
-    assert judge(completed(ops), Options("register")).valid
+    assert judge(completed(ops), AnalysisOptions("register")).valid
     assert (
-        judge(completed([op._replace(process=0) for op in ops]), Options("register")).valid is False
+        judge(completed([op._replace(process=0) for op in ops]), AnalysisOptions("register")).valid
+        is False
     )
 
 
 def test_the_faults_of_jepsen_are_drawn_but_not_judged():
     faults = [Op(INFO, NEMESIS, f, "all", error="odd") for f in ("kill", "start") for _ in range(2)]
     found = completed([*faults, *history("0 ok write [1, 1]; 0 ok read [1, 1]")])
-    assert judge(found, Options("register")).valid
+    assert judge(found, AnalysisOptions("register")).valid
     assert [tuple(window) for window in windows(found.history)] == [("kill", "all", 0, 3000)]
     assert next(iter(found.judged())).type == INVOKE
 
@@ -82,6 +88,6 @@ def test_only_our_runs_must_end_with_writes_that_succeed():
     failures = "; ".join(["0 fail write [1, 2]"] * 40)
     ops = history(f"0 ok write [1, 1]; 0 ok read [1, 1]; {failures}")
     ops = [op._replace(time=place * 10**9) for place, op in enumerate(ops)]
-    assert judge(completed(ops), Options("register")).valid
+    assert judge(completed(ops), AnalysisOptions("register")).valid
     ours = [Op(INFO, NEMESIS, RUN), *ops, Op(INFO, NEMESIS, RUN, "done", ops[-1].time)]
-    assert set(judge(completed(ours), Options("register")).anomalies) == {"stuck"}
+    assert set(judge(completed(ours), AnalysisOptions("register")).anomalies) == {"stuck"}

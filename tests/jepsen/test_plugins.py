@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from jepsen.clients.client import Unsuitable
-from jepsen.plugins import Registry
+from jepsen.plugins import PluginTable
 
 
 def test_everybody_has_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (tmp_path / "shop_of_a_test.py").write_text("class Service: kinds = 'theirs'")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.path", ["/"])
-    names: Registry[object] = Registry(ours=1)
+    names: PluginTable[object] = PluginTable(ours=1)
     assert "ours" in names
     assert "others" not in names
     assert "shop_of_a_test:Service" in names
@@ -24,7 +24,7 @@ def test_everybody_has_names(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 @pytest.mark.parametrize("name", ["nowhere:Service", "json:Service"])
 def test_what_is_wrong_with_a_name(name: str) -> None:
     with pytest.raises(Unsuitable, match=rf"{name}: .*(nowhere|Service)"):
-        Registry[object]()[name]
+        PluginTable[object]()[name]
 
 
 @pytest.mark.parametrize("name", ["jepsen", "metadata", "click", "queue"])
@@ -32,7 +32,7 @@ def test_the_users_module_may_have_a_name_that_is_taken(name, tmp_path, monkeypa
     (tmp_path / f"{name}.py").write_text("from jepsen import plugins\nclass Service: pass")
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.path", list(sys.path))
-    assert Registry()[f"{name}:Service"].__name__ == "Service"
+    assert PluginTable()[f"{name}:Service"].__name__ == "Service"
 
 
 @pytest.mark.parametrize(
@@ -49,4 +49,4 @@ def test_a_broken_file_is_a_sentence(text, said, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("sys.path", list(sys.path))
     with pytest.raises(Unsuitable, match=said):
-        Registry()["broken:Service"]
+        PluginTable()["broken:Service"]

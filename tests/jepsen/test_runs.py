@@ -14,12 +14,12 @@ from jepsen.histories.operation import INVOKE, OK, Op
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import Links
 from jepsen.live import runner
-from jepsen.live.runner import Plan, Progress
+from jepsen.live.runner import LivePlan, RunProgress
 from jepsen.systems import SYSTEMS
-from jepsen.workloads.register import Register
+from jepsen.workloads.register import RegisterWorkload
 from tests.jepsen.memory import MemorySystem, RefusingClient
 
-OPTIONS = runs.RunOptions("memory", "register", Plan(["kill"], 0.2, seed=1, are_named=False))
+OPTIONS = runs.RunOptions("memory", "register", LivePlan(["kill"], 0.2, seed=1, are_named=False))
 
 
 @pytest.fixture(autouse=True)
@@ -29,7 +29,7 @@ def memory(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "WATCH_S", 0.05)
-    shown: list[Progress] = []
+    shown: list[RunProgress] = []
     directory = runs.new_directory(tmp_path, OPTIONS)
     verdict = runs.make(OPTIONS, directory, shown.append)
     assert (verdict.valid, verdict.doubts()) == (None, [doubts.NONE_INJECTED])
@@ -45,10 +45,10 @@ def test_a_run_leaves_its_results(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
 
 
 def test_what_cannot_be_done_to_links_is_left_out_and_named() -> None:
-    plan = Plan(["kill", "partition:ring", "loss"], 1, seed=1)
+    plan = LivePlan(["kill", "partition:ring", "loss"], 1, seed=1)
     system = MemorySystem()
     system.links = Links("nobody is root")
-    left, why = runs.injectable(plan, system, Register())
+    left, why = runs.injectable(plan, system, RegisterWorkload())
     assert (left.faults, why) == (
         ["kill"],
         {"partition:ring": "nobody is root", "loss": "nobody is root"},
@@ -58,7 +58,9 @@ def test_what_cannot_be_done_to_links_is_left_out_and_named() -> None:
 def test_a_single_node_can_be_cut_off_from_its_clients() -> None:
     system = MemorySystem()
     system.nodes, system.links = [1], Links()
-    left, why = runs.injectable(Plan(["slow", "slow:clients"], 1, seed=1), system, Register())
+    left, why = runs.injectable(
+        LivePlan(["slow", "slow:clients"], 1, seed=1), system, RegisterWorkload()
+    )
     assert (left.faults, list(why)) == (["slow:clients"], ["slow"])
 
 

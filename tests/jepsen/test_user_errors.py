@@ -10,7 +10,7 @@ import pytest
 from jepsen import runs
 from jepsen.adapter import Expects
 from jepsen.clients.client import Unknown, Unsuitable
-from jepsen.live.runner import Plan
+from jepsen.live.runner import LivePlan
 from jepsen.systems import SYSTEMS
 from jepsen.systems.processes import Processes
 from jepsen.user_errors import TRACEBACK, check_result, check_system, new_workload
@@ -51,7 +51,7 @@ def failure(invoke, tmp_path, monkeypatch, workload="queue") -> str:
             return Client()
 
     monkeypatch.setitem(SYSTEMS, "mine", System)
-    options = runs.RunOptions("mine", workload, Plan([], 600, seed=1))
+    options = runs.RunOptions("mine", workload, LivePlan([], 600, seed=1))
     with pytest.raises(Unsuitable) as raised:
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
     return str(raised.value)
@@ -77,7 +77,7 @@ def test_an_exception_is_told_with_its_place(tmp_path, monkeypatch) -> None:
 def test_a_client_needs_its_methods(client, said, tmp_path, monkeypatch) -> None:
     monkeypatch.setattr(MemorySystem, "client", lambda *_: client)
     monkeypatch.setitem(SYSTEMS, "mine", MemorySystem)
-    options = runs.RunOptions("mine", "register", Plan([], 600, seed=1))
+    options = runs.RunOptions("mine", "register", LivePlan([], 600, seed=1))
     with pytest.raises(Unsuitable, match=said):
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
 
@@ -108,7 +108,7 @@ def test_the_time_for_a_start_is_an_option(tmp_path, monkeypatch) -> None:
             raise AssertionError("no node serves")
 
     monkeypatch.setitem(SYSTEMS, "slow", Slow)
-    options = runs.RunOptions("slow", "register", Plan([], 1, 1, start_timeout_s=0.2), nodes=1)
+    options = runs.RunOptions("slow", "register", LivePlan([], 1, 1, start_timeout_s=0.2), nodes=1)
     with pytest.raises(Unsuitable, match=r"does not serve after 0.2 s \(--start-timeout"):
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
 
@@ -150,7 +150,7 @@ def test_a_file_is_not_taken_for_a_module(tmp_path, monkeypatch) -> None:
 def test_a_mistake_of_a_workload_is_a_sentence(methods, said, tmp_path, monkeypatch) -> None:
     monkeypatch.setitem(SYSTEMS, "memory", MemorySystem)
     monkeypatch.setitem(WORKLOADS, "mine", type("Mine", (WORKLOADS["register"],), methods))
-    options = runs.RunOptions("memory", "mine", Plan([], 0.01, seed=1))
+    options = runs.RunOptions("memory", "mine", LivePlan([], 0.01, seed=1))
     with pytest.raises(Unsuitable, match=said):
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
 
@@ -166,7 +166,7 @@ def test_needs_are_tests_by_their_texts(name, needs) -> None:
 def test_a_command_is_a_list_of_texts(command, tmp_path, monkeypatch) -> None:
     parts = {"kinds": "set", "command": lambda *_: command, "start": Processes.heal, "client": None}
     monkeypatch.setitem(SYSTEMS, "mine", type("Mine", (Processes,), parts))
-    options = runs.RunOptions("mine", "set", Plan([], 1, 1), nodes=1)
+    options = runs.RunOptions("mine", "set", LivePlan([], 1, 1), nodes=1)
     with pytest.raises(Unsuitable, match="not a list of strings"):
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
 

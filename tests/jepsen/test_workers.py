@@ -7,7 +7,7 @@ from typing import Any
 
 from jepsen.clients.client import AsyncClient, Failed
 from jepsen.histories.operation import Op
-from jepsen.workers import RETRY_S, RunContext, Worker
+from jepsen.workers import RETRY_S, ClientWorker, RunContext
 from jepsen.workloads.admin import Admin
 
 
@@ -37,6 +37,6 @@ class Context(RunContext):
 async def test_reads_that_fail_at_once_are_spread_over_time() -> None:
     history: list[Op] = []
     context = Context(Admin(), 10, history.append)
-    await Worker(context, 0, Random(1)).read_all()
+    await ClientWorker(context, 0, Random(1)).read_all()
     assert len(history) > 100
     assert context.slept_s >= RETRY_S * len(history) / 2 - RETRY_S

@@ -25,7 +25,7 @@ class Connection:
         self._socket = socket.create_connection(
             (address.host, address.port), PATIENCE_S, (source, 0) if source else None
         )
-        self._client = wire.Client("raw")
+        self._client = wire.WireClient("raw")
         host, port = self._socket.getsockname()
         self.own_address = f"{host}:{port}"
         """How the broker calls this client."""
@@ -84,7 +84,7 @@ class Connection:
 
 def request(api_key: ApiKey, version: int, body: Any) -> bytes:
     """A whole request frame with its size prefix."""
-    return wire.Client("raw").ask(api_key, version, body)
+    return wire.WireClient("raw").ask(api_key, version, body)
 
 
 @contextmanager

@@ -283,7 +283,7 @@ def test_authentication_over_tls(tmp_path: Path) -> None:
 def test_many_failed_authentications_leave_others_alone(broker: SaslBroker) -> None:
     async def fail(number: int) -> None:
         reader, writer = await asyncio.open_connection(*broker.closed.split(":"))
-        side = wire.Client(f"client-{number}")
+        side = wire.WireClient(f"client-{number}")
         chosen = wire.sasl_handshake.SaslHandshakeRequest(mechanism="PLAIN")
         guess = wire.sasl_authenticate.SaslAuthenticateRequest(auth_bytes=b"\0alice\0%d" % number)
         writer.write(side.ask(17, 1, chosen) + side.ask(36, 1, guess))

@@ -30,7 +30,14 @@ from partitions import wire
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Codec, build_batch, parse_header
 from partitions.records import Record as PlainRecord
-from partitions.tools.admin.configs import BROKER, TOPIC, Change, Owner, alter, describe
+from partitions.tools.admin.configs import (
+    BROKER,
+    TOPIC,
+    ConfigOwner,
+    SettingChange,
+    alter,
+    describe,
+)
 from partitions.tools.admin.connecting import run
 from partitions.tools.errors import Failed
 from partitions.wire import ApiKey
@@ -47,7 +54,7 @@ pytestmark = pytest.mark.live
 PATIENCE_S = 60.0
 KAFKA = Path(__file__).parents[1] / "metadata" / "settings" / "kafka_4_4.tsv"
 """Every setting of Apache Kafka with its default."""
-EVERYBODY = Owner(BROKER, "")
+EVERYBODY = ConfigOwner(BROKER, "")
 _numbers = count()
 
 
@@ -63,7 +70,7 @@ def at(cluster: Cluster, broker: int) -> Target:
     return Target((cluster.brokers[broker].kafka,), PATIENCE_S)
 
 
-def seen(cluster: Cluster, owner: Owner, name: str) -> dict[int, tuple[str | None, str]]:
+def seen(cluster: Cluster, owner: ConfigOwner, name: str) -> dict[int, tuple[str | None, str]]:
     """Value and source of a topic's setting, as every running broker says."""
     found = {}
     for broker in cluster.brokers.values():
@@ -73,7 +80,7 @@ def seen(cluster: Cluster, owner: Owner, name: str) -> dict[int, tuple[str | Non
     return found
 
 
-def wait_seen(cluster: Cluster, owner: Owner, name: str, value: str, source: str) -> None:
+def wait_seen(cluster: Cluster, owner: ConfigOwner, name: str, value: str, source: str) -> None:
     """As in Kafka, a change is acknowledged before all brokers know it."""
 
     def agree() -> bool:
@@ -127,7 +134,7 @@ def test_librdkafka_changes_a_topic(shared_cluster: Cluster) -> None:
         (op.DELETE, "segment.ms", None),
         (op.APPEND, "cleanup.policy", "delete"),
     )
-    wait_seen(shared_cluster, Owner(TOPIC, topic), "max.message.bytes", "1000", "topic")
+    wait_seen(shared_cluster, ConfigOwner(TOPIC, topic), "max.message.bytes", "1000", "topic")
     assert client.own() == {"max.message.bytes": "1000", "cleanup.policy": "delete"}
     entry = client.describe()["max.message.bytes"]
     assert not entry.is_read_only
@@ -143,7 +150,7 @@ def test_librdkafka_changes_a_topic(shared_cluster: Cluster) -> None:
             client.incremental(refused)
         assert caught.value.args[0].code() == ErrorCode.INVALID_CONFIG
     client.replace(retention_ms="5000000")
-    wait_seen(shared_cluster, Owner(TOPIC, topic), "retention.ms", "5000000", "topic")
+    wait_seen(shared_cluster, ConfigOwner(TOPIC, topic), "retention.ms", "5000000", "topic")
     assert client.own() == {"retention.ms": "5000000"}
 
 
@@ -221,15 +228,15 @@ def test_kafka_python_changes_a_topic_and_a_broker(shared_cluster: Cluster) -> N
             "segment.ms": "100000",
         }
         admin.alter_configs([PythonResource("TOPIC", topic, configs=changes)])
-        wait_seen(shared_cluster, Owner(TOPIC, topic), "segment.ms", "100000", "topic")
+        wait_seen(shared_cluster, ConfigOwner(TOPIC, topic), "segment.ms", "100000", "topic")
         assert _own(admin, topic) == {"retention.ms": "6000000", "segment.ms": "100000"}
         only = PythonResource("TOPIC", topic, configs={"segment.ms": "200000"})
         admin.alter_configs([only], incremental=False)
-        wait_seen(shared_cluster, Owner(TOPIC, topic), "segment.ms", "200000", "topic")
+        wait_seen(shared_cluster, ConfigOwner(TOPIC, topic), "segment.ms", "200000", "topic")
         assert _own(admin, topic)["segment.ms"] == "200000"
         broker = PythonResource("BROKER", "2", configs={"fetch.max.bytes": "50000000"})
         admin.alter_configs([broker])
-        wait_seen(shared_cluster, Owner(BROKER, "2"), "fetch.max.bytes", "50000000", "broker")
+        wait_seen(shared_cluster, ConfigOwner(BROKER, "2"), "fetch.max.bytes", "50000000", "broker")
     finally:
         admin.close()
 
@@ -242,21 +249,21 @@ def _own(admin: KafkaAdminClient, topic: str) -> dict[str, str]:
 
 
 def test_every_layer_counts_and_every_broker_says_the_same(shared_cluster: Cluster) -> None:
-    topic = Owner(TOPIC, new_topic(shared_cluster))
+    topic = ConfigOwner(TOPIC, new_topic(shared_cluster))
     name, target = "message.timestamp.after.max.ms", at(shared_cluster, 1)
     wait_seen(shared_cluster, topic, name, "3600000", "default")
-    run(target, alter, EVERYBODY, [Change("set", f"log.{name}", "1")])
+    run(target, alter, EVERYBODY, [SettingChange("set", f"log.{name}", "1")])
     wait_seen(shared_cluster, topic, name, "1", "cluster")
-    run(target, alter, Owner(BROKER, "2"), [Change("set", f"log.{name}", "2")])
+    run(target, alter, ConfigOwner(BROKER, "2"), [SettingChange("set", f"log.{name}", "2")])
     expected = {1: ("1", "cluster"), 2: ("2", "broker"), 3: ("1", "cluster")}
     wait_for(
         lambda: seen(shared_cluster, topic, name) == expected, PATIENCE_S, "broker 2 to differ"
     )
-    run(target, alter, topic, [Change("set", name, "3")])
+    run(target, alter, topic, [SettingChange("set", name, "3")])
     wait_seen(shared_cluster, topic, name, "3", "topic")
-    run(target, alter, topic, [Change("unset", name)])
-    run(target, alter, Owner(BROKER, "2"), [Change("unset", f"log.{name}")])
-    run(target, alter, EVERYBODY, [Change("unset", f"log.{name}")])
+    run(target, alter, topic, [SettingChange("unset", name)])
+    run(target, alter, ConfigOwner(BROKER, "2"), [SettingChange("unset", f"log.{name}")])
+    run(target, alter, EVERYBODY, [SettingChange("unset", f"log.{name}")])
     wait_seen(shared_cluster, topic, name, "3600000", "default")
 
 
@@ -268,10 +275,10 @@ def test_a_smaller_largest_message_is_enforced(shared_cluster: Cluster) -> None:
     run(
         at(shared_cluster, 2),
         alter,
-        Owner(TOPIC, topic),
-        [Change("set", "max.message.bytes", "2000")],
+        ConfigOwner(TOPIC, topic),
+        [SettingChange("set", "max.message.bytes", "2000")],
     )
-    wait_seen(shared_cluster, Owner(TOPIC, topic), "max.message.bytes", "2000", "topic")
+    wait_seen(shared_cluster, ConfigOwner(TOPIC, topic), "max.message.bytes", "2000", "topic")
     with pytest.raises(KafkaError) as caught:
         client.produce(topic, [large])
     assert caught.value.code is ErrorCode.MESSAGE_TOO_LARGE
@@ -286,21 +293,21 @@ def test_a_shorter_retention_trims(shared_cluster: Cluster) -> None:
     records = [Record(b"v" * 1000, None, (), old_ms) for _ in range(1000)]
     client.produce(topic, records)
     assert client.earliest(topic) == 0
-    run(target, alter, EVERYBODY, [Change("set", "log.retention.check.interval.ms", "100")])
-    run(target, alter, Owner(TOPIC, topic), [Change("set", "retention.ms", "3600000")])
+    run(target, alter, EVERYBODY, [SettingChange("set", "log.retention.check.interval.ms", "100")])
+    run(target, alter, ConfigOwner(TOPIC, topic), [SettingChange("set", "retention.ms", "3600000")])
     wait_for(lambda: client.earliest(topic) > 500, PATIENCE_S, "old segments to go")
-    run(target, alter, EVERYBODY, [Change("unset", "log.retention.check.interval.ms")])
+    run(target, alter, EVERYBODY, [SettingChange("unset", "log.retention.check.interval.ms")])
 
 
 def test_topics_no_longer_come_by_themselves(shared_cluster: Cluster) -> None:
     if shutil.which("kcat") is None:
         pytest.skip("kcat is not installed")
     target = at(shared_cluster, 1)
-    run(target, alter, EVERYBODY, [Change("set", "auto.create.topics.enable", "false")])
+    run(target, alter, EVERYBODY, [SettingChange("set", "auto.create.topics.enable", "false")])
     for broker in (1, 2, 3):
-        owner = Owner(BROKER, str(broker))
+        owner = ConfigOwner(BROKER, str(broker))
 
-        def follows(owner: Owner = owner) -> bool:
+        def follows(owner: ConfigOwner = owner) -> bool:
             rows = {row["name"]: row["value"] for row in run(target, describe, owner)}
             return bool(rows["auto.create.topics.enable"] == "false")
 
@@ -309,7 +316,7 @@ def test_topics_no_longer_come_by_themselves(shared_cluster: Cluster) -> None:
     command = ["kcat", "-b", shared_cluster.bootstrap, *arguments]
     done = subprocess.run(command, input=b"x", capture_output=True, timeout=60, check=False)
     assert done.returncode != 0
-    run(target, alter, EVERYBODY, [Change("unset", "auto.create.topics.enable")])
+    run(target, alter, EVERYBODY, [SettingChange("unset", "auto.create.topics.enable")])
     listed = subprocess.run(
         ["kcat", "-b", shared_cluster.bootstrap, "-L", "-J"],
         capture_output=True,
@@ -367,10 +374,10 @@ def produced(address: Address, topic: str) -> int:
 
 @pytest.mark.soak
 def test_settings_outlive_the_death_of_all_brokers(cluster: Cluster) -> None:
-    topic = Owner(TOPIC, new_topic(cluster))
+    topic = ConfigOwner(TOPIC, new_topic(cluster))
     target = at(cluster, 3)
-    run(target, alter, topic, [Change("set", "min.insync.replicas", "3")])
-    run(target, alter, EVERYBODY, [Change("set", "message.max.bytes", "3000")])
+    run(target, alter, topic, [SettingChange("set", "min.insync.replicas", "3")])
+    run(target, alter, EVERYBODY, [SettingChange("set", "message.max.bytes", "3000")])
     cluster.kill_all()
     for broker in (1, 2, 3):
         cluster.start(broker)
@@ -387,17 +394,17 @@ def test_settings_outlive_the_death_of_all_brokers(cluster: Cluster) -> None:
     refused = ErrorCode.NOT_ENOUGH_REPLICAS
     wait_for(lambda: produced(address, topic.name) == refused, PATIENCE_S, "writes to be refused")
     running = next(each.id for each in cluster.brokers.values() if each.pid is not None)
-    run(at(cluster, running), alter, topic, [Change("unset", "min.insync.replicas")])
+    run(at(cluster, running), alter, topic, [SettingChange("unset", "min.insync.replicas")])
     wait_seen(cluster, topic, "min.insync.replicas", "1", "default")
     assert client.produce(topic.name, [Record(b"two are enough")])[0] >= 1
 
 
 @pytest.mark.soak
 def test_without_a_quorum_nothing_is_changed_and_that_is_said(cluster: Cluster) -> None:
-    topic = Owner(TOPIC, new_topic(cluster))
+    topic = ConfigOwner(TOPIC, new_topic(cluster))
     cluster.kill(1)
     cluster.kill(2)
     target = Target((cluster.brokers[3].kafka,), 3.0)
     with pytest.raises(Failed) as caught:
-        run(target, alter, topic, [Change("set", "retention.ms", "5")])
+        run(target, alter, topic, [SettingChange("set", "retention.ms", "5")])
     assert exit_code(caught.value) == ExitCode.TIMED_OUT

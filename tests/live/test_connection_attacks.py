@@ -13,7 +13,7 @@ import pytest
 
 from cli.shared_options import Target
 from partitions import wire
-from partitions.tools.admin.configs import BROKER, Change, Owner, alter
+from partitions.tools.admin.configs import BROKER, ConfigOwner, SettingChange, alter
 from partitions.tools.admin.connecting import run
 from partitions.wire import ApiKey
 from tests.live.clients import Record
@@ -42,12 +42,12 @@ ASKED = request(ApiKey.METADATA, METADATA_VERSION, METADATA.MetadataRequest(topi
 def setting(broker: Broker, name: str, value: str) -> Iterator[None]:
     """One of the broker's settings, other than usual for the block."""
     target = Target((broker.kafka,), PATIENCE_S)
-    owner = Owner(BROKER, str(broker.id))
-    run(target, alter, owner, [Change("set", name, value)])
+    owner = ConfigOwner(BROKER, str(broker.id))
+    run(target, alter, owner, [SettingChange("set", name, value)])
     try:
         yield
     finally:
-        run(target, alter, owner, [Change("unset", name)])
+        run(target, alter, owner, [SettingChange("unset", name)])
 
 
 def log_bytes(broker: Broker) -> int:

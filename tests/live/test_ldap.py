@@ -10,7 +10,7 @@ from confluent_kafka import KafkaException
 
 from partitions.security.ldap_server import ENTRIES_MAX, LdapServer
 from partitions.security.sasl.exchange import NotReady, SaslFailed
-from partitions.security.sasl.ldap_entries import Search, by_dn, by_search
+from partitions.security.sasl.ldap_entries import LdapSearch, by_dn, by_search
 from tests.live.directory_server import NEEDED, SLAPD, DirectoryServer, directory_server
 from tests.live.sasl_broker import sasl_broker
 from tests.live.test_authentication import PATIENCE_S, confluent, with_aiokafka, with_kafka_python
@@ -52,7 +52,7 @@ def test_encrypted_connections(directory: DirectoryServer, url: str) -> None:
 
 def test_searches(directory: DirectoryServer) -> None:
     server = LdapServer(directory.secure, str(directory.ca), start_tls=True)
-    search = Search(BASE, "(uid={})", ACCOUNT, "searcher")
+    search = LdapSearch(BASE, "(uid={})", ACCOUNT, "searcher")
     assert server.search(search, "alice") == [ALICE]
     assert server.search(search, "carol") == [f"cn=Carol,ou=people,{BASE}"]
     assert server.search(search, "nobody") == server.search(search, "al*") == []
@@ -62,7 +62,9 @@ def test_searches(directory: DirectoryServer) -> None:
         server.search(search._replace(password="wrong"), "alice")
     with pytest.raises(NotReady, match="search for users: noSuchObject"):
         server.search(search._replace(base=f"ou=nowhere,{BASE}"), "alice")
-    assert server.search(Search(BASE, "(uid={})"), "alice") == [], "anonymous clients see nothing"
+    assert server.search(LdapSearch(BASE, "(uid={})"), "alice") == [], (
+        "anonymous clients see nothing"
+    )
 
 
 def test_names_and_filters_as_directories_have_them(directory: DirectoryServer) -> None:
@@ -71,7 +73,7 @@ def test_names_and_filters_as_directories_have_them(directory: DirectoryServer) 
     assert by_dn(server, f"cn={{}},{unit}")("o'neil, jo (ext)", b"right")
 
     def authenticates(user: str, base: str = BASE, wanted: str = "(uid={})") -> bool:
-        return by_search(server, Search(base, wanted, ACCOUNT, "searcher"))(user, b"right")
+        return by_search(server, LdapSearch(base, wanted, ACCOUNT, "searcher"))(user, b"right")
 
     for base in (unit, "DC=example, DC=org", f'ou="R&D (Zürich, CH)",{BASE}'):
         assert authenticates("josé", base)

@@ -15,7 +15,7 @@ def topic(number):
     return [
         r.TopicCreated(topic_id, name),
         r.PartitionAssigned(topic_id, 0, number, (ReplicaId(0, bytes(16)),), 0),
-        r.ConfigSet(r.ResourceType.TOPIC, name, "retention.ms", "5"),
+        r.ConfigSet(r.ConfigResourceType.TOPIC, name, "retention.ms", "5"),
     ]
 
 

@@ -18,11 +18,11 @@ from metadata.rpc import (
     REPLY,
     REQUEST,
     UNREADABLE,
-    Answer,
     OnAnswer,
     Rpc,
+    RpcAnswer,
 )
-from raftlog.cbor_schema import ANYTHING, Int, Items, Table, Text
+from raftlog.cbor_schema import ANYTHING, CborTable, Int, Items, Text
 from raftlog.errors import PeerFault
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import Buffer, ReplicaId
@@ -40,7 +40,7 @@ class Pair:
         self.heard: list[Any] = []
         self.one = Rpc(process, ONE, lambda node, body: self._carry(self.two, ONE, body))
         self.two = Rpc(process, TWO, lambda node, body: self._carry(self.one, TWO, body))
-        self.two.serve("double", Table({"n": Int()}), self._double)
+        self.two.serve("double", CborTable({"n": Int()}), self._double)
         self.two.listen("news", Items(ANYTHING, 1), lambda sender, body: self.heard.append(body))
 
     def _carry(self, receiver: Rpc, sender: ReplicaId, body: list[Buffer]) -> None:
@@ -50,18 +50,18 @@ class Pair:
 
     def _double(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         self.served.append(arguments)
-        on_answer(Answer(arguments["n"] * 2))
+        on_answer(RpcAnswer(arguments["n"] * 2))
 
 
-def call(pair: Pair, operation: str, arguments: Any) -> list[Answer]:
-    answers: list[Answer] = []
+def call(pair: Pair, operation: str, arguments: Any) -> list[RpcAnswer]:
+    answers: list[RpcAnswer] = []
     pair.one.call(2, operation, arguments, answers.append, 1_000_000)
     return answers
 
 
 def test_calls_and_notices_arrive() -> None:
     pair = Pair()
-    assert call(pair, "double", {"n": 4}) == [Answer(8)]
+    assert call(pair, "double", {"n": 4}) == [RpcAnswer(8)]
     assert call(pair, "nothing", {})[0].error == "UNSUPPORTED_VERSION"
     pair.one.notify(2, "news", [[1, 2, 3]])
     assert pair.heard == [([1, 2, 3],)]
@@ -88,8 +88,8 @@ def test_malformed_arguments_are_answered_and_logged_once() -> None:
 def test_a_malformed_answer_is_an_error(node: int) -> None:
     pair = Pair()
     rpc = pair.one if node == 1 else pair.two
-    rpc.serve("name", ANYTHING, lambda sender, arguments, on_answer: on_answer(Answer(7)))
-    answers: list[Answer] = []
+    rpc.serve("name", ANYTHING, lambda sender, arguments, on_answer: on_answer(RpcAnswer(7)))
+    answers: list[RpcAnswer] = []
     pair.one.call(node, "name", None, answers.append, 1_000_000, Text(9))
     assert [answer.error for answer in answers] == [UNREADABLE]
 
@@ -141,7 +141,7 @@ def test_any_bytes_are_handled_or_a_peer_fault(data: bytes) -> None:
 
 def test_a_reply_from_another_node_than_the_one_asked_is_not_an_answer() -> None:
     pair = Pair()
-    answers: list[Answer] = []
+    answers: list[RpcAnswer] = []
     pair.two = Rpc(VirtualReactor(2).process("silent"), TWO, lambda node, body: None)
     pair.two.serve("double", ANYTHING, lambda sender, arguments, on_answer: None)
     pair.one.call(2, "double", {"n": 1}, answers.append, 1_000_000)
@@ -149,7 +149,7 @@ def test_a_reply_from_another_node_than_the_one_asked_is_not_an_answer() -> None
     pair.one.receive(three, frame(REPLY, [1, 99, None, ""]))
     assert not answers
     pair.one.receive(TWO, frame(REPLY, [1, 2, None, ""]))
-    assert answers == [Answer(2)]
+    assert answers == [RpcAnswer(2)]
 
 
 def test_only_successes_that_are_not_urgent_are_sent_later() -> None:
@@ -158,7 +158,7 @@ def test_only_successes_that_are_not_urgent_are_sent_later() -> None:
     rpc = Rpc(process, ONE, lambda *_: sent.append("now"), lambda *_: sent.append("later"))
 
     def serve(sender: ReplicaId, error: str | None, on_answer: OnAnswer) -> None:
-        on_answer(Answer(error=error))
+        on_answer(RpcAnswer(error=error))
 
     rpc.serve("read", ANYTHING, serve)
     rpc.serve("write", ANYTHING, serve, urgent=False)
@@ -176,8 +176,8 @@ def test_a_call_that_is_too_large_is_refused_by_its_sender() -> None:
 @pytest.mark.parametrize("excess", [-1, 0, 1])
 def test_what_the_other_node_would_refuse_is_an_error_of_the_call(excess: int) -> None:
     pair, answers = Pair(), []
-    pair.two.serve("take", ANYTHING, lambda sender, _, on_answer: on_answer(Answer()))
-    pair.two.serve("make", Int(), lambda sender, size, on_answer: on_answer(Answer(bytes(size))))
+    pair.two.serve("take", ANYTHING, lambda sender, _, on_answer: on_answer(RpcAnswer()))
+    pair.two.serve("make", Int(), lambda sender, size, on_answer: on_answer(RpcAnswer(bytes(size))))
     for operation, arguments in (
         ("take", bytes(FRAME_BYTES_MAX - 13 + excess)),
         ("take", [0] * (ITEMS_MAX - 4 + excess)),
@@ -196,6 +196,6 @@ def test_a_late_answer_does_not_reach_the_next_process_of_the_caller() -> None:
     process = VirtualReactor(2).process("restarted")
     pair.one = Rpc(process, ONE, lambda node, body: pair._carry(pair.two, ONE, body))
     answers = call(pair, "slow", "after")
-    waiting[0](Answer("before"))
-    waiting[1](Answer("after"))
-    assert answers == [Answer("after")]
+    waiting[0](RpcAnswer("before"))
+    waiting[1](RpcAnswer("after"))
+    assert answers == [RpcAnswer("after")]

@@ -6,7 +6,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from raftlog import boundary
-from raftlog.boundary import Boundary, Fault, PeriodicTask, watching
+from raftlog.boundary import Boundary, ContainedFault, PeriodicTask, watching
 from raftlog.engine.callbacks import GuardedReactor
 from raftlog.errors import DiskFailed, NotLeader, WouldBlock
 from raftlog.only_reads import only_reads
@@ -41,9 +41,9 @@ def test_an_exception_is_logged_once_counted_and_recent_for_a_time():
         for _ in range(3):
             assert process.survives(throw, KeyError("a client's text"))
     assert [(line["event"], line["place"]) for line in lines] == [(boundary.EVENT, "request")]
-    assert process.boundary.faults() == [Fault("request", 3, "KeyError", True)]
+    assert process.boundary.faults() == [ContainedFault("request", 3, "KeyError", True)]
     process.clock.run_until(boundary.RECENT_US)
-    assert process.boundary.faults() == [Fault("request", 3, "KeyError", False)]
+    assert process.boundary.faults() == [ContainedFault("request", 3, "KeyError", False)]
 
 
 def test_places_and_lines_are_bounded():

@@ -10,16 +10,16 @@ import pytest
 from raftlog.cbor_schema import (
     BOOL,
     Bytes,
+    CborSchema,
+    CborTable,
     Id,
     Int,
     Items,
-    Kind,
     Map,
     Maybe,
     OneOf,
     SchemaError,
     Struct,
-    Table,
     Tagged,
     Text,
     TooLong,
@@ -42,7 +42,7 @@ class Name(NamedTuple):
 
 
 POINT = Struct(Point, (("x", Int(0, 9)), ("y", Int(0, 9))))
-TABLE = Table({"a": Int(), "b": Text(3)}, defaults={"b": "new"})
+TABLE = CborTable({"a": Int(), "b": Text(3)}, defaults={"b": "new"})
 TAGGED = Tagged((POINT, Struct(Name, (("name", Text(9)),))))
 
 
@@ -64,7 +64,7 @@ TAGGED = Tagged((POINT, Struct(Name, (("name", Text(9)),))))
         (TABLE, {"a": 1, "b": "b"}, {"a": 1, "b": "b"}),
     ],
 )
-def test_values_are_packed_and_unpacked(kind: Kind, raw: object, value: Any) -> None:
+def test_values_are_packed_and_unpacked(kind: CborSchema, raw: object, value: Any) -> None:
     assert kind.unpack(raw) == value
     assert kind.pack(value) == raw
 
@@ -105,7 +105,7 @@ def test_values_are_packed_and_unpacked(kind: Kind, raw: object, value: Any) -> 
         (TABLE, {"a": 1, "b": 2}, "b: 2 is not text of 0 to 3 characters"),
     ],
 )
-def test_other_values_are_refused(kind: Kind, raw: object, reason: str) -> None:
+def test_other_values_are_refused(kind: CborSchema, raw: object, reason: str) -> None:
     with pytest.raises(SchemaError) as caught:
         kind.unpack(raw)
     assert str(caught.value) == reason

@@ -171,7 +171,7 @@ def test_a_function_that_the_kernel_refuses_is_as_none(monkeypatch):
     for name in ("eventfd", "memfd_create", "pidfd_open"):
         monkeypatch.setattr(os, name, refuse, raising=False)
     monkeypatch.setattr(os.path, "exists", lambda path: False)
-    system.Wakeup().close()
+    system.WakeupDescriptor().close()
     assert system.exit_descriptor(os.getpid()) is None
     with system.secret_file(b"key") as path:
         assert (Path(path).read_bytes(), os.stat(path).st_mode & 0o777) == (b"key", 0o600)
@@ -179,7 +179,7 @@ def test_a_function_that_the_kernel_refuses_is_as_none(monkeypatch):
 
 
 def test_a_wakeup_never_blocks(way):
-    with closing(system.Wakeup()) as wakeup:
+    with closing(system.WakeupDescriptor()) as wakeup:
         for _ in range(10_000):
             wakeup.set()
         wakeup.clear()

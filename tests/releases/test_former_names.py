@@ -14,7 +14,7 @@ import raftlog
 import raftlog.disk
 import raftlog.wal
 from metadata.cluster.codec import encode_entry
-from metadata.cluster.machine import MetadataMachine
+from metadata.cluster.machine import MetadataStateMachine
 from metadata.cluster.records import ClusterCreated
 from raftlog import Configuration, Entry, EntryKind, LogPosition, Outcome, ReplicaId, SnapshotMeta
 from raftlog.disk import OsFileSystem, SegmentLog
@@ -75,7 +75,7 @@ def test_names_that_have_moved_say_where_to() -> None:
     with pytest.deprecated_call(match=r"use raftlog\.wal\.Wal$"):
         assert raftlog.disk.Wal is raftlog.wal.Wal
     with pytest.deprecated_call(match=r"use metadata\.cluster\.image\.EMPTY_IMAGE"):
-        assert metadata.EMPTY_IMAGE is MetadataMachine().image
+        assert metadata.EMPTY_IMAGE is MetadataStateMachine().image
 
 
 def test_the_metadata_machine_takes_entries() -> None:

@@ -15,13 +15,13 @@ from partitions.storage.states.producers import ProducerTable
 from raftlog.core import following
 from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine import Engine
-from raftlog.engine.network.links import Links
+from raftlog.engine.network.links import PeerLinks
 from raftlog.engine.network.peer import Peer
 from raftlog.ready import SoftState
 from raftlog.testing.disk import VirtualFile
 from raftlog.types import Role
 from raftlog.wal import Wal, opening, recovery
-from raftlog.wal.state import Fact
+from raftlog.wal.state import GroupFact
 
 
 def takes_a_failed_sync_for_done(patch: MonkeyPatch) -> None:
@@ -70,7 +70,7 @@ def lets_checkpoints_vouch_for_what_was_cut(patch: MonkeyPatch) -> None:
         changes = [
             (change, change.value)
             for change in (*self._contents.pending, *self._changes)
-            if change.fact is Fact.CHECKPOINT
+            if change.fact is GroupFact.CHECKPOINT
         ]
         right(self, group, first_index)
         for change, value in changes:
@@ -107,7 +107,7 @@ def vouches_for_ever(patch: MonkeyPatch) -> None:
     """A group that was covered by a peer's heartbeat stays covered, even if the peer is silent."""
     patch.setattr(Peer, "check", lambda self, now, patience_us, groups, touched: None)
     patch.setattr(Peer, "disconnected", lambda self, now, groups, touched: None)
-    patch.setattr(Links, "_succeed", lambda self, lost: None)
+    patch.setattr(PeerLinks, "_succeed", lambda self, lost: None)
 
 
 def takes_entries_at_any_offset(patch: MonkeyPatch) -> None:

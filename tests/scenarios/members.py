@@ -7,15 +7,15 @@ from typing import Any
 from pytest import MonkeyPatch
 
 from raftlog.core import changes, election, heartbeats
-from raftlog.core.membership import Membership, members_of
+from raftlog.core.membership import RaftMembership, members_of
 from raftlog.core.node import Node
-from raftlog.core.roles import Leader
+from raftlog.core.roles import RaftLeader
 from raftlog.types import ReplicaId
 
 
 def keeps_its_configuration_across_a_snapshot(patch: MonkeyPatch) -> None:
     """The snapshot's configuration is ignored."""
-    patch.setattr(Membership, "compact", lambda self, index, configuration: None)
+    patch.setattr(RaftMembership, "compact", lambda self, index, configuration: None)
 
 
 def puts_the_newest_configuration_into_snapshots(patch: MonkeyPatch) -> None:
@@ -29,7 +29,7 @@ def counts_acks_of_who_was_removed(patch: MonkeyPatch) -> None:
 
     def receive(self: Node, sender: ReplicaId, message: Any) -> None:
         leader = self._replica.state
-        if type(leader) is Leader and sender not in leader.peers:
+        if type(leader) is RaftLeader and sender not in leader.peers:
             sender = next(iter(leader.peers))
         right(self, sender, message)
 
@@ -42,7 +42,7 @@ def takes_in_whoever_asks(patch: MonkeyPatch) -> None:
 
     def on_request(replica: Any, sender: Any, request: Any) -> None:
         leader, active = replica.state, replica.membership.active
-        if type(leader) is Leader and replica.confirmed and sender not in members_of(active):
+        if type(leader) is RaftLeader and replica.confirmed and sender not in members_of(active):
             changes._append(
                 replica, leader, active._replace(voters=(*active.voters, sender), outgoing=())
             )

@@ -7,11 +7,11 @@ from typing import Any
 from pytest import MonkeyPatch
 
 from raftlog.core import divergence, following, replication, snapshots
-from raftlog.core.log import Log
+from raftlog.core.log import RaftLog
 from raftlog.core.node import Node
 from raftlog.core.progress import Progress
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Candidate, Event, Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import Candidate, RaftLeader, RoleEvent
 from raftlog.types import Role
 
 
@@ -80,7 +80,7 @@ def counts_learners(patch: MonkeyPatch) -> None:
     """Acknowledgements of all replicas count for the commit, including learners."""
     right = replication.advance_commit
 
-    def advance(replica: Any, leader: Leader) -> None:
+    def advance(replica: Any, leader: RaftLeader) -> None:
         voters, leader.voters = leader.voters, (leader.own, *leader.peers.values())
         right(replica, leader)
         leader.voters = voters
@@ -90,17 +90,17 @@ def counts_learners(patch: MonkeyPatch) -> None:
 
 def leads_on_in_later_terms(patch: MonkeyPatch) -> None:
     """A deposed leader adopts the new term and continues to lead."""
-    right = Replica.become_follower
+    right = RaftReplica.become_follower
 
-    def become(self: Replica, event: Event, term: int, leader: Any) -> None:
-        if type(self.state) is Leader and event is Event.HIGHER_TERM:
+    def become(self: RaftReplica, event: RoleEvent, term: int, leader: Any) -> None:
+        if type(self.state) is RaftLeader and event is RoleEvent.HIGHER_TERM:
             confirmed = self.confirmed
             self.promise(term, None)
             self.confirmed = confirmed
         else:
             right(self, event, term, leader)
 
-    patch.setattr(Replica, "become_follower", become)
+    patch.setattr(RaftReplica, "become_follower", become)
 
 
 def resumes_its_leadership(patch: MonkeyPatch) -> None:
@@ -122,7 +122,7 @@ def counts_itself_when_it_proposes(patch: MonkeyPatch) -> None:
     """The leader counts its own entries before they are on disk."""
     right = replication.broadcast
 
-    def broadcast(replica: Any, leader: Leader) -> None:
+    def broadcast(replica: Any, leader: RaftLeader) -> None:
         leader.own.match = replica.log.last_index
         replication.advance_commit(replica, leader)
         right(replica, leader)
@@ -146,19 +146,19 @@ def takes_a_purged_entry_for_a_conflict(patch: MonkeyPatch) -> None:
 def keeps_entries_that_conflict_with_a_snapshot(patch: MonkeyPatch) -> None:
     """A log that reaches the snapshot's index is assumed to have the same entry there."""
     patch.setattr(
-        Log, "matches", lambda self, index, term: self.start.index <= index <= self.last_index
+        RaftLog, "matches", lambda self, index, term: self.start.index <= index <= self.last_index
     )
 
 
 def drops_what_follows_a_snapshot(patch: MonkeyPatch) -> None:
     """A snapshot always replaces the whole log."""
-    patch.setattr(Log, "matches", lambda self, index, term: False)
+    patch.setattr(RaftLog, "matches", lambda self, index, term: False)
 
 
 def believes_completions_across_a_snapshot(patch: MonkeyPatch) -> None:
     """A write that was in progress when the log was replaced counts for the new log."""
 
-    patch.setattr(Replica, "clip_writes", lambda self, last: None)
+    patch.setattr(RaftReplica, "clip_writes", lambda self, last: None)
 
 
 def takes_writes_while_it_hands_over(patch: MonkeyPatch) -> None:

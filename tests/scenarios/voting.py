@@ -8,19 +8,19 @@ from pytest import MonkeyPatch
 
 from raftlog.core import changes, election, reads
 from raftlog.core.membership import voters_of
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Candidate, Event, Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import Candidate, RaftLeader, RoleEvent
 
 
 def forgets_its_vote_when_it_steps_down(patch: MonkeyPatch) -> None:
     """A candidate or leader that becomes a follower in the same term may vote again."""
-    right = Replica.become_follower
+    right = RaftReplica.become_follower
 
-    def become(self: Replica, event: Event, term: int, leader: Any) -> None:
+    def become(self: RaftReplica, event: RoleEvent, term: int, leader: Any) -> None:
         right(self, event, term, leader)
         self.vote = None
 
-    patch.setattr(Replica, "become_follower", become)
+    patch.setattr(RaftReplica, "become_follower", become)
 
 
 def counts_answers_not_voters(patch: MonkeyPatch) -> None:
@@ -41,8 +41,8 @@ def lets_anybody_disturb(patch: MonkeyPatch) -> None:
     """There is neither pre-vote nor leader stickiness."""
 
     def campaign(replica: Any) -> None:
-        replica.become_candidate(Event.ELECTION_DUE)
-        election.campaign_now(replica, Event.PRE_VOTE_WON)
+        replica.become_candidate(RoleEvent.ELECTION_DUE)
+        election.campaign_now(replica, RoleEvent.PRE_VOTE_WON)
 
     patch.setattr(election, "campaign", campaign)
     patch.setattr(election, "_sticks_to_leader", lambda replica: False)
@@ -87,7 +87,7 @@ def reads_before_its_no_op_is_committed(patch: MonkeyPatch) -> None:
 
     def ask(replica: Any, context: int, now_us: int) -> None:
         right(replica, context, now_us)
-        if type(replica.state) is Leader and replica.state.reads.contexts:
+        if type(replica.state) is RaftLeader and replica.state.reads.contexts:
             reads.begin_round(replica, replica.state)
 
     patch.setattr(reads, "ask", ask)

@@ -21,7 +21,7 @@ from partitions.tools.errors import Denied, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.backups import Document
-    from cli.copying.objects import Location
+    from cli.copying.objects import BackupLocation
     from cli.copying.store import StoreAccess
     from partitions.tools.target import Target
     from raftlog.addresses import Address
@@ -72,7 +72,7 @@ SHOWN = ("time", "topics", "partitions", "offsets", "groups", "users", "store", 
 @output_option
 @target_options
 def create(
-    location: Location,
+    location: BackupLocation,
     topics: tuple[str, ...],
     excluded: tuple[str, ...],
     follow: bool,
@@ -97,7 +97,7 @@ def create(
     """
     from cli.copying import backups, running
     from partitions.copy.cluster.describing import HIDDEN_TOPICS
-    from partitions.copy.model import Selection
+    from partitions.copy.model import TopicSelection
 
     if not follow and (metrics is not None or is_given("lag_s")):
         raise Invalid("--max-lag and --metrics need --follow")
@@ -106,7 +106,7 @@ def create(
         cluster=target,
         store=store,
         passphrase=passphrase,
-        selection=Selection(topics, excluded),
+        selection=TopicSelection(topics, excluded),
         is_full=full,
         bytes_per_second=rate,
     )

@@ -18,20 +18,22 @@ from metadata.input import files, units
 from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
-    from cli.copying.objects import Location
+    from cli.copying.objects import BackupLocation
     from cli.copying.store import StoreAccess
 
 
 def location_options(command: Command) -> Command:
-    """Add the argument URL, `--endpoint` and `--region`, passed on as one Location."""
+    """Add the argument URL, `--endpoint` and `--region`, passed on as one BackupLocation."""
 
-    def location(given: dict[str, Any]) -> Location:
+    def location(given: dict[str, Any]) -> BackupLocation:
         from cli.copying.starting import importing
 
         with importing():
-            from cli.copying.objects import Location
+            from cli.copying.objects import BackupLocation
 
-        return Location(given.pop("url"), given.pop("endpoint") or "", given.pop("region") or "")
+        return BackupLocation(
+            given.pop("url"), given.pop("endpoint") or "", given.pop("region") or ""
+        )
 
     options = [
         click.argument("url"),

@@ -13,14 +13,14 @@ from cli.commands.backup.options import (
     rate_option,
     store_options,
 )
-from cli.input.values import Moment
+from cli.input.values import MomentType
 from cli.shared_options import Setting, output_option, target_options
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows, note
 from partitions.tools.errors import Differs, Failed, Invalid
 
 if TYPE_CHECKING:
     from cli.copying.backups import Document
-    from cli.copying.objects import Location
+    from cli.copying.objects import BackupLocation
     from cli.copying.store import StoreAccess
     from partitions.tools.target import Target
 
@@ -50,7 +50,7 @@ COLUMNS = {
 @click.option(
     "--time",
     "time_ms",
-    type=Moment(),
+    type=MomentType(),
     help="Restore as of this time, such as 2026-03-01T12:00Z. The time of a recovery point gives "
     "exactly that point. [default: the newest]",
 )
@@ -99,7 +99,7 @@ COLUMNS = {
 @output_option
 @target_options
 def restore(
-    location: Location,
+    location: BackupLocation,
     topics: tuple[str, ...],
     time_ms: int | None,
     all_records: bool,
@@ -126,13 +126,13 @@ def restore(
     and with 1 if it has refused, or if records are missing.
     """
     from cli.copying import backups, running
-    from partitions.copy.backup.plan import Choice
-    from partitions.copy.backup.restore import Options
+    from partitions.copy.backup.plan import RestoreSelection
+    from partitions.copy.backup.restore import RestoreOptions
 
-    choice = Choice(
+    choice = RestoreSelection(
         topics=_names(topics), time_ms=time_ms, all_records=all_records, skips_damage=skip_damaged
     )
-    options = Options(
+    options = RestoreOptions(
         settings=_settings(configs),
         replication_factor=replication_factor,
         acting=acting,

@@ -14,7 +14,7 @@ from cli.terminal.output import emit_record, emit_rows, note
 from partitions.tools.errors import Failed, Invalid
 
 if TYPE_CHECKING:
-    from cli.copying.objects import Location
+    from cli.copying.objects import BackupLocation
 
 POINT_COLUMNS = {
     "time": "TIME",
@@ -47,7 +47,7 @@ TOPIC_COLUMNS = {
     help="Only the newest recovery points; 0 is all.",
 )
 @output_option
-def list_(location: Location, topics: bool, limit: int, output: str) -> None:
+def list_(location: BackupLocation, topics: bool, limit: int, output: str) -> None:
     """List a backup's recovery points, or its topics."""
     from cli.copying import backups, running
 
@@ -72,7 +72,7 @@ def list_(location: Location, topics: bool, limit: int, output: str) -> None:
 @passphrase_option
 @rate_option
 @output_option
-def verify(location: Location, passphrase: str | None, rate: int | None, output: str) -> None:
+def verify(location: BackupLocation, passphrase: str | None, rate: int | None, output: str) -> None:
     """Read all that the recovery points need, and check it. A passphrase is checked too.
 
     Exits with 1 if an object is missing or damaged, if records between two recovery points were
@@ -119,7 +119,11 @@ def verify(location: Location, passphrase: str | None, rate: int | None, output:
 @click.option("--dry-run", is_flag=True, help="Only show what would be removed.")
 @output_option
 def prune(
-    location: Location, older_than_ms: int | None, keep: int | None, dry_run: bool, output: str
+    location: BackupLocation,
+    older_than_ms: int | None,
+    keep: int | None,
+    dry_run: bool,
+    output: str,
 ) -> None:
     """Remove old recovery points, and the records that only they have.
 

@@ -159,7 +159,7 @@ def recover(
         return
     _check_usage(choice, reports, leader)
     with machine_errors(data_directory.data), locked(data_directory.data):
-        session = recovery.Session(
+        session = recovery.RecoverySession(
             data_directory.data,
             data_directory.part_bytes,
             int(time.time() * 1000),

@@ -18,7 +18,7 @@ from metadata.input.partition_names import not_described
 from metadata.input.text import hint
 from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.groups import descriptions, resets
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.progress import positions
 from partitions.errors import ErrorCode
 from partitions.tools.admin import groups
@@ -47,7 +47,7 @@ STATES = (
     "Reconciling",
     "NotReady",
 )
-TYPES = sorted(kind.value for kind in Kind)
+TYPES = sorted(kind.value for kind in GroupProtocol)
 _PROGRESS = {
     "topic": "TOPIC",
     "partition": "PARTITION",
@@ -208,11 +208,13 @@ def _emit(document: GroupDescription, members: bool) -> None:
     emit_record("table", {**record, "members": len(document["members"])})
     echo()
     if not members:
-        more = _LOCKS if document["type"] == Kind.SHARE else _OWNERS
+        more = _LOCKS if document["type"] == GroupProtocol.SHARE else _OWNERS
         emit_rows("table", document["offsets"], _PROGRESS | more)
     else:
         rows = [_assigned(row) for row in document["members"]]
-        emit_rows("table", rows, _WORKERS if document["type"] == Kind.STREAMS else _MEMBERS)
+        emit_rows(
+            "table", rows, _WORKERS if document["type"] == GroupProtocol.STREAMS else _MEMBERS
+        )
     echo()
     if "topology" in document:
         emit_rows("table", [_short(part) for part in document["topology"]], _TOPOLOGY)
@@ -348,7 +350,7 @@ async def _delete_offsets(
 ) -> list[tuple[str, int | None, int]]:
     """Topics, partitions (None for all) and error codes."""
     with doing(text, "its coordinator"):
-        if await descriptions.describe(client, group, [Kind.SHARE]) is None:
+        if await descriptions.describe(client, group, [GroupProtocol.SHARE]) is None:
             named = await _named(client, group, wanted)
             if dry_run:
                 found = await _check_offsets(client, group, named)

@@ -13,7 +13,7 @@ from cli.commands.group.selection import groups_argument, require_one_choice, se
 from cli.input.completion import complete_topics
 from cli.input.partitions import PartitionSelectionType
 from cli.input.paths import InputFile
-from cli.input.values import Duration, Moment
+from cli.input.values import Duration, MomentType
 from cli.shared_options import Target, output_option, target_options
 from cli.terminal.output import emit_bytes, emit_rows, note
 from metadata.input.files import InvalidFile
@@ -53,7 +53,7 @@ _COLUMNS = {"topic": "TOPIC", "partition": "PARTITION", "old": "OFFSET", "new": 
 @click.option("--shift-by", type=int, help="By this many offsets; backwards if negative.")
 @click.option(
     "--to-datetime",
-    type=Moment(),
+    type=MomentType(),
     help="To the first record at or after this time: 2026-11-28T13:30 (UTC), the same with "
     "+02:00, or milliseconds since 1970.",
 )

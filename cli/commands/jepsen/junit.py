@@ -13,7 +13,7 @@ import click
 from cli.input.paths import UserPath
 
 if TYPE_CHECKING:
-    from jepsen.reports.junit import Result
+    from jepsen.reports.junit import JunitResult
 
 junit_option = click.option(
     "--junit",
@@ -28,7 +28,7 @@ class JUnitFile:
     def __init__(self, path: Path | None) -> None:
         """Without a path, nothing is written. An earlier file is replaced at once."""
         self._path = path
-        self._results: list[Result] = []
+        self._results: list[JunitResult] = []
         try:
             self._write()
         except OSError as error:
@@ -36,11 +36,16 @@ class JUnitFile:
             raise click.BadParameter(cause, param_hint="'--junit'") from error
 
     @contextmanager
-    def case(self, system: str, workload: str, properties: Mapping[str, Any]) -> Iterator[Result]:
+    def case(
+        self, system: str, workload: str, properties: Mapping[str, Any]
+    ) -> Iterator[JunitResult]:
         """Add a result after the block, which sets its `outcome` or raises an exception."""
-        from jepsen.reports.junit import Result
+        from jepsen.reports.junit import JunitResult
 
-        result, began = Result(system, workload, properties, 0, "interrupted"), time.monotonic()
+        result, began = (
+            JunitResult(system, workload, properties, 0, "interrupted"),
+            time.monotonic(),
+        )
         try:
             yield result
         except Exception as error:

@@ -15,7 +15,7 @@ from cli.input.paths import InputFile, UserPath
 from cli.input.values import Seconds
 
 if TYPE_CHECKING:
-    from jepsen.remote.logins import Login
+    from jepsen.remote.logins import SshLogin
 
 NODES_MAX: Final = 9
 _NODES: Final = (
@@ -120,7 +120,7 @@ def _count(text: str) -> int:
     return int(text)
 
 
-def _logins(nodes: str, file: Path | None) -> Sequence[Login]:
+def _logins(nodes: str, file: Path | None) -> Sequence[SshLogin]:
     from jepsen.remote import logins
 
     try:

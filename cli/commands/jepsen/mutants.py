@@ -15,7 +15,7 @@ from cli.terminal.output import emit_rows, note
 from partitions.tools.errors import Invalid
 
 if TYPE_CHECKING:
-    from jepsen.mutant_matrix import Row
+    from jepsen.mutant_matrix import MatrixRow
 
 COLUMNS: Final = {
     "mutant": "MUTANT",
@@ -58,7 +58,7 @@ def mutants(names: Sequence[str], level: str | None, times: int, store: Path, ou
     click.get_current_context().exit(INVALID if survived else VALID)
 
 
-def _columns(row: Row) -> dict[str, Any]:
+def _columns(row: MatrixRow) -> dict[str, Any]:
     trial = row.trial
     return {
         "mutant": trial.mutant,

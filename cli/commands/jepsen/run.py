@@ -32,7 +32,7 @@ from partitions.tools.errors import Failed
 
 if TYPE_CHECKING:
     from jepsen.checkers.verdict import Verdict
-    from jepsen.live.runner import Plan, Progress, Watch
+    from jepsen.live.runner import LivePlan, RunProgress, Watch
     from jepsen.remote.logins import Ssh
     from jepsen.runs import RunOptions
     from jepsen.systems.brokers import ClientSecurity
@@ -204,7 +204,7 @@ def run(
     """Start a system, run clients under faults, heal all faults, and check the history."""
     from jepsen import runs
     from jepsen.clients.client import Unsuitable
-    from jepsen.live.runner import Plan
+    from jepsen.live.runner import LivePlan
 
     workload = workload or next(iter(runs.workloads_of(system)), None)
     if workload is None:
@@ -213,7 +213,7 @@ def run(
             "those in docs/jepsen/adapters.md#results."
         )
     seed = random.getrandbits(32) if seed is None else seed
-    plan = Plan(
+    plan = LivePlan(
         _faults(nemeses), time_limit, seed, clients, rate, each_s, fail_fast, pace, start_timeout_s
     )
     source = click.get_current_context().get_parameter_source("nemeses")
@@ -253,7 +253,7 @@ def _make(options: RunOptions, directory: Path, watch: Watch, results: JUnitFile
 
 
 def _options(
-    system: str, given: Mapping[str, str], workload: str, plan: Plan, nodes: int | None = None
+    system: str, given: Mapping[str, str], workload: str, plan: LivePlan, nodes: int | None = None
 ) -> RunOptions:
     """The options of a run, with the system's own defaults."""
     from jepsen import runs
@@ -291,7 +291,7 @@ def _faults(names: str) -> Sequence[str]:
     return found
 
 
-def _show(progress: Progress) -> None:
+def _show(progress: RunProgress) -> None:
     counts = ", ".join(f"{count} {kind}" for kind, count in sorted(progress.ended.items()))
     faults = "; ".join(progress.faults) or progress.phase
     found = f"  {_named(progress.anomalies)} SO FAR" if progress.anomalies else ""
@@ -369,7 +369,7 @@ def _all_runs(
     """Each system gets the options that it has, and all get those that none has."""
     from jepsen import runs
     from jepsen.faults import FAULTS
-    from jepsen.live.runner import Plan
+    from jepsen.live.runner import LivePlan
     from jepsen.options import declared
     from jepsen.systems import SYSTEMS
 
@@ -379,7 +379,7 @@ def _all_runs(
     for system in systems:
         own = {name: text for name, text in given.items() if name in {*known[system], *unknown}}
         for workload in runs.workloads_of(system):
-            plan = Plan(list(FAULTS), time_limit, seed + len(found), are_named=False)
+            plan = LivePlan(list(FAULTS), time_limit, seed + len(found), are_named=False)
             options = _options(system, own, workload, plan, nodes)
             if reason := _too_strict(options):
                 note(f"left out: {reason}")

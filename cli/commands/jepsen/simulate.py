@@ -20,7 +20,7 @@ from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
-    from jepsen.simulated import Outcome
+    from jepsen.simulated import RunOutcome
 
 PROGRESS_S: Final = 5.0
 KEPT_MAX: Final = 10
@@ -122,7 +122,7 @@ def simulate(
     Failed runs are kept in the store, and so is a single run.
     """
     from jepsen.checkers.verdict import worst
-    from jepsen.simulated import SCENARIOS, Plan, default_workloads
+    from jepsen.simulated import SCENARIOS, SimulationPlan, default_workloads
     from jepsen.simulated.sweep import sweep, sweep_for
 
     if scenarios and nemesis is not None:
@@ -132,7 +132,7 @@ def simulate(
     seed = random.getrandbits(32) if seed is None else seed
     faults = [nemesis] if nemesis is not None else scenarios or SCENARIOS
     plans = (
-        Plan(each, name, number, only, mutants)
+        SimulationPlan(each, name, number, only, mutants)
         for number in (range(seed, seed + seeds) if time_limit_s is None else itertools.count(seed))
         for name in faults
         for each in ([workload] if workload else default_workloads(name, number))
@@ -149,7 +149,9 @@ def simulate(
     click.get_current_context().exit(CODES[worst(outcome.verdict for outcome in found)])
 
 
-def _watched(outcomes: Iterable[Outcome], count: int | None, store: Path) -> Iterator[Outcome]:
+def _watched(
+    outcomes: Iterable[RunOutcome], count: int | None, store: Path
+) -> Iterator[RunOutcome]:
     failed, said = 0, time.monotonic()
     for number, outcome in enumerate(outcomes, start=1):
         if outcome.history and failed < KEPT_MAX:
@@ -165,14 +167,14 @@ def _watched(outcomes: Iterable[Outcome], count: int | None, store: Path) -> Ite
         yield replace(outcome, history=(), trace="")
 
 
-def _keep(outcome: Outcome, store: Path) -> None:
+def _keep(outcome: RunOutcome, store: Path) -> None:
     from jepsen.simulated.stored_runs import save
 
     plan = outcome.plan
     note(f"{plan.workload}, {plan.name}, seed {plan.seed}: {save(store, outcome)}")
 
 
-def _explain(outcome: Outcome, *, shrink_it: bool) -> None:
+def _explain(outcome: RunOutcome, *, shrink_it: bool) -> None:
     """Print the anomalies and the command to repeat the run; optionally shrink it."""
     from jepsen.reports.anomalies import told
     from jepsen.simulated.shrinking import describe_faults, shrink
@@ -191,15 +193,15 @@ def _explain(outcome: Outcome, *, shrink_it: bool) -> None:
         note(f"  again: {shorter.plan.command()}")
 
 
-def _rows(found: Sequence[Outcome]) -> list[dict[str, Any]]:
+def _rows(found: Sequence[RunOutcome]) -> list[dict[str, Any]]:
     """A row for each workload under the same faults."""
-    rows: dict[tuple[str, str], list[Outcome]] = {}
+    rows: dict[tuple[str, str], list[RunOutcome]] = {}
     for outcome in sorted(found, key=lambda outcome: (outcome.plan.name, outcome.plan.workload)):
         rows.setdefault((outcome.plan.workload, outcome.plan.name), []).append(outcome)
     return [_row(*names, outcomes) for names, outcomes in rows.items()]
 
 
-def _row(workload: str, faults: str, outcomes: Sequence[Outcome]) -> dict[str, Any]:
+def _row(workload: str, faults: str, outcomes: Sequence[RunOutcome]) -> dict[str, Any]:
     valid = [outcome.verdict.valid for outcome in outcomes]
     effects = [row for each in outcomes for row in each.verdict.figures.get("effects", ())]
     return {

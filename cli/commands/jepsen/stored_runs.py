@@ -16,7 +16,7 @@ from cli.shared_options import output_option
 from cli.terminal.output import emit_rows, note
 
 if TYPE_CHECKING:
-    from jepsen.analysis import Options
+    from jepsen.analysis import AnalysisOptions
     from jepsen.checkers.verdict import Verdict
     from jepsen.histories.foreign import Completed
 
@@ -96,7 +96,7 @@ def analyze(
 
 
 def _judge(
-    path: Path, stored: dict[str, Any], options: Options, edn: Path | None
+    path: Path, stored: dict[str, Any], options: AnalysisOptions, edn: Path | None
 ) -> tuple[Completed, Verdict]:
     from jepsen import analysis
     from jepsen.clients.client import Unsuitable
@@ -146,15 +146,15 @@ def _stored(directory: Path, workload: str | None) -> dict[str, Any]:
     return results
 
 
-def _options(workload: str | None, model: str | None, initial: Any) -> Options:
-    from jepsen.analysis import WITH_INITIAL, Options
+def _options(workload: str | None, model: str | None, initial: Any) -> AnalysisOptions:
+    from jepsen.analysis import WITH_INITIAL, AnalysisOptions
 
     if workload is None:
         raise click.UsageError("A history file does not name its workload: add --workload.")
     if initial is not None and workload not in WITH_INITIAL:
         raise click.UsageError(f"--initial-value is only for {', '.join(WITH_INITIAL)}.")
     check_model(workload, model)
-    return Options(workload, model, initial)
+    return AnalysisOptions(workload, model, initial)
 
 
 def _listed(directory: Path) -> dict[str, Any]:
@@ -193,10 +193,10 @@ def list_(store: Path, output: str) -> None:
 def serve(store: Path, host: str, port: int) -> None:
     """Serve the stored runs and their reports over HTTP."""
     from jepsen.clients.client import Unsuitable
-    from jepsen.report_server import Server
+    from jepsen.report_server import ReportServer
 
     try:
-        server = Server((host, port), store)
+        server = ReportServer((host, port), store)
     except OSError as error:
         raise Unsuitable(f"cannot listen on {host}:{port}: {error.strerror}") from error
     with server:

@@ -14,7 +14,7 @@ from cli.commands.meta.keys import encoded
 from cli.input.passwords import read_password
 from cli.input.paths import InputFile, UserPath
 from cli.records.rendering import json_value
-from cli.shared_options import Members, dry_run_option, members_options, output_option
+from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_record, emit_rows
 from metadata.input.text import printable
 from partitions.tools.errors import NotFound
@@ -42,7 +42,7 @@ def auth() -> None:
 
 
 @_command(auth, "enable", "")
-def enable(output: str, members: Members) -> None:
+def enable(output: str, members: StoreTarget) -> None:
     """Require a user from now on. The user root has to exist; it gets the role root."""
 
     async def work(store: Store) -> None:
@@ -55,14 +55,14 @@ def enable(output: str, members: Members) -> None:
 
 
 @_command(auth, "disable", "")
-def disable(output: str, members: Members) -> None:
+def disable(output: str, members: StoreTarget) -> None:
     """Let every client do everything again. Users and roles are kept."""
     ask(members, lambda store: store.disable_auth())
     emit_record(output, {"enabled": False})
 
 
 @_command(auth, "status", "")
-def status(output: str, members: Members) -> None:
+def status(output: str, members: StoreTarget) -> None:
     """Show whether authentication is enabled."""
     emit_record(output, {"enabled": ask(members, lambda store: store.auth_enabled())})
 
@@ -78,7 +78,7 @@ def user() -> None:
 @_command(user, "add", "alice")
 @click.argument("name")
 @click.option("--no-password", is_flag=True, help="The user only authenticates with a certificate.")
-def add_user(name: str, no_password: bool, output: str, members: Members) -> None:
+def add_user(name: str, no_password: bool, output: str, members: StoreTarget) -> None:
     """Add a user. Its password is asked for, or read from standard input."""
     password = None if no_password else read_password(f"New password of {name}")
     ask(members, lambda store: store.add_user(name, password))
@@ -88,7 +88,7 @@ def add_user(name: str, no_password: bool, output: str, members: Members) -> Non
 @_command(user, "delete", "alice")
 @click.argument("name")
 @dry_run_option("Only show its roles.")
-def delete_user(name: str, dry_run: bool, output: str, members: Members) -> None:
+def delete_user(name: str, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Delete a user, which ends its authenticated sessions."""
     if dry_run:
         roles = ask(members, lambda store: store.roles(name))
@@ -100,7 +100,7 @@ def delete_user(name: str, dry_run: bool, output: str, members: Members) -> None
 
 @_command(user, "passwd", "alice")
 @click.argument("name")
-def passwd(name: str, output: str, members: Members) -> None:
+def passwd(name: str, output: str, members: StoreTarget) -> None:
     """Change a user's password, which ends the sessions that used the former one."""
     password = read_password(f"New password of {name}")
     ask(members, lambda store: store.set_password(name, password))
@@ -136,7 +136,7 @@ def reset_root(config: Path | None, directory: Path | None, dry_run: bool, outpu
 @_command(user, "grant-role", "alice jobs")
 @click.argument("name")
 @click.argument("role")
-def grant_role(name: str, role: str, output: str, members: Members) -> None:
+def grant_role(name: str, role: str, output: str, members: StoreTarget) -> None:
     """Give a user the permissions of a role."""
     ask(members, lambda store: store.grant_role(name, role))
     emit_record(output, {"user": name, "granted": role})
@@ -146,7 +146,7 @@ def grant_role(name: str, role: str, output: str, members: Members) -> None:
 @click.argument("name")
 @click.argument("role")
 @dry_run_option("Only check that the user has the role.")
-def revoke_role(name: str, role: str, dry_run: bool, output: str, members: Members) -> None:
+def revoke_role(name: str, role: str, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Take a role from a user."""
     if dry_run:
         if role not in ask(members, lambda store: store.roles(name)):
@@ -159,13 +159,13 @@ def revoke_role(name: str, role: str, dry_run: bool, output: str, members: Membe
 
 @_command(user, "get", "alice")
 @click.argument("name")
-def get_user(name: str, output: str, members: Members) -> None:
+def get_user(name: str, output: str, members: StoreTarget) -> None:
     """List the roles of a user."""
     _emit_names(output, "role", ask(members, lambda store: store.roles(name)))
 
 
 @_command(user, "list", "")
-def list_users(output: str, members: Members) -> None:
+def list_users(output: str, members: StoreTarget) -> None:
     """List the users."""
     _emit_names(output, "user", ask(members, lambda store: store.users()))
 
@@ -185,7 +185,7 @@ def role() -> None:
 
 @_command(role, "add", "jobs")
 @click.argument("name")
-def add_role(name: str, output: str, members: Members) -> None:
+def add_role(name: str, output: str, members: StoreTarget) -> None:
     """Add a role without permissions."""
     ask(members, lambda store: store.add_role(name))
     emit_record(output, {"added": name})
@@ -194,7 +194,7 @@ def add_role(name: str, output: str, members: Members) -> None:
 @_command(role, "delete", "jobs")
 @click.argument("name")
 @dry_run_option("Only count its permissions.")
-def delete_role(name: str, dry_run: bool, output: str, members: Members) -> None:
+def delete_role(name: str, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Delete a role, also from its users."""
     if dry_run:
         permissions = ask(members, lambda store: store.permissions(name))
@@ -232,7 +232,7 @@ def _range(key: str | None, end: str | None, prefix: str | None, from_key: bool)
 @click.argument("access", type=click.Choice(["read", "write", "readwrite"]))
 @_range_options
 def grant_permission(
-    name: str, access: Access, output: str, members: Members, **given: Any
+    name: str, access: Access, output: str, members: StoreTarget, **given: Any
 ) -> None:
     """Let a role use KEY, the keys from KEY to before END, or those with a prefix."""
     where = _range(**given)
@@ -245,7 +245,7 @@ def grant_permission(
 @_range_options
 @dry_run_option("Only check that the role has this permission.")
 def revoke_permission(
-    name: str, dry_run: bool, output: str, members: Members, **given: Any
+    name: str, dry_run: bool, output: str, members: StoreTarget, **given: Any
 ) -> None:
     """Take from a role the permission that was granted for exactly these keys."""
     from metadata.store.values import span
@@ -263,7 +263,7 @@ def revoke_permission(
 
 @_command(role, "get", "jobs")
 @click.argument("name")
-def get_role(name: str, output: str, members: Members) -> None:
+def get_role(name: str, output: str, members: StoreTarget) -> None:
     """List the permissions of a role. In JSON, the end is null for one key, and "" for none."""
     found = ask(members, lambda store: store.permissions(name))
     rows = [_row(each, output) for each in found]
@@ -283,6 +283,6 @@ def _row(permission: Permission, output: str) -> dict[str, Any]:
 
 
 @_command(role, "list", "")
-def list_roles(output: str, members: Members) -> None:
+def list_roles(output: str, members: StoreTarget) -> None:
     """List the roles."""
     _emit_names(output, "role", ask(members, lambda store: store.roles()))

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
 from cli.logs import configure
-from cli.shared_options import Members
+from cli.shared_options import StoreTarget
 from cli.terminal.output import note
 from partitions.tools.errors import (
     AlreadyExists,
@@ -27,13 +27,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 
-def ask(members: Members, question: Callable[[Store], Awaitable[T]]) -> T:
+def ask(members: StoreTarget, question: Callable[[Store], Awaitable[T]]) -> T:
     """The answer to a short request. A note on stderr says if it takes long."""
     with waiting(f"waiting for the store at {members}"):
         return use(members, question)
 
 
-def use(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
+def use(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
     """The result of `work`, without a time limit. Fails at once if no member is
     reachable."""
     import trio
@@ -46,7 +46,7 @@ def use(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
         raise failure(error) from error
 
 
-async def connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
+async def connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
     """The trio part of `use`."""
     from raftlog.errors import Misconfigured
 
@@ -56,7 +56,7 @@ async def connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> 
         raise Invalid(str(error)) from error
 
 
-async def _connected(members: Members, work: Callable[[Store], Awaitable[T]]) -> T:
+async def _connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
     import trio
 
     from metadata.host.client import connect
@@ -76,18 +76,18 @@ async def _connected(members: Members, work: Callable[[Store], Awaitable[T]]) ->
 def failure(error: StoreError) -> Failed:
     """A store's error as one of ours."""
     from metadata.store import errors
-    from metadata.store.auth.changes import Reason
+    from metadata.store.auth.changes import AuthErrorReason
 
     if isinstance(error, errors.LoginRequired):
         return AuthenticationFailed(f"{error}: give --user")
     if isinstance(error, errors.AuthRefused):
         reasons: dict[int, type[Failed]] = {
-            Reason.USER_NOT_FOUND: NotFound,
-            Reason.ROLE_NOT_FOUND: NotFound,
-            Reason.ROLE_NOT_GRANTED: NotFound,
-            Reason.PERMISSION_NOT_GRANTED: NotFound,
-            Reason.USER_EXISTS: AlreadyExists,
-            Reason.ROLE_EXISTS: AlreadyExists,
+            AuthErrorReason.USER_NOT_FOUND: NotFound,
+            AuthErrorReason.ROLE_NOT_FOUND: NotFound,
+            AuthErrorReason.ROLE_NOT_GRANTED: NotFound,
+            AuthErrorReason.PERMISSION_NOT_GRANTED: NotFound,
+            AuthErrorReason.USER_EXISTS: AlreadyExists,
+            AuthErrorReason.ROLE_EXISTS: AlreadyExists,
         }
         return reasons.get(error.number, Failed)(str(error))
     kinds: list[tuple[type[Exception], type[Failed]]] = [

@@ -15,7 +15,7 @@ import click
 from cli.commands.meta.connecting import ask, use
 from cli.commands.meta.keys import document
 from cli.input.values import Amount
-from cli.shared_options import Members, members_options, output_option
+from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input.text import printable
 from metadata.input.units import SECONDS
@@ -55,7 +55,7 @@ def lock(
     command: tuple[str, ...],
     ttl: int,
     output: str,
-    members: Members,
+    members: StoreTarget,
 ) -> None:
     """Acquire a lock, run a command while holding it, and exit with the command's exit code.
 
@@ -100,7 +100,7 @@ def elect(
     show: bool,
     ttl: int,
     output: str,
-    members: Members,
+    members: StoreTarget,
 ) -> None:
     """Wait to become the leader, and run a command while leading; otherwise like `lock`."""
     if show:
@@ -110,7 +110,7 @@ def elect(
     hold(ctx, lambda store: store.elect(name, mine, ttl=ttl), command, output, members)
 
 
-def show_leader(name: str, output: str, members: Members) -> None:
+def show_leader(name: str, output: str, members: StoreTarget) -> None:
     """Print the leader's value."""
     found = ask(members, lambda store: store.leader(name))
     if found is None:
@@ -126,7 +126,7 @@ def hold(
     block: Callable[[Store], AbstractAsyncContextManager[Held]],
     command: tuple[str, ...],
     output: str,
-    members: Members,
+    members: StoreTarget,
 ) -> None:
     """Run the command while the lock is held, or print the token and wait for a signal."""
     if command[:1] == ("--",):  # a separator, as with `sudo` and `env`

@@ -13,7 +13,7 @@ from cli.commands.meta.connecting import ask
 from cli.commands.meta.lease import LEASE
 from cli.input.values import Seconds
 from cli.records.rendering import json_value
-from cli.shared_options import Members, dry_run_option, members_options, output_option
+from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import emit_bytes, emit_json, emit_record, emit_rows
 from metadata.input.text import printable
 from partitions.tools.errors import Invalid, NotFound
@@ -42,7 +42,7 @@ max_age_option = click.option(
 @max_age_option
 @output_option
 @members_options
-def get(key: str, revision: int, max_age: float, output: str, members: Members) -> None:
+def get(key: str, revision: int, max_age: float, output: str, members: StoreTarget) -> None:
     """Print a key's value as raw bytes. Exits with 1 if the key does not exist."""
     name = os.fsencode(key)
     found = ask(members, lambda store: store.get(name, revision=revision, max_age=max_age))
@@ -62,7 +62,7 @@ def get(key: str, revision: int, max_age: float, output: str, members: Members) 
 @click.option("--lease", type=LEASE, help="Attach the key to this lease.")
 @output_option
 @members_options
-def put(key: str, value: str, lease: int | None, output: str, members: Members) -> None:
+def put(key: str, value: str, lease: int | None, output: str, members: StoreTarget) -> None:
     """Write a key, and print the new revision. The value `-` is read from standard input."""
     data = standard_input() if value == "-" else os.fsencode(value)
     revision = ask(members, lambda store: store.put(os.fsencode(key), data, lease=lease or 0))
@@ -82,7 +82,7 @@ def put(key: str, value: str, lease: int | None, output: str, members: Members) 
 @output_option
 @members_options
 def delete(
-    key: str | None, prefix: str | None, dry_run: bool, output: str, members: Members
+    key: str | None, prefix: str | None, dry_run: bool, output: str, members: StoreTarget
 ) -> None:
     """Delete a key, or all with a prefix, and print the number of deleted keys."""
     if (key is None) == (prefix is None):
@@ -105,7 +105,7 @@ async def _count(key: str | None, prefix: str | None, store: Store) -> int:
 @dry_run_option("Only check that the history has this revision.")
 @output_option
 @members_options
-def compact(revision: int, dry_run: bool, output: str, members: Members) -> None:
+def compact(revision: int, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Delete the history before REVISION, which frees space in a full store.
 
     Old history is also compacted automatically: after 10,000 revisions, or as set by `serve
@@ -144,7 +144,7 @@ def range_(
     revision: int,
     max_age: float,
     output: str,
-    members: Members,
+    members: StoreTarget,
 ) -> None:
     """List keys in order: from START to before END, those with a prefix, or all.
 

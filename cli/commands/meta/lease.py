@@ -8,7 +8,7 @@ import click
 
 from cli.commands.meta.connecting import ask, use
 from cli.input.values import Amount
-from cli.shared_options import Members, dry_run_option, members_options, output_option
+from cli.shared_options import StoreTarget, dry_run_option, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record, emit_rows
 from metadata.input.units import SECONDS
 from partitions.tools.errors import NotFound
@@ -33,7 +33,7 @@ def lease() -> None:
 @click.argument("seconds", type=Amount(SECONDS, min=1))
 @output_option
 @members_options
-def grant(seconds: int, output: str, members: Members) -> None:
+def grant(seconds: int, output: str, members: StoreTarget) -> None:
     """Grant a lease with a time-to-live (seconds, or like 5m), and print its id."""
     made = str(ask(members, lambda store: store.grant(seconds)))
     if output == "json":
@@ -47,7 +47,7 @@ def grant(seconds: int, output: str, members: Members) -> None:
 @dry_run_option("Only count its keys.")
 @output_option
 @members_options
-def revoke(lease: int, dry_run: bool, output: str, members: Members) -> None:
+def revoke(lease: int, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Revoke a lease, which deletes its keys."""
     if dry_run:
         keys = {each.id: each.keys for each in ask(members, lambda store: store.leases())}
@@ -64,7 +64,7 @@ def revoke(lease: int, dry_run: bool, output: str, members: Members) -> None:
 @click.option("--once", is_flag=True, help="Renew it once, and return.")
 @output_option
 @members_options
-def keep_alive(lease: int, once: bool, output: str, members: Members) -> None:
+def keep_alive(lease: int, once: bool, output: str, members: StoreTarget) -> None:
     """Keep a lease alive until Ctrl-C, and print its remaining seconds at each renewal."""
     import trio
 
@@ -82,7 +82,7 @@ def keep_alive(lease: int, once: bool, output: str, members: Members) -> None:
 @lease.command("list", epilog="Example: quorate meta lease list")
 @output_option
 @members_options
-def list_(output: str, members: Members) -> None:
+def list_(output: str, members: StoreTarget) -> None:
     """List the leases with their granted and remaining time, and their number of keys."""
     found = ask(members, lambda store: store.leases())
     rows = [

@@ -10,7 +10,7 @@ from cli.commands.meta.connecting import ask
 from cli.shared_options import (
     Address,
     AddressText,
-    Members,
+    StoreTarget,
     dry_run_option,
     members_options,
     output_option,
@@ -51,7 +51,7 @@ def member() -> None:
 @member.command("list", epilog="Example: quorate meta member list")
 @output_option
 @members_options
-def list_(output: str, members: Members) -> None:
+def list_(output: str, members: StoreTarget) -> None:
     """List the members, as the one that responds sees them."""
     found = ask(members, lambda store: store.members())
     rows = [{"member": each.node, **each._asdict()} for each in found]
@@ -67,7 +67,7 @@ def list_(output: str, members: Members) -> None:
 @address_argument
 @output_option
 @members_options
-def add(member: Address, output: str, members: Members) -> None:
+def add(member: Address, output: str, members: StoreTarget) -> None:
     """Add a new member with an empty directory. It becomes a voter once it has caught up."""
     ask(members, lambda store: store.add_member(str(member)))
     emit_record(output, {"added": str(member)})
@@ -78,7 +78,7 @@ def add(member: Address, output: str, members: Members) -> None:
 @dry_run_option("Only check that it is a member, and that the others have a majority.")
 @output_option
 @members_options
-def remove(member: Address, dry_run: bool, output: str, members: Members) -> None:
+def remove(member: Address, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Remove a member. If it is running, it stops."""
     if dry_run:
         _preview("remove", member, output, members)
@@ -92,7 +92,7 @@ def remove(member: Address, dry_run: bool, output: str, members: Members) -> Non
 @dry_run_option("Only check that it is a member, and that the others have a majority.")
 @output_option
 @members_options
-def replace(member: Address, dry_run: bool, output: str, members: Members) -> None:
+def replace(member: Address, dry_run: bool, output: str, members: StoreTarget) -> None:
     """Replace a member whose directory is lost by a new one at the same address."""
     if dry_run:
         _preview("replace", member, output, members)
@@ -108,7 +108,7 @@ def replace(member: Address, dry_run: bool, output: str, members: Members) -> No
 @output_option
 @members_options
 def update(
-    member: Address, new_address: Address, dry_run: bool, output: str, members: Members
+    member: Address, new_address: Address, dry_run: bool, output: str, members: StoreTarget
 ) -> None:
     """Give a member another address. Then start it at that one, with its directory."""
     if dry_run:
@@ -118,7 +118,7 @@ def update(
     emit_record(output, {"updated": str(member), "address": str(new_address)})
 
 
-def _preview(verb: str, member: Address, output: str, members: Members) -> None:
+def _preview(verb: str, member: Address, output: str, members: StoreTarget) -> None:
     from metadata.host.store import member_at
     from metadata.store.membership import check_removal
 

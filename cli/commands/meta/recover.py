@@ -75,14 +75,14 @@ def recover(
 
     If a majority still exists, don't use this command: start those members.
     """
-    from cli.offline.store_recovery import Choice, recover_store
+    from cli.offline.store_recovery import StoreRecoveryOptions, recover_store
 
     if (config is None) == (directory is None):
         raise Invalid("give either --data-dir or --config")
     forced = forced and not dry_run
     data_directory, choice = (
         data_directory_of(config, directory),
-        Choice(reports, accept_worse_copy, empty, forced),
+        StoreRecoveryOptions(reports, accept_worse_copy, empty, forced),
     )
     with machine_errors(data_directory.data), locked(data_directory.data):
         wall_ms, digits = int(time.time() * 1000), secrets.token_bytes(8)

@@ -16,7 +16,7 @@ from cli.shared_options import (
     DEFAULT_META,
     Address,
     AddressText,
-    Members,
+    StoreTarget,
     members_options,
     output_option,
 )
@@ -44,7 +44,7 @@ def snapshot() -> None:
 @also_spelled("directory", "--directory")
 @output_option
 @members_options
-def save(file: Path, directory: Path | None, output: str, members: Members) -> None:
+def save(file: Path, directory: Path | None, output: str, members: StoreTarget) -> None:
     """Save a consistent copy of keys, history and leases. Writes are not blocked.
 
     The file appears once it is complete, and replaces an older one. Without a majority of the

@@ -10,7 +10,7 @@ import click
 
 from cli.commands.meta.connecting import connected, failure
 from cli.exits import ExitCode
-from cli.shared_options import Address, Members, members_options, output_option
+from cli.shared_options import Address, StoreTarget, members_options, output_option
 from cli.terminal.output import emit_rows, note
 from partitions.tools.errors import Failed, error_fields
 from partitions.tools.target import step_s
@@ -39,7 +39,7 @@ _COLUMNS = {
 @output_option
 @members_options
 @click.pass_context
-def status(ctx: click.Context, output: str, members: Members) -> None:
+def status(ctx: click.Context, output: str, members: StoreTarget) -> None:
     """Show each member's view: the leader, the revision, and how full the store is.
 
     Exits with 1 unless all members of --address respond and reach a majority.
@@ -57,7 +57,7 @@ def status(ctx: click.Context, output: str, members: Members) -> None:
         ctx.exit(ExitCode.FAILED)
 
 
-async def _ask_all(members: Members) -> list[dict[str, Any]]:
+async def _ask_all(members: StoreTarget) -> list[dict[str, Any]]:
     import trio
 
     from raftlog.host.connecting import Unresolved, resolve
@@ -78,7 +78,7 @@ async def _ask_all(members: Members) -> list[dict[str, Any]]:
     return [rows[address] for address in members.addresses]
 
 
-async def _ask(member: Members) -> dict[str, Any]:
+async def _ask(member: StoreTarget) -> dict[str, Any]:
     from metadata.store.errors import PermissionDenied, StoreError
 
     row: dict[str, Any] = {"address": str(member), **dict.fromkeys(list(_COLUMNS)[1:])}

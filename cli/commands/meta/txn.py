@@ -20,7 +20,7 @@ import click
 from cli.commands.meta.connecting import ask
 from cli.commands.meta.keys import document
 from cli.exits import ExitCode
-from cli.shared_options import Members, members_options, output_option
+from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json, emit_record
 from metadata.input import files
 from metadata.input.text import printable
@@ -45,7 +45,7 @@ _FORM = "write `if version KEY = 0`, `then put KEY VALUE` or `else get KEY`"
 @output_option
 @members_options
 @click.pass_context
-def txn(ctx: click.Context, lines: tuple[str, ...], output: str, members: Members) -> None:
+def txn(ctx: click.Context, lines: tuple[str, ...], output: str, members: StoreTarget) -> None:
     """Change keys together, in one revision, if all conditions hold.
 
     Each argument is a line. Without arguments, lines are read from standard input:

@@ -13,7 +13,7 @@ import click
 from cli.commands.meta.connecting import use
 from cli.commands.meta.keys import document, encoded
 from cli.records.rendering import json_value
-from cli.shared_options import Members, members_options, output_option
+from cli.shared_options import StoreTarget, members_options, output_option
 from cli.terminal.output import echo, emit_json
 from metadata.input.text import printable
 from partitions.tools.errors import Invalid
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 @output_option
 @members_options
 def watch(
-    key: str | None, prefix: str | None, after: int | None, output: str, members: Members
+    key: str | None, prefix: str | None, after: int | None, output: str, members: StoreTarget
 ) -> None:
     """Print every change of a key, or of all with a prefix, until Ctrl-C.
 

@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, suppress
 from cli.commands.queue.starting import CannotStart, cannot_start, obstacle
 from cli.supervision.user_command import LOOK_S, UserCommand, reaped_marker
 from cli.terminal.output import note
-from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, Message
+from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, AcquiredRecord
 
 REJECTED = 65
 """EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help."""
@@ -33,7 +33,7 @@ class CommandRunner:
         self,
         command: Sequence[str],
         deliveries_max: Callable[[], int],
-        lock_left: Callable[[Message], float] = lambda message: 1.0,
+        lock_left: Callable[[AcquiredRecord], float] = lambda message: 1.0,
         new_marker: Callable[[], AbstractContextManager[int]] = reaped_marker,
     ) -> None:
         """`lock_left` is as `MessageLocks.left`, and `new_marker` as `ProcessMarkers.reaped`."""
@@ -43,7 +43,7 @@ class CommandRunner:
         self._new_marker = new_marker
         self._is_ending = False
 
-    def run(self, message: Message) -> int:
+    def run(self, message: AcquiredRecord) -> int:
         """The type of acknowledgement. Raises CannotStart."""
         with self._new_marker() as marker:
             result = self._result(message, marker)
@@ -61,7 +61,7 @@ class CommandRunner:
         note(f"quorate: {where}: {why}, delivery {message.deliveries} of {limit}: {then}")
         return kind
 
-    def _result(self, message: Message, marker: int) -> int | None:
+    def _result(self, message: AcquiredRecord, marker: int) -> int | None:
         """Exit code, or the negative number of a signal; None if the lock was lost."""
         program, variables = self._command[0], environment(message, self._command)
         # In its own process group: Ctrl-C in a terminal is for the worker, which waits for it.
@@ -105,7 +105,7 @@ def _feed(running: UserCommand, data: bytes) -> None:
                     rest = rest[os.write(pipe.fileno(), rest) :]
 
 
-def environment(message: Message, command: Sequence[str] = ()) -> dict[bytes, bytes]:
+def environment(message: AcquiredRecord, command: Sequence[str] = ()) -> dict[bytes, bytes]:
     """The worker's variables, and those of the message. Keys and headers that cannot be variables
     are left out: those with a zero byte, long ones, and what exceeds half of the system's limit."""
     record = message.record

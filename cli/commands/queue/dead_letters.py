@@ -12,7 +12,7 @@ import click
 from cli.commands.consume import consume_partitions
 from cli.commands.decoding import decode_option, decoding_if
 from cli.input.completion import complete_topics
-from cli.records.ranges import Selection
+from cli.records.ranges import RecordSelection
 from cli.records.rendering import (
     HeaderReader,
     Printer,
@@ -33,10 +33,10 @@ from metadata.input.text import hint, printable
 from partitions.tools.admin.connecting import complete, connected, run
 from partitions.tools.admin.queues.dead_letters import origin, topic_of
 from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import Queue, find_queue
-from partitions.tools.admin.queues.replay import Outcome, Replay, require_dead_letter_topic
+from partitions.tools.admin.queues.lookup import ShareQueue, find_queue
+from partitions.tools.admin.queues.replay import Replay, ReplayOutcome, require_dead_letter_topic
 from partitions.tools.errors import Failed
-from partitions.tools.notices import Progress
+from partitions.tools.notices import ProgressReporter
 from partitions.tools.words import counted
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ def dead_letters(
         _replay(queue, dry_run, output, target)
 
 
-def _print(queue: Queue, decode: bool, output: str, target: Target) -> None:
+def _print(queue: ShareQueue, decode: bool, output: str, target: Target) -> None:
     topic, headers = require_dead_letter_topic(queue), exact_headers(target)
     decoding = decoding_if(decode, target, headers)
     unsent = {
@@ -93,7 +93,7 @@ def _print(queue: Queue, decode: bool, output: str, target: Target) -> None:
         printer = partial(
             line, read_headers=headers, value=formatter("%s", decode=decoding), usual=queue.topic
         )
-    wanted = Selection((topic,), until_end=True)
+    wanted = RecordSelection((topic,), until_end=True)
     note(f"{consume_partitions(wanted, None, printer, target, wants=is_unsent)} dead letters")
     if decoding is not None:
         decoding.finish()
@@ -115,10 +115,10 @@ def line(
     return for_terminal(printable(text) + "\n")
 
 
-def _replay(queue: Queue, dry_run: bool, output: str, target: Target) -> None:
-    progress, began = Progress("dead letters"), time.monotonic()
+def _replay(queue: ShareQueue, dry_run: bool, output: str, target: Target) -> None:
+    progress, began = ProgressReporter("dead letters"), time.monotonic()
 
-    def goes_on(outcome: Outcome) -> bool:
+    def goes_on(outcome: ReplayOutcome) -> bool:
         progress.look(outcome.destinations.total() + outcome.stayed)
         return True
 

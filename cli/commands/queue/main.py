@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from cli.commands.delaying import Delay, delay_options, delay_topic_for, warn_of_idle_headers
+from cli.commands.delaying import DelayOptions, delay_options, delay_topic_for, warn_of_idle_headers
 from cli.commands.produce import Tally, reader, send_all
 from cli.commands.queue.dead_letters import dead_letters
 from cli.commands.queue.queues import SENT_S, sender
@@ -18,7 +18,7 @@ from cli.input.completion import complete_topics
 from cli.input.former_spellings import former_name
 from cli.input.paths import InputFile
 from cli.input.values import Separator
-from cli.records.parsing import Headers, Outgoing, Text
+from cli.records.parsing import Headers, Outgoing, TextOptions
 from cli.shared_options import Header, Target, output_option, target_options
 from cli.terminal.output import emit_record, emit_rows, note
 from partitions.client import Client, topics
@@ -104,11 +104,11 @@ async def _create(
             f"there is a topic {name} already; with --if-not-exists it becomes a queue"
         )
     # Before the topic: workers must not begin with the default settings.
-    await _set(client, configs.Owner(configs.GROUP, name), settings)
+    await _set(client, configs.ConfigOwner(configs.GROUP, name), settings)
     if name not in there:
         await _drop_former_options(client, name, settings)
     if not await _create_topic(client, dead_letter_topic, 1, OF_DEAD_LETTERS):
-        await _set(client, configs.Owner(configs.TOPIC, dead_letter_topic), OF_DEAD_LETTERS)
+        await _set(client, configs.ConfigOwner(configs.TOPIC, dead_letter_topic), OF_DEAD_LETTERS)
     is_new = await _create_topic(client, name, partitions, {})
     if is_new:
         await two_replicas.warn(client, [name, dead_letter_topic])
@@ -121,8 +121,8 @@ async def _drop_former_options(client: Client, group: str, given: dict[str, str]
     rows = await settings_of(client, group)
     former = {name for name, row in rows.items() if row["source"] == "group"} - given.keys()
     if options := sorted(former.intersection(OPTIONS.values())):
-        changes = [configs.Change("unset", name) for name in options]
-        await configs.alter(client, configs.Owner(configs.GROUP, group), changes)
+        changes = [configs.SettingChange("unset", name) for name in options]
+        await configs.alter(client, configs.ConfigOwner(configs.GROUP, group), changes)
     if kept := [f"{name}={rows[name]['value']}" for name in sorted(former.difference(options))]:
         note(f"quorate: group {group} keeps its settings {', '.join(kept)}")
 
@@ -140,7 +140,7 @@ def alter(name: str, settings: dict[str, str], output: str, target: Target) -> N
     if not settings:
         raise Invalid("there is nothing to change: give an option such as --backoff")
     found = run(target, require_settings, name)
-    run(target, _set, configs.Owner(configs.GROUP, found.group), settings)
+    run(target, _set, configs.ConfigOwner(configs.GROUP, found.group), settings)
     run(target, _warn_of_retention, found.topic, found.group)
     emit_record(output, {"queue": name, "outcome": "settings changed"})
 
@@ -148,8 +148,8 @@ def alter(name: str, settings: dict[str, str], output: str, target: Target) -> N
 async def _warn_of_retention(client: Client, topic: str, group: str) -> None:
     """Retention also deletes the messages that pause."""
     try:
-        rows = await configs.describe(client, configs.Owner(configs.TOPIC, topic))
-        rows += await configs.describe(client, configs.Owner(configs.GROUP, group))
+        rows = await configs.describe(client, configs.ConfigOwner(configs.TOPIC, topic))
+        rows += await configs.describe(client, configs.ConfigOwner(configs.GROUP, group))
     except Failed:
         # The settings are changed already, and the user may lack the permission to read them.
         return
@@ -162,8 +162,10 @@ async def _warn_of_retention(client: Client, topic: str, group: str) -> None:
         )
 
 
-async def _set(client: Client, owner: configs.Owner, values: dict[str, str]) -> None:
-    await configs.alter(client, owner, [configs.Change("set", *each) for each in values.items()])
+async def _set(client: Client, owner: configs.ConfigOwner, values: dict[str, str]) -> None:
+    await configs.alter(
+        client, owner, [configs.SettingChange("set", *each) for each in values.items()]
+    )
 
 
 async def _create_topic(client: Client, name: str, partitions: int, config: dict[str, str]) -> bool:
@@ -213,7 +215,7 @@ def send(
     source: Path,
     key_separator: bytes | None,
     headers: tuple[tuple[str, str], ...],
-    delay: Delay | None,
+    delay: DelayOptions | None,
     output: str,
     target: Target,
 ) -> None:
@@ -224,7 +226,7 @@ def send(
     """
     name = name.partition(":")[0]
     run(target, require_queue, name)
-    how = Text(key_separator or None)
+    how = TextOptions(key_separator or None)
     given = [Outgoing(None, os.fsencode(each)) for each in messages]
     common: Headers = [(key, os.fsencode(value)) for key, value in headers]
     lines: Iterable[Outgoing] = given or reader(source, "text", how)

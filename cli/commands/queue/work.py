@@ -14,7 +14,7 @@ import click
 from cli.commands.queue.commands import CommandRunner
 from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import obstacle
-from cli.commands.queue.worker import QUIET_S, Worker
+from cli.commands.queue.worker import QUIET_S, QueueWorker
 from cli.input.completion import complete_topics
 from cli.shared_options import Target, target_options
 from cli.supervision.user_command import ProcessMarkers, on_ending_signals
@@ -23,7 +23,7 @@ from metadata.input.text import hint
 from partitions.client import Client, ClientError
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, ShareConsumer
 from partitions.tools.admin.connecting import complete, connected, failure, run, told
-from partitions.tools.admin.queues.lookup import Queue, find_queue
+from partitions.tools.admin.queues.lookup import ShareQueue, find_queue
 from partitions.tools.admin.queues.progress import offsets
 from partitions.tools.admin.queues.stats import settings_of
 from partitions.tools.errors import Failed, Invalid, Terminated
@@ -109,7 +109,7 @@ def work(
         interrupts.check()  # without it, a signal is the usual end
 
 
-async def require_settings(client: Client, name: str) -> Queue:
+async def require_settings(client: Client, name: str) -> ShareQueue:
     """Fails if the workers' group has no settings of its own: a new one would begin at the
     topic's end, and have no dead letters."""
     queue = await find_queue(client, name)
@@ -122,7 +122,7 @@ async def require_settings(client: Client, name: str) -> Queue:
 
 
 def run_worker(
-    queue: Queue,
+    queue: ShareQueue,
     member: ShareConsumer,
     runner: CommandRunner,
     locks: MessageLocks,
@@ -133,7 +133,7 @@ def run_worker(
 ) -> Counter[int]:
     """Until a signal or the end; returns the number of messages by type of acknowledgement."""
     with ThreadPoolExecutor(parallel) as pool:
-        worker = Worker(member, runner.run, pool, parallel, locks)
+        worker = QueueWorker(member, runner.run, pool, parallel, locks)
         is_over = AllDone(queue, worker, target).look if until_end else lambda: False
         try:
             worker.work(lambda: not interrupts.seen and not is_over())
@@ -202,7 +202,7 @@ class DeliveriesMax:
 class AllDone:
     """Asks the brokers, at most once a second, when the worker has nothing to do."""
 
-    def __init__(self, queue: Queue, worker: Worker, target: Target) -> None:
+    def __init__(self, queue: ShareQueue, worker: QueueWorker, target: Target) -> None:
         self._queue = queue
         self._worker = worker
         self._target = target

@@ -10,7 +10,13 @@ from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from cli.commands.queue.locks import MessageLocks
 from cli.commands.queue.starting import CannotStart
 from cli.terminal.output import note
-from partitions.client.groups.share_consumer import RELEASE, RENEW, UNUSED, Message, ShareConsumer
+from partitions.client.groups.share_consumer import (
+    RELEASE,
+    RENEW,
+    UNUSED,
+    AcquiredRecord,
+    ShareConsumer,
+)
 from partitions.tools.admin.connecting import complete, told
 from partitions.tools.errors import Failed
 
@@ -24,14 +30,14 @@ RENEWALS = 3
 """In the time of a lock."""
 
 
-class Worker:
+class QueueWorker:
     """`work` locks a message only when a command can run for it at once: what waits here would be
     missing elsewhere."""
 
     def __init__(
         self,
         member: ShareConsumer,
-        run: Callable[[Message], int],
+        run: Callable[[AcquiredRecord], int],
         pool: ThreadPoolExecutor,
         parallel: int,
         locks: MessageLocks | None = None,
@@ -41,7 +47,7 @@ class Worker:
         self._pool = pool
         self._run = run
         self._parallel = parallel
-        self._running: dict[Future[int], Message] = {}
+        self._running: dict[Future[int], AcquiredRecord] = {}
         self._takes_no_more = False
         """An isolated message runs, or waits until all commands have ended."""
         self._idle_since_s: float | None = None
@@ -84,7 +90,7 @@ class Worker:
         elif self._idle_since_s is None:
             self._idle_since_s = time.monotonic()
 
-    def _runnable(self, found: list[Message]) -> list[Message]:
+    def _runnable(self, found: list[AcquiredRecord]) -> list[AcquiredRecord]:
         """An isolated message runs alone. What cannot run now is given back at once: it would lose
         a delivery if another message killed this worker."""
         isolated = [each for each in found if each.is_isolated]
@@ -97,7 +103,7 @@ class Worker:
                 self._acknowledge(message, UNUSED)
         return kept
 
-    def _start(self, message: Message) -> Future[int]:
+    def _start(self, message: AcquiredRecord) -> Future[int]:
         """A pool that cannot start a thread raises, but may still run the work later."""
         result: Future[int] = Future()
 
@@ -126,7 +132,7 @@ class Worker:
                 self._keep_lock(message)
         complete(self._member.keep())
 
-    def _keep_lock(self, message: Message) -> bool:
+    def _keep_lock(self, message: AcquiredRecord) -> bool:
         """Renew it if that is due. Returns False if it is lost."""
         if self._locks.left(message) > 1 - 1 / RENEWALS:
             return True
@@ -137,7 +143,7 @@ class Worker:
         self._locks.prove(message, asked_s, message.session.lock_s)
         return True
 
-    def _finish(self, result: Future[int], message: Message) -> None:
+    def _finish(self, result: Future[int], message: AcquiredRecord) -> None:
         self._locks.drop(message)
         try:
             kind = result.result()
@@ -151,11 +157,11 @@ class Worker:
         where = f"message {message.record.offset} of partition {message.source.partition}"
         note(f"quorate: {where} is delivered again, because its lock is lost: {lost}")
 
-    def _acknowledge(self, message: Message, kind: int) -> str | None:
+    def _acknowledge(self, message: AcquiredRecord, kind: int) -> str | None:
         error = complete(self._member.acknowledge(message, kind))
         return None if error is None else told(error)
 
-    def _give_back(self, message: Message, error: CannotStart) -> None:
+    def _give_back(self, message: AcquiredRecord, error: CannotStart) -> None:
         refused = self._acknowledge(message, UNUSED)
         if refused is not None:
             note(f"quorate: the delivery of message {message.record.offset} may count: {refused}")

@@ -45,7 +45,7 @@ def compact(
     With --now, exits with 0 when all replicas are compacted, with 1 when one cannot be compacted,
     and with 4 when they are not ready after --wait. They continue then.
     """
-    from partitions.tools.admin.compaction import Watch, request
+    from partitions.tools.admin.compaction import CompactionWatch, request
     from partitions.tools.admin.connecting import run, security
     from partitions.tools.admin.topics import partition_rows
 
@@ -54,7 +54,7 @@ def compact(
     async def work(client: Client) -> tuple[list[ReplicaState], int]:
         parts = await partition_rows(client, [name])
         replicas = [(row["partition"], node) for row in parts for node in row["replicas"]]
-        watch = Watch(client, name, replicas, security(target).tls)
+        watch = CompactionWatch(client, name, replicas, security(target).tls)
         states = await watch.look()
         if not now:
             return states, 0

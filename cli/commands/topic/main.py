@@ -352,11 +352,11 @@ def alter(
 ) -> None:
     """Change a topic's settings, all of them or none. `quorate config list --topic` shows them."""
     from cli.commands.config import alter_and_report
-    from partitions.tools.admin.configs import TOPIC, Change, Owner
+    from partitions.tools.admin.configs import TOPIC, ConfigOwner, SettingChange
 
-    changes = [Change("set", key, value) for key, value in configs]
-    changes += [Change("unset", key) for key in deleted]
-    alter_and_report(Owner(TOPIC, name), changes, target, output, dry_run)
+    changes = [SettingChange("set", key, value) for key, value in configs]
+    changes += [SettingChange("unset", key) for key in deleted]
+    alter_and_report(ConfigOwner(TOPIC, name), changes, target, output, dry_run)
 
 
 @topic.command("add-partitions", epilog="Example: quorate topic add-partitions orders --total 12")

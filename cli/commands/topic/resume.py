@@ -17,7 +17,7 @@ from cli.shared_options import (
     wait_option,
 )
 from cli.terminal.output import emit_rows, note
-from partitions.tools.errors import Failed, Invalid, TimedOut, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Failed, Invalid, TimedOut
 
 if TYPE_CHECKING:
     from partitions.client import Client
@@ -97,6 +97,6 @@ async def end_stops(
         text = f"{len(left)} of {len(found)} partitions are still stopped: {left[min(left)].reason}"
         raise TimedOut(text)
     if unknown:
-        raise Unavailable(f"partition {unknown[0]} has no leader that responds: try again")
+        raise ClusterUnavailable(f"partition {unknown[0]} has no leader that responds: try again")
     if not found:
         note("quorate: no partition is stopped")

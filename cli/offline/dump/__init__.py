@@ -7,6 +7,6 @@ position each group's own files must be valid. So invalid bytes are one of two t
 in bytes that were durable, or may have been. *Unsettled* bytes are after the last checkpoint: a
 crash may tear them, and recovery replaces them from the write-ahead log.
 
-Every reader is a generator of `Line`s, so that a dump needs no more memory than its largest batch
-or record. Only `directory` handles a directory as a whole.
+Every reader is a generator of `DumpLine`s, so that a dump needs no more memory than its largest
+batch or record. Only `directory` handles a directory as a whole.
 """

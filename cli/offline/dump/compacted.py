@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from cli.offline.dump import segments
-from cli.offline.dump.lines import Line
+from cli.offline.dump.lines import DumpLine
 from cli.offline.dump.readonly import ReadOnlyFile, ReadOnlyFileSystem
-from partitions.coordinators.runtime.state import Schema
+from partitions.coordinators.runtime.state import RecordCodec
 from partitions.storage.compaction.index import decode_index, index_name
 from partitions.storage.compaction.job import CompactedSegment
 from partitions.storage.compaction.names import generation_of
@@ -21,19 +21,19 @@ def lines(
     file: ReadOnlyFile,
     *,
     records: bool,
-    schema: Schema | None,
-) -> Iterator[Line]:
+    schema: RecordCodec | None,
+) -> Iterator[DumpLine]:
     """A line for the file, and its batches. If the partition does not use it, as after a compaction
     that was interrupted, its content need not be valid."""
     directory, _, last = name.rpartition("/")
     used = _used(fs, directory).get(last)
     compaction = generation_of(last)
     if used is None:
-        yield Line(name, None, "compacted", {"compaction": compaction, "used": False})
+        yield DumpLine(name, None, "compacted", {"compaction": compaction, "used": False})
         return
     facts = {"first": used.base, "last": used.end - 1, "compaction": compaction, "used": True}
     if last == used.name:
-        yield Line(name, None, "compacted", facts)
+        yield DumpLine(name, None, "compacted", facts)
         yield from segments.batches(
             name,
             file,
@@ -46,9 +46,9 @@ def lines(
         return
     try:
         index = decode_index(file.pread(file.size(), 0), name)
-        yield Line(name, None, "index", {"points": len(index.points)})
+        yield DumpLine(name, None, "index", {"points": len(index.points)})
     except CorruptLog as error:
-        yield Line(name, None, "index", {}, str(error))
+        yield DumpLine(name, None, "index", {}, str(error))
 
 
 def _used(fs: ReadOnlyFileSystem, directory: str) -> dict[str, CompactedSegment]:

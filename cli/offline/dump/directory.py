@@ -8,12 +8,12 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from cli.offline.dump import compacted, metadata_log, segments, wal_segments
-from cli.offline.dump.lines import Line, plain
+from cli.offline.dump.lines import DumpLine, plain
 from cli.offline.dump.readonly import ReadOnlyFile, ReadOnlyFileSystem
 from cli.offline.dump.records import SCHEMAS
 from cli.offline.dump.trust import EVERYTHING, RecoveredState, Root
 from metadata.quorum.groups import STATE_DIRECTORIES, STORE_GROUP
-from partitions.coordinators.runtime.state import Schema
+from partitions.coordinators.runtime.state import RecordCodec
 from partitions.storage.compaction.names import generation_of
 from partitions.storage.remote.tier import NO_TIER, Tier
 from partitions.storage.snapshot_manifest import (
@@ -43,7 +43,7 @@ AREAS = ("properties", "wal", *STATE_DIRECTORIES.values(), "partitions")
 SEGMENT, SIDE, PRODUCERS = ".log", ".raft", ".producers"
 
 
-class Selection(NamedTuple):
+class DumpSelection(NamedTuple):
     """The selection of files and details to show."""
 
     records: bool = False
@@ -55,7 +55,7 @@ class Selection(NamedTuple):
 NO_ROOT = RecoveredState(None, None)
 
 
-def dump(path: Path, root: Root | None, question: Selection) -> Iterator[Line]:
+def dump(path: Path, root: Root | None, question: DumpSelection) -> Iterator[DumpLine]:
     """The lines of all files at or below `path`, by name. OSError only for `path` itself."""
     top = path if path.is_dir() else path.parent
     base = root.path if root is not None else top
@@ -84,7 +84,7 @@ def _files(path: Path) -> Iterator[Path]:
             yield each
 
 
-def _wanted(name: str, question: Selection) -> bool:
+def _wanted(name: str, question: DumpSelection) -> bool:
     parts = name.split("/")
     area = parts[0] if len(parts) > 1 and parts[0] in AREAS else "properties"
     if _PARTITION.fullmatch(parts[-2] if len(parts) > 1 else ""):
@@ -101,19 +101,19 @@ def _wanted(name: str, question: Selection) -> bool:
 
 
 def file_lines(
-    fs: ReadOnlyFileSystem, name: str, trust: RecoveredState, question: Selection
-) -> Iterator[Line]:
+    fs: ReadOnlyFileSystem, name: str, trust: RecoveredState, question: DumpSelection
+) -> Iterator[DumpLine]:
     """The lines of one file: one for itself, then its content. Unreadable content is damage."""
     try:
         file = fs.open(name)
     except OSError as error:
-        yield Line(name, None, "file", {}, f"cannot be opened: {error.strerror or error}")
+        yield DumpLine(name, None, "file", {}, f"cannot be opened: {error.strerror or error}")
         return
     try:
-        yield Line(name, None, "file", {"bytes": file.size()})
+        yield DumpLine(name, None, "file", {"bytes": file.size()})
         yield from _content(fs, name, file, trust, question)
     except OSError as error:
-        yield Line(name, None, "file", {}, f"cannot be read: {error.strerror or error}")
+        yield DumpLine(name, None, "file", {}, f"cannot be read: {error.strerror or error}")
     finally:
         file.close()
 
@@ -123,8 +123,8 @@ def _content(
     name: str,
     file: ReadOnlyFile,
     trust: RecoveredState,
-    question: Selection,
-) -> Iterator[Line]:
+    question: DumpSelection,
+) -> Iterator[DumpLine]:
     directory, _, last = name.rpartition("/")
     stem, dot, suffix = last.rpartition(".")
     records = question.records
@@ -165,21 +165,21 @@ def _group(directory: str) -> int | None:
     return int(found[1]) if found else None
 
 
-def _schema(directory: str) -> Schema | None:
+def _schema(directory: str) -> RecordCodec | None:
     """Of the records of an internal topic."""
     found = _PARTITION.fullmatch(directory.rpartition("/")[2])
     return None if found is None else SCHEMAS.get(found[2])
 
 
-def _small(fs: ReadOnlyFileSystem, name: str, file: ReadOnlyFile, last: str) -> Iterator[Line]:
+def _small(fs: ReadOnlyFileSystem, name: str, file: ReadOnlyFile, last: str) -> Iterator[DumpLine]:
     """Files that are read as a whole."""
     reader = _READERS.get(last) or (_producers if last.endswith(PRODUCERS) else None)
     if reader is None:
         return
     try:
-        yield Line(name, None, *reader(fs, name, file))
+        yield DumpLine(name, None, *reader(fs, name, file))
     except (CorruptLog, Misconfigured) as error:
-        yield Line(name, None, last, {}, str(error))
+        yield DumpLine(name, None, last, {}, str(error))
 
 
 def _read(file: ReadOnlyFile) -> bytes:

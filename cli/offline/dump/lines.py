@@ -13,7 +13,7 @@ TEXT_MAX = 200
 """Maximum characters of one value in text; JSON has the full value."""
 
 
-class Line(NamedTuple):
+class DumpLine(NamedTuple):
     """The content at one position of a file."""
 
     file: str

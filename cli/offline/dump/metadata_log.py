@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from cli.offline.dump.lines import Line, plain
+from cli.offline.dump.lines import DumpLine, plain
 from cli.offline.dump.readonly import ReadOnlyFile, ReadOnlyFileSystem
 from cli.offline.dump.segments import UNSETTLED, zero_body
 from metadata.cluster.codec import decode_entry
@@ -29,7 +29,7 @@ from raftlog.types import METADATA_GROUP, EntryKind
 
 def entries(
     name: str, file: ReadOnlyFile, first: int, trusted: int, group: int, records: bool
-) -> Iterator[Line]:
+) -> Iterator[DumpLine]:
     """Every entry of a segment that begins with entry `first`; those up to `trusted` must be
     valid."""
     size, position, index = file.size(), SEGMENT_HEADER_BYTES, first
@@ -49,40 +49,42 @@ def entries(
         if group == METADATA_GROUP or kind is not EntryKind.DATA:
             yield from _entry(name, position, facts, kind, payload, records=records)
         else:
-            yield Line(name, position, "entry", facts)
+            yield DumpLine(name, position, "entry", facts)
         position += FRAME_BYTES + frame.length
         index += 1
 
 
-def _wrong(name: str, position: int, size: int, needed: bool, why: str) -> Line:
+def _wrong(name: str, position: int, size: int, needed: bool, why: str) -> DumpLine:
     if not needed:
-        return Line(name, position, UNSETTLED, {"bytes": size - position, "why": why})
-    return Line(name, position, "bytes", {"bytes": size - position}, why)
+        return DumpLine(name, position, UNSETTLED, {"bytes": size - position, "why": why})
+    return DumpLine(name, position, "bytes", {"bytes": size - position}, why)
 
 
 def _entry(
     name: str, at: int, facts: dict[str, Any], kind: EntryKind, payload: bytes, *, records: bool
-) -> Iterator[Line]:
+) -> Iterator[DumpLine]:
     if kind is not EntryKind.DATA:
-        yield Line(name, at, "entry", {**facts, "body": zero_body(kind, payload)})
+        yield DumpLine(name, at, "entry", {**facts, "body": zero_body(kind, payload)})
         return
     try:
         found = decode_entry(payload)
     except RecordError as error:
-        yield Line(name, at, "entry", facts, f"its records cannot be read: {error}")
+        yield DumpLine(name, at, "entry", facts, f"its records cannot be read: {error}")
         return
-    yield Line(name, at, "entry", {**facts, "records": [type(each).__name__ for each in found]})
+    yield DumpLine(name, at, "entry", {**facts, "records": [type(each).__name__ for each in found]})
     if records:
         yield from record_lines(name, at, found)
 
 
-def record_lines(name: str, at: int | None, found: Iterable[Any]) -> Iterator[Line]:
+def record_lines(name: str, at: int | None, found: Iterable[Any]) -> Iterator[DumpLine]:
     """A line per metadata record."""
     for record in found:
-        yield Line(name, at, "record", {"type": type(record).__name__, **plain(record)})
+        yield DumpLine(name, at, "record", {"type": type(record).__name__, **plain(record)})
 
 
-def snapshot(fs: ReadOnlyFileSystem, directory: str, group: int, records: bool) -> Iterator[Line]:
+def snapshot(
+    fs: ReadOnlyFileSystem, directory: str, group: int, records: bool
+) -> Iterator[DumpLine]:
     """The file `snapshot` of the directory."""
     name = f"{directory}/snapshot".removeprefix("/")
     try:
@@ -90,10 +92,10 @@ def snapshot(fs: ReadOnlyFileSystem, directory: str, group: int, records: bool) 
         meta, size = reader.meta(), reader.size()
         image = decode_snapshot(reader.whole()) if size and group == METADATA_GROUP else None
     except (CorruptLog, RecordError, ImageError) as error:
-        yield Line(name, None, "snapshot", {}, str(error))
+        yield DumpLine(name, None, "snapshot", {}, str(error))
         return
     facts = {**plain(meta.position), "bytes": size, "voters": _nodes(meta.configuration)}
-    yield Line(name, None, "snapshot", facts)
+    yield DumpLine(name, None, "snapshot", facts)
     if records and image is not None:
         yield from record_lines(name, None, snapshot_records(image))
 

@@ -7,17 +7,17 @@ from datetime import UTC, datetime
 from types import MappingProxyType
 from typing import Any
 
-from cli.offline.dump.lines import Line, content, plain
+from cli.offline.dump.lines import DumpLine, content, plain
 from partitions.coordinators.groups import records as groups
 from partitions.coordinators.groups.share import state_records as share_groups
-from partitions.coordinators.runtime.state import BadRecord, Schema
+from partitions.coordinators.runtime.state import BadRecord, RecordCodec
 from partitions.coordinators.transactions import records as transactions
 from partitions.errors import KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from partitions.records import Record, iter_records, parse_end_txn_marker
 from partitions.records.header import BatchHeader
 
-SCHEMAS: Mapping[str, Schema] = MappingProxyType(
+SCHEMAS: Mapping[str, RecordCodec] = MappingProxyType(
     {
         CONSUMER_OFFSETS: groups,
         TRANSACTION_STATE: transactions,
@@ -27,12 +27,12 @@ SCHEMAS: Mapping[str, Schema] = MappingProxyType(
 """By topic."""
 
 
-def marker_lines(name: str, position: int, data: bytes, header: BatchHeader) -> Iterator[Line]:
+def marker_lines(name: str, position: int, data: bytes, header: BatchHeader) -> Iterator[DumpLine]:
     """The marker in a control batch. Other control records are skipped, as by consumers."""
     try:
         marker = parse_end_txn_marker(data)
     except KafkaError as error:
-        yield Line(name, position, "marker", {}, f"the marker cannot be read: {error}")
+        yield DumpLine(name, position, "marker", {}, f"the marker cannot be read: {error}")
         return
     if marker is not None:
         facts = {
@@ -42,10 +42,12 @@ def marker_lines(name: str, position: int, data: bytes, header: BatchHeader) -> 
             "producer_epoch": header.producer_epoch,
             "coordinator_epoch": marker.coordinator_epoch,
         }
-        yield Line(name, position, "marker", facts)
+        yield DumpLine(name, position, "marker", facts)
 
 
-def record_lines(name: str, position: int, data: bytes, schema: Schema | None) -> Iterator[Line]:
+def record_lines(
+    name: str, position: int, data: bytes, schema: RecordCodec | None
+) -> Iterator[DumpLine]:
     """Every record of a client's batch. `schema` decodes keys and values."""
     try:
         for record in iter_records(data):
@@ -55,12 +57,12 @@ def record_lines(name: str, position: int, data: bytes, schema: Schema | None) -
                 **_content(record, schema),
                 "headers": [[key, content(value)] for key, value in record.headers],
             }
-            yield Line(name, position, "record", facts)
+            yield DumpLine(name, position, "record", facts)
     except KafkaError as error:
-        yield Line(name, position, "record", {}, f"records cannot be read: {error}")
+        yield DumpLine(name, position, "record", {}, f"records cannot be read: {error}")
 
 
-def _content(record: Record, schema: Schema | None) -> dict[str, Any]:
+def _content(record: Record, schema: RecordCodec | None) -> dict[str, Any]:
     """Key and value; as they are if a newer release wrote them."""
     change = None
     if schema is not None:

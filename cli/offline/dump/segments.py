@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from cli.offline.dump.lines import Line, plain
+from cli.offline.dump.lines import DumpLine, plain
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.records import marker_lines, record_lines, time_text
-from partitions.coordinators.runtime.state import Schema
+from partitions.coordinators.runtime.state import RecordCodec
 from partitions.records import Codec, crc_matches, parse_header
 from partitions.records.header import HEADER_BYTES, LENGTH_PREFIX_BYTES, MAGIC, BatchHeader
 from partitions.storage import sidecar
@@ -33,9 +33,9 @@ def batches(
     durable: int,
     *,
     records: bool,
-    schema: Schema | None = None,
+    schema: RecordCodec | None = None,
     gaps_end: int = 0,
-) -> Iterator[Line]:
+) -> Iterator[DumpLine]:
     """Every batch of a segment whose first `durable` bytes must be valid, and every marker. In a
     compacted file, offsets below its end, `gaps_end`, may be missing.
 
@@ -55,7 +55,7 @@ def batches(
         if why and position >= durable:
             yield wrong(name, position, size, durable, why)
             return
-        yield Line(name, position, "batch", facts_of(header), why)
+        yield DumpLine(name, position, "batch", facts_of(header), why)
         if why:
             pass  # damaged batches are not decompressed
         elif header.control:
@@ -65,14 +65,14 @@ def batches(
         position += header.size
         expected = header.next_offset
     if size < durable < 2**63:
-        yield Line(name, size, "end", {}, f"{durable} bytes had been durable: it was cut short")
+        yield DumpLine(name, size, "end", {}, f"{durable} bytes had been durable: it was cut short")
 
 
-def wrong(name: str, position: int, size: int, durable: int, why: str) -> Line:
+def wrong(name: str, position: int, size: int, durable: int, why: str) -> DumpLine:
     """A line for invalid bytes from `position` on."""
     if position >= durable:
-        return Line(name, position, UNSETTLED, {"bytes": size - position, "why": why})
-    return Line(name, position, "bytes", {"bytes": size - position}, why)
+        return DumpLine(name, position, UNSETTLED, {"bytes": size - position, "why": why})
+    return DumpLine(name, position, "bytes", {"bytes": size - position}, why)
 
 
 def _header(file: ReadOnlyFile, position: int, size: int) -> BatchHeader | None:
@@ -122,7 +122,7 @@ def _codec(number: int) -> str:
         return str(number)
 
 
-def sidecar_lines(name: str, data: bytes, base: int, durable: int) -> Iterator[Line]:
+def sidecar_lines(name: str, data: bytes, base: int, durable: int) -> Iterator[DumpLine]:
     """Every record of a `.raft` file."""
     position, size = len(sidecar.MAGIC), len(data)
     if data[:position] != sidecar.MAGIC:
@@ -130,12 +130,12 @@ def sidecar_lines(name: str, data: bytes, base: int, durable: int) -> Iterator[L
         return
     start = position
     for end, record in sidecar.decode(data, sidecar.salt_of(base), position):
-        yield Line(name, start, type(record).__name__.lower(), _sidecar_facts(record))
+        yield DumpLine(name, start, type(record).__name__.lower(), _sidecar_facts(record))
         start = end
     if start < size:
         yield wrong(name, start, size, durable, "no valid record begins here")
     elif size < durable < 2**63:
-        yield Line(name, size, "end", {}, f"{durable} bytes had been durable: it was cut short")
+        yield DumpLine(name, size, "end", {}, f"{durable} bytes had been durable: it was cut short")
 
 
 def _sidecar_facts(record: sidecar.Record) -> dict[str, Any]:
@@ -154,18 +154,18 @@ def _sidecar_facts(record: sidecar.Record) -> dict[str, Any]:
     return facts
 
 
-def catalog_lines(name: str, data: bytes) -> Iterator[Line]:
+def catalog_lines(name: str, data: bytes) -> Iterator[DumpLine]:
     """Every row of a catalog. Other bytes do no harm: a start reads the sidecars instead."""
     position = 0
     for start, frame in [*catalog.frames(data), (len(data), b"")]:
         if position < start:
-            yield Line(
+            yield DumpLine(
                 name, position, UNSETTLED, {"bytes": start - position, "why": "no valid row"}
             )
         if frame:
             row = catalog.decode_row(frame)
             facts = {"base": row.start.base, "pages": len(row.pages) // PAGE.size}
-            yield Line(name, start, "segment", {**facts, "sealed": row.seal is not None})
+            yield DumpLine(name, start, "segment", {**facts, "sealed": row.seal is not None})
         position = start + len(frame)
 
 

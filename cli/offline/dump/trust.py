@@ -8,7 +8,7 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
-from cli.offline.dump.lines import Line
+from cli.offline.dump.lines import DumpLine
 from cli.offline.dump.readonly import ReadOnlyFileSystem
 from metadata.quorum.groups import STATE_DIRECTORIES
 from partitions.replicas.creation import Creation
@@ -64,10 +64,10 @@ class RecoveredState:
         cut = found.trusted < found.checkpoint.position.index
         return (0 if cut else detail.size), detail.side_size
 
-    def lines(self) -> Iterator[Line]:
+    def lines(self) -> Iterator[DumpLine]:
         """A line for the write-ahead log, and one per group."""
         if self.damage is not None:
-            yield Line(WAL, None, "verdict", {}, self.damage)
+            yield DumpLine(WAL, None, "verdict", {}, self.damage)
         for group, found in sorted(self.groups.items()):
             vote = found.hard_state.vote
             facts = {
@@ -80,7 +80,7 @@ class RecoveredState:
                 "last": found.last_index,
             }
             damage = f"out of service: {found.offline}" if found.offline else self.lost.get(group)
-            yield Line(WAL, None, "group", facts, damage)
+            yield DumpLine(WAL, None, "group", facts, damage)
 
 
 def name_of(group: int, creation: bytes) -> str:

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
-from cli.offline.dump.lines import Line
+from cli.offline.dump.lines import DumpLine
 from cli.offline.dump.metadata_log import record_lines
 from cli.offline.dump.readonly import ReadOnlyFile
 from cli.offline.dump.segments import facts_of
@@ -24,11 +24,11 @@ from raftlog.wal.format import (
     decode_reference,
     decode_segment_header,
 )
-from raftlog.wal.scan import GroupCommit, Row, proves_durable, read_group_commit
+from raftlog.wal.scan import GroupCommit, ScannedRow, proves_durable, read_group_commit
 from raftlog.wal.state import WalSegment
 
 
-def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
+def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[DumpLine]:
     """Yield a segment's header and its group commits, up to the first one that is not valid.
 
     The bytes after it are from an earlier use of the recycled file, or a torn write, unless a later
@@ -38,23 +38,25 @@ def segment(name: str, file: ReadOnlyFile, *, records: bool) -> Iterator[Line]:
     try:
         header = decode_segment_header(file.pread(SEGMENT_HEADER_BYTES, 0))
     except ValueError as error:
-        yield Line(name, 0, "part", {"bytes": size}, str(error))
+        yield DumpLine(name, 0, "part", {"bytes": size}, str(error))
         return
     if header is None or header.sequence == 0:
-        yield Line(name, 0, "spare" if header else "empty", {"bytes": size})
+        yield DumpLine(name, 0, "spare" if header else "empty", {"bytes": size})
         return
     short = f"{header.size} bytes had been durable: it was cut short"
-    yield Line(name, 0, "part", _segment_facts(header, size), short if size < header.size else None)
+    yield DumpLine(
+        name, 0, "part", _segment_facts(header, size), short if size < header.size else None
+    )
     yield from _group_commits(name, file, header, size, records=records)
 
 
-def _payload(name: str, file: ReadOnlyFile, row: Row) -> Iterator[Line]:
+def _payload(name: str, file: ReadOnlyFile, row: ScannedRow) -> Iterator[DumpLine]:
     """The decoded payload of an entry: metadata records, a batch's header, or where it is."""
     if row.kind == RecordKind.REFERENCE:
         position, length, _, path = decode_reference(file.pread(row.length, row.position))
         missing = {FLAG_TORN: "torn", FLAG_LOST: "lost"}.get(row.flags)
         facts = {"path": path, "position": position, "bytes": length, "missing": missing}
-        yield Line(name, row.position, "payload", facts)
+        yield DumpLine(name, row.position, "payload", facts)
     if row.kind != RecordKind.ENTRY or row.entry_kind != EntryKind.DATA:
         return
     if row.group == STORE_GROUP:
@@ -63,12 +65,12 @@ def _payload(name: str, file: ReadOnlyFile, row: Row) -> Iterator[Line]:
         try:
             found = decode_entry(file.pread(row.length, row.position))
         except RecordError as error:
-            yield Line(name, row.position, "records", {}, f"cannot be read: {error}")
+            yield DumpLine(name, row.position, "records", {}, f"cannot be read: {error}")
             return
         yield from record_lines(name, row.position, found)
     elif row.length >= HEADER_BYTES:
         header = parse_header(file.pread(HEADER_BYTES, row.position))
-        yield Line(name, row.position, "batch", facts_of(header))
+        yield DumpLine(name, row.position, "batch", facts_of(header))
 
 
 def _segment_facts(header: WalSegmentHeader, size: int) -> dict[str, Any]:
@@ -84,21 +86,21 @@ def _segment_facts(header: WalSegmentHeader, size: int) -> dict[str, Any]:
 
 def _group_commits(
     name: str, file: ReadOnlyFile, header: WalSegmentHeader, size: int, *, records: bool
-) -> Iterator[Line]:
+) -> Iterator[DumpLine]:
     segment = WalSegment(name, file, header.sequence, header.epoch, header.first_round)
     position, number = SEGMENT_HEADER_BYTES, header.first_round
     while (found := read_group_commit(segment, position, size)) and found.header.round == number:
-        yield Line(name, position, "round", _group_commit_facts(found))
+        yield DumpLine(name, position, "round", _group_commit_facts(found))
         if records:
             for row in found.rows():
-                yield Line(name, row.position, _kind(row.kind), _row_facts(row))
+                yield DumpLine(name, row.position, _kind(row.kind), _row_facts(row))
                 yield from _payload(name, file, row)
         position, number = found.end, number + 1
     proof = proves_durable(segment, position, size, number)
     damage = None
     if proof is not None:
         damage = f"group commit {number} was durable (proven at byte {proof}), but is invalid"
-    yield Line(name, position, "end", {"next_round": number}, damage)
+    yield DumpLine(name, position, "end", {"next_round": number}, damage)
 
 
 def _group_commit_facts(found: GroupCommit) -> dict[str, Any]:
@@ -118,7 +120,7 @@ def _group_commit_facts(found: GroupCommit) -> dict[str, Any]:
     }
 
 
-def _row_facts(row: Row) -> dict[str, Any]:
+def _row_facts(row: ScannedRow) -> dict[str, Any]:
     facts: dict[str, Any] = {"group": row.group}
     if row.kind in (RecordKind.ENTRY, RecordKind.REFERENCE):
         kinds = EntryKind._value2member_map_

@@ -11,24 +11,32 @@ import trio
 
 from cli.servers.console.cache import Cache
 from cli.servers.console.elections import Elections
-from cli.servers.console.health import Watch
-from cli.servers.web.logins import User
+from cli.servers.console.health import HealthWatch
+from cli.servers.web.logins import WebUser
 from partitions import wire
-from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, Retry
-from partitions.tools.admin.broker_views import ASK_S, View
+from partitions.client import (
+    NO_RETRY,
+    Address,
+    Client,
+    ClientError,
+    FailureStage,
+    Network,
+    RetryPolicy,
+)
+from partitions.tools.admin.broker_views import ASK_S, BrokerView
 from partitions.tools.target import Target, step_s
 
 T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
-PAGE_RETRY: Final = Retry(0.3)
+PAGE_RETRY: Final = RetryPolicy(0.3)
 """A page rather says what is missing: it asks again soon."""
 
 
-class Account:
+class ConsoleAccount:
     """Pages and actions have a client each, because a change may keep its connection for long."""
 
     def __init__(
-        self, user: User, target: Target, nursery: trio.Nursery, patience_s: float
+        self, user: WebUser, target: Target, nursery: trio.Nursery, patience_s: float
     ) -> None:
         self.user, self._target = user, target
         self._network = _Avoiding(user.network)
@@ -36,13 +44,13 @@ class Account:
         self.cache = Cache(nursery, user.network.now_s)
         limit_s = step_s(ASK_S, target.timeout_s)
         asking = Client(user.network, target.bootstrap, timeout_s=limit_s, retry=NO_RETRY)
-        self.watch = Watch(asking, nursery, self._answered, patience_s)
+        self.watch = HealthWatch(asking, nursery, self._answered, patience_s)
         self.elections = Elections()
         self.topics, self.groups = set[str](), frozenset[str]()
         """Those that the user was last known to be allowed to describe."""
         self.used_s = user.network.now_s()
 
-    def new_client(self, retry: Retry | None = None) -> Client:
+    def new_client(self, retry: RetryPolicy | None = None) -> Client:
         """A client that fails at once for brokers that are known to be down."""
         target = self._target
         return Client(self._network, target.bootstrap, timeout_s=target.timeout_s, retry=retry)
@@ -57,14 +65,14 @@ class Account:
         for client in (self.reader, self.writer, self.watch.client):
             client.close()
 
-    def _answered(self, address: Address, answer: View | ClientError) -> None:
-        is_down = isinstance(answer, ClientError) and answer.failure is not Failure.ERROR_CODE
+    def _answered(self, address: Address, answer: BrokerView | ClientError) -> None:
+        is_down = isinstance(answer, ClientError) and answer.failure is not FailureStage.ERROR_CODE
         if is_down != (address in self._network.down):
             self.cache.clear()
         self._network.down.pop(address, None)
         if isinstance(answer, ClientError) and is_down:
             self._network.avoid(address, answer.reason)
-            if answer.failure is Failure.SETTINGS:  # perhaps the password has changed
+            if answer.failure is FailureStage.SETTINGS:  # perhaps the password has changed
                 self.user.checked_s = -math.inf
 
 

@@ -17,8 +17,8 @@ from starlette.types import Message, Receive, Scope, Send
 from cli.servers.console import guards, login
 from cli.servers.console.health import DOWN
 from cli.servers.console.rendering import FOLDER, Templates, as_json
-from cli.servers.console.routes import Data, Done, Refused, Route, Routes, name_in, url
-from cli.servers.console.sessions import Session
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, Route, ViewRefused, name_in, url
+from cli.servers.console.sessions import BrowserSession
 from cli.servers.console.site import Site
 from cli.servers.console.views import table
 from cli.servers.console.visit import Visit
@@ -28,11 +28,11 @@ from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import failure, told
 from partitions.tools.errors import (
     AuthenticationFailed,
+    ClusterUnavailable,
     Denied,
     Failed,
     NotFound,
     TimedOut,
-    Unavailable,
     Unreachable,
 )
 from partitions.tools.words import sentence
@@ -42,7 +42,7 @@ LIVE: Final = "x-live"
 _STATUSES: Final = (
     (Denied, 403),
     (NotFound, 404),
-    (AuthenticationFailed | Unavailable | Unreachable | TimedOut, 503),
+    (AuthenticationFailed | ClusterUnavailable | Unreachable | TimedOut, 503),
 )
 _TITLES: Final = {
     403: "Not allowed",
@@ -55,7 +55,7 @@ _TITLES: Final = {
 class Console:
     """Serves the views of a site."""
 
-    def __init__(self, site: Site, subjects: Sequence[Routes] = table.ALL) -> None:
+    def __init__(self, site: Site, subjects: Sequence[ConsoleRoutes] = table.ALL) -> None:
         self._site = site
         routes = [route for subject in (login.routes, *subjects) for route in subject.all]
         self._templates = Templates({route.path for route in routes})
@@ -110,11 +110,11 @@ class Console:
             response = self._response(request, visit, route, await _called(route, visit, names))
         except LoginRefused as error:
             return self._to_login(request, str(error))
-        except (Refused, ClientError, Failed) as error:
+        except (ViewRefused, ClientError, Failed) as error:
             status, text = _explained(error)
             title = _TITLES.get(status, "That did not work")
             data = {"error": text, "status": status, "title": title}
-            if isinstance(error, Refused) and error.page is not None:
+            if isinstance(error, ViewRefused) and error.page is not None:
                 return self._page(request, visit, route.template, {**error.page, **data}, status)
             return self._page(request, visit, "error.html", data, status)
         self._keep(request, visit.session, response)
@@ -122,7 +122,7 @@ class Console:
 
     # --- sessions
 
-    async def _session(self, request: Request, route: Route) -> Session:
+    async def _session(self, request: Request, route: Route) -> BrowserSession:
         """Raises LoginRefused. Programs send their credentials with each request."""
         site, logins = self._site, self._site.logins
         if route.is_public:
@@ -135,7 +135,7 @@ class Console:
             session.used_s = site.now_s()
         return session
 
-    def _keep(self, request: Request, session: Session, response: Response) -> None:
+    def _keep(self, request: Request, session: BrowserSession, response: Response) -> None:
         is_login = session.token != self._site.token
         if not session.cookie and (is_login or session.state):
             self._site.sessions.keep(session)
@@ -181,7 +181,7 @@ async def _called(route: Route, visit: Visit, names: dict[str, str]) -> Data | D
     if (await visit.health()).verdict == DOWN:
         await visit.site.logins.check(visit.user)
         if not route.when_down:
-            raise Refused("No broker responds.", 503)
+            raise ViewRefused("No broker responds.", 503)
     try:
         return await route.view(visit, **names)
     finally:
@@ -190,7 +190,7 @@ async def _called(route: Route, visit: Visit, names: dict[str, str]) -> Data | D
 
 
 async def _nothing(visit: Visit, rest: str) -> Data:
-    raise Refused("There is no page at this address.", 404)
+    raise ViewRefused("There is no page at this address.", 404)
 
 
 def _cookie(request: Request) -> str:
@@ -207,9 +207,9 @@ def _json(data: Data, status: int = 200) -> Response:
     return Response(as_json(data), status, media_type="application/json")
 
 
-def _explained(error: Refused | ClientError | Failed) -> tuple[int, str]:
+def _explained(error: ViewRefused | ClientError | Failed) -> tuple[int, str]:
     """The status and the sentence. The advice of a failure is for terminals, and is left out."""
-    if isinstance(error, Refused):
+    if isinstance(error, ViewRefused):
         return error.status, str(error)
     failed = failure(error) if isinstance(error, ClientError) else error
     status = next((status for kind, status in _STATUSES if isinstance(failed, kind)), 400)

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 
 import trio
 
-from cli.servers.console.routes import Refused
+from cli.servers.console.routes import ViewRefused
 
 T = TypeVar("T")
 FRESH_S: Final = 2.0
@@ -56,7 +56,7 @@ class Cache:
         if len(entries) >= ENTRIES_MAX:
             ended = [key for key, entry in entries.items() if entry.done.is_set()]
             if not ended:
-                raise Refused("Too many of your pages wait for the brokers.", 429)
+                raise ViewRefused("Too many of your pages wait for the brokers.", 429)
             del entries[ended[0]]
 
     async def _run(

@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl
 from starlette.datastructures import QueryParams
 from starlette.requests import Request
 
-from cli.servers.console.routes import Refused, Route
+from cli.servers.console.routes import Route, ViewRefused
 from cli.servers.console.visit import Visit
 
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -40,7 +40,7 @@ def check_origin(request: Request) -> None:
         is_own = site in ("same-origin", "none")
     is_link = request.method != "POST" and headers.get("sec-fetch-dest") == "document"
     if not is_own and not is_link:
-        raise Refused("This request comes from another site, so it is refused.", 403)
+        raise ViewRefused("This request comes from another site, so it is refused.", 403)
 
 
 async def form_of(request: Request) -> QueryParams:
@@ -49,23 +49,25 @@ async def form_of(request: Request) -> QueryParams:
     try:
         return QueryParams(parse_qsl(text, keep_blank_values=True, max_num_fields=FIELDS_MAX))
     except ValueError:
-        raise Refused(f"A form may have {FIELDS_MAX:,} fields.", 413) from None
+        raise ViewRefused(f"A form may have {FIELDS_MAX:,} fields.", 413) from None
 
 
 def check_names(names: Mapping[str, str]) -> None:
     """The parameters of a path."""
     if any(len(name.encode()) > NAME_BYTES_MAX for name in names.values()):
-        raise Refused(f"A name may have {NAME_BYTES_MAX:,} bytes.", 414)
+        raise ViewRefused(f"A name may have {NAME_BYTES_MAX:,} bytes.", 414)
 
 
 def check_action(route: Route, visit: Visit, form: QueryParams, names: Mapping[str, str]) -> None:
     """The token, `--read-only`, and the name of what is destroyed."""
     if not hmac.compare_digest(form.get("token", "").encode(), visit.session.token.encode()):
-        raise Refused("This form is out of date, or not from this console. Reload the page.", 403)
+        raise ViewRefused(
+            "This form is out of date, or not from this console. Reload the page.", 403
+        )
     if route.changes and visit.read_only:
-        raise Refused("This console is read-only.", 403)
+        raise ViewRefused("This console is read-only.", 403)
     if route.confirm:
         name = names[route.confirm] if route.confirm in names else visit.text(route.confirm)
         # Nobody sees a space at a name's end, or can type a tab, and browsers change line ends.
         if form.get("confirm", "\0").split() != name.split():
-            raise Refused(f"Nothing was changed. To confirm, type “{name}”.")
+            raise ViewRefused(f"Nothing was changed. To confirm, type “{name}”.")

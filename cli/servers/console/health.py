@@ -16,12 +16,12 @@ from typing import Final
 import trio
 
 from cli.servers.console.cache import FRESH_S
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from partitions import wire
-from partitions.client import Address, Client, ClientError, Failure
+from partitions.client import Address, Client, ClientError, FailureStage
 from partitions.errors import ErrorCode
 from partitions.tools.admin import broker_views, cluster_description, health
-from partitions.tools.admin.broker_views import View
+from partitions.tools.admin.broker_views import BrokerView
 from partitions.tools.admin.health import BrokerStatus, ClusterStatus
 
 Partition = wire.metadata.MetadataResponsePartition
@@ -41,11 +41,11 @@ class Health:
     verdict: str
     summary: ClusterStatus | None
     """As `quorate cluster status` has it; None while no broker responds."""
-    views: tuple[View, ...]
+    views: tuple[BrokerView, ...]
     errors: dict[Address, ClientError]
     addresses: dict[int, Address]
     """Also of the brokers that are missed."""
-    permissions: frozenset[Operation]
+    permissions: frozenset[AclOperation]
     """What the user may do with the cluster itself."""
     slow: tuple[Address, ...] = ()
 
@@ -90,7 +90,7 @@ class Health:
 
 @dataclass
 class _Probe:
-    answer: View | ClientError | None = None
+    answer: BrokerView | ClientError | None = None
     is_running: bool = False
     began_s: float = -math.inf
     ended_s: float = -math.inf
@@ -100,17 +100,17 @@ class _Probe:
 
 
 @dataclass
-class Watch:
+class HealthWatch:
     """Asks the brokers when a page wants to know."""
 
     client: Client
     """One that does not retry."""
     nursery: trio.Nursery
-    on_answer: Callable[[Address, View | ClientError], None]
+    on_answer: Callable[[Address, BrokerView | ClientError], None]
     patience_s: float = PATIENCE_S
     _probes: dict[Address, _Probe] = field(default_factory=dict)
     _addresses: dict[int, Address] = field(default_factory=dict)
-    _permissions: frozenset[Operation] = frozenset()
+    _permissions: frozenset[AclOperation] = frozenset()
     _changed: trio.Event = field(default_factory=trio.Event)
     _health: Health | None = None
 
@@ -135,8 +135,8 @@ class Watch:
         for probe in self._probes.values():
             probe.ended_s = -math.inf
 
-    def _views(self) -> dict[Address, View]:
-        return {at: p.answer for at, p in self._probes.items() if isinstance(p.answer, View)}
+    def _views(self) -> dict[Address, BrokerView]:
+        return {at: p.answer for at, p in self._probes.items() if isinstance(p.answer, BrokerView)}
 
     def _slow(self) -> Iterator[Address]:
         since_s = self.client.network.now_s() - SLOW_S
@@ -164,7 +164,7 @@ class Watch:
             probe.answer = error
         except Exception as error:  # an answer that makes no sense must not end the process
             reason = f"its response cannot be used: {error!r}"
-            probe.answer = ClientError(reason, Failure.NO_RESPONSE, address=address)
+            probe.answer = ClientError(reason, FailureStage.NO_RESPONSE, address=address)
         probe.is_running, probe.ended_s = False, self.client.network.now_s()
         probe.was_quick = probe.ended_s - probe.began_s < self.patience_s
         self.on_answer(address, probe.answer)
@@ -172,17 +172,19 @@ class Watch:
         self._changed.set()
         self._changed = trio.Event()
 
-    async def _view(self, address: Address, probe: _Probe) -> View:
+    async def _view(self, address: Address, probe: _Probe) -> BrokerView:
         permissions = self._permissions = await _permissions(self.client, address)
         probe.is_greeted = True
-        if Operation.DESCRIBE in permissions:
+        if AclOperation.DESCRIBE in permissions:
             return await broker_views.view_of(self.client, address)
         # The other questions would only be refused, and fill the audit log.
         answer = await cluster_description.metadata(self.client, address)
         listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
         levels = await cluster_description.levels(self.client, address)
         topics = tuple(answer.topics)
-        return View(answer.cluster_id, None, listed, topics, None, levels=levels, is_denied=True)
+        return BrokerView(
+            answer.cluster_id, None, listed, topics, None, levels=levels, is_denied=True
+        )
 
     def _judge(self) -> Health:
         views, probes = self._views(), self._probes.items()
@@ -205,7 +207,7 @@ class Watch:
         )
 
 
-async def _permissions(client: Client, address: Address) -> frozenset[Operation]:
+async def _permissions(client: Client, address: Address) -> frozenset[AclOperation]:
     request = wire.describe_cluster.DescribeClusterRequest(
         include_cluster_authorized_operations=True
     )
@@ -218,4 +220,4 @@ async def _permissions(client: Client, address: Address) -> frozenset[Operation]
         ):
             raise
         return frozenset()
-    return frozenset([each for each in Operation if bits >> each & 1])
+    return frozenset([each for each in AclOperation if bits >> each & 1])

@@ -9,11 +9,11 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
-from raftlog.metrics.parsing import Sample
+from raftlog.metrics.parsing import MetricSample
 
 Key = tuple[str, str, str]
 """What a series measures, whose it is (a group or a broker), and its topic. Both may be empty."""
-Samples = Mapping[int, Sequence[Sample]]
+Samples = Mapping[int, Sequence[MetricSample]]
 """By broker."""
 
 KEPT_MS: Final = 3_600_000
@@ -35,7 +35,7 @@ METRICS: Final = frozenset(
 )
 
 
-class History:
+class MetricHistory:
     """All series have a value for each time. One that is 0 throughout is not kept."""
 
     def __init__(self) -> None:
@@ -112,7 +112,7 @@ class History:
         return rates | {(kind, "", ""): _quantile(buckets, q) for kind, q in quantiles.items()}
 
 
-def _counters(samples: Sequence[Sample]) -> Iterator[tuple[tuple[str, str], float]]:
+def _counters(samples: Sequence[MetricSample]) -> Iterator[tuple[tuple[str, str], float]]:
     for metric, labels, value in samples:
         if metric in _RATES:
             yield (_RATES[metric], labels.get("topic", "")), value

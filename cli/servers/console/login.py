@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 
-from cli.servers.console.routes import Data, Done, Refused, Routes
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused
 from cli.servers.console.sessions import secret
 from cli.servers.console.visit import Visit
 from cli.servers.web.logins import TOKENS, LoginRefused
 
-routes = Routes()
+routes = ConsoleRoutes()
 _OWN_PAGE = re.compile(r"/(?![/\\])[!-~]*")
 
 
@@ -29,11 +29,11 @@ async def log_in(visit: Visit) -> Done:
     """Begins a new session, and leads to the page that was asked for, if that is one of ours."""
     site, wanted = visit.site, visit.text("next")
     if not site.logins.required:
-        raise Refused("This cluster has no authentication.")
+        raise ViewRefused("This cluster has no authentication.")
     try:
         user = await site.logins.log_in(visit.text("name"), visit.text("password"))
     except LoginRefused as error:
-        raise Refused(str(error), 403) from error
+        raise ViewRefused(str(error), 403) from error
     visit.session = site.session(user, secret())
     site.account(user)
     return Done("", wanted if _OWN_PAGE.fullmatch(wanted) else "/")

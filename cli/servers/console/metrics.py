@@ -13,15 +13,15 @@ from typing import Final
 import trio
 
 from cli.servers.console import history
-from cli.servers.console.history import History
+from cli.servers.console.history import MetricHistory
 from partitions.client import Address, Client, Network, configs
 from partitions.tools.admin import broker_metrics
 from partitions.tools.admin_port import address_of
 from raftlog.addresses import is_loopback
 from raftlog.host.threads import in_thread
-from raftlog.metrics.parsing import Sample, families
+from raftlog.metrics.parsing import MetricSample, families
 
-Read = Callable[[Address], Awaitable[list[Sample]]]
+Read = Callable[[Address], Awaitable[list[MetricSample]]]
 """The samples of an admin port. Raises OSError."""
 
 WATCHED_S: Final = 5.0
@@ -47,14 +47,14 @@ _SETTING: Final = "admin.listener"
 def reader(tls: ssl.SSLContext | None) -> Read:
     """Reads over HTTP, or with `tls` also over HTTPS, in a thread."""
 
-    def read(port: Address) -> list[Sample]:
+    def read(port: Address) -> list[MetricSample]:
         page = broker_metrics.get(port, "/metrics", time.monotonic() + LIMIT_S, tls).body
         return parsed(page)
 
     return lambda port: in_thread(partial(read, port))
 
 
-def parsed(page: bytes) -> list[Sample]:
+def parsed(page: bytes) -> list[MetricSample]:
     """The samples that the console uses."""
     return [sample for family in families(page, _WANTED) for sample in family.samples()]
 
@@ -70,9 +70,9 @@ class Metrics:
         self._cluster_id: str | None = None
         self._scraping = trio.Lock()
         self._scraped_s, self._interval_s = -math.inf, WATCHED_S
-        self.latest: dict[int, list[Sample]] = {}
+        self.latest: dict[int, list[MetricSample]] = {}
         """By broker."""
-        self.history = History()
+        self.history = MetricHistory()
         self.problems: list[str] = []
         """Why ports could not be read."""
 
@@ -102,7 +102,7 @@ class Metrics:
 
     async def _scrape(self) -> float:
         """Returns the time that the quickest port took: a slow one may only hang."""
-        found: dict[int, list[Sample]] = {}
+        found: dict[int, list[MetricSample]] = {}
         problems, times_s, began_s = [], [], self._network.now_s()
         now_ms = self._network.wall_ms()
 
@@ -122,12 +122,12 @@ class Metrics:
         self.problems = sorted(problems)
         return min(times_s, default=0.0)
 
-    def _by_broker(self, samples: list[Sample]) -> dict[int, list[Sample]]:
+    def _by_broker(self, samples: list[MetricSample]) -> dict[int, list[MetricSample]]:
         """The port of a machine with workers has several brokers. Raises ValueError."""
         own = next((each.labels for each in samples if each.metric == _IDENTITY), None)
         if own is None or self._cluster_id not in (None, own["cluster_id"]):
             raise ValueError("it is no admin port of this cluster")
-        found: dict[int, list[Sample]] = {}
+        found: dict[int, list[MetricSample]] = {}
         for sample in samples:
             found.setdefault(int(sample.labels.get("broker", own["node_id"])), []).append(sample)
         return found
@@ -135,7 +135,7 @@ class Metrics:
 
 async def _port(client: Client, broker: int, address: Address) -> Address | None:
     """None if it has none, or only on the loopback interface of another machine."""
-    kind = configs.ResourceType.BROKER
+    kind = configs.ConfigOwnerType.BROKER
     found = await configs.describe(client, kind, [str(broker)], [_SETTING], address)
     setting = found.get(str(broker), {}).get(_SETTING)
     port = address_of(None if setting is None else setting.value)

@@ -22,7 +22,7 @@ class Done(NamedTuple):
     location: str
 
 
-class Refused(Exception):
+class ViewRefused(Exception):
     """Ends a view with a sentence for the user."""
 
     def __init__(self, sentence: str, status: int = 400) -> None:
@@ -51,7 +51,7 @@ class Route(NamedTuple):
 
 
 @dataclass
-class Routes:
+class ConsoleRoutes:
     """The views of one subject. A view gets the visit, and the parameters of its path by name.
 
     `when_down`: it is also called while no broker responds. `is_public`: also without a login.

@@ -6,7 +6,7 @@ import secrets
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from cli.servers.web.logins import User
+from cli.servers.web.logins import WebUser
 
 IDLE_S: Final = 3600.0
 """Pages that update themselves do not count as use."""
@@ -21,10 +21,10 @@ def secret() -> str:
 
 
 @dataclass(eq=False)
-class Session:
+class BrowserSession:
     """One browser of a user."""
 
-    user: User
+    user: WebUser
     token: str = field(repr=False)
     """Forms have to send it. Foreign pages cannot read it."""
     began_s: float
@@ -39,18 +39,18 @@ class Session:
         return is_old or self.user.is_refused
 
 
-class Sessions:
+class BrowserSessions:
     """The sessions that are kept: after a login, or when a view has left something in one."""
 
     def __init__(self) -> None:
-        self._by_cookie: dict[str, Session] = {}
+        self._by_cookie: dict[str, BrowserSession] = {}
 
-    def find(self, cookie: str, now_s: float) -> Session | None:
+    def find(self, cookie: str, now_s: float) -> BrowserSession | None:
         """None if there is none, or it is over."""
         session = self._by_cookie.get(cookie)
         return None if session is None or session.is_over(now_s) else session
 
-    def keep(self, session: Session) -> None:
+    def keep(self, session: BrowserSession) -> None:
         """Give it a cookie."""
         own = [each for each in self._by_cookie.values() if each.user is session.user]
         if len(own) >= SESSIONS_MAX:
@@ -58,12 +58,12 @@ class Sessions:
         session.cookie = secret()
         self._by_cookie[session.cookie] = session
 
-    def end(self, session: Session) -> None:
+    def end(self, session: BrowserSession) -> None:
         """Its cookie is of no further use."""
         self._by_cookie.pop(session.cookie, None)
         session.state.clear()
 
-    def users(self, now_s: float) -> set[User]:
+    def users(self, now_s: float) -> set[WebUser]:
         """Those who have a session. The sessions that are over are removed."""
         for session in [each for each in self._by_cookie.values() if each.is_over(now_s)]:
             self.end(session)

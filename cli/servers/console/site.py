@@ -9,13 +9,13 @@ from typing import Final
 import trio
 
 from cli.dev.remote_control import RemoteControl
-from cli.servers.console.accounts import Account
+from cli.servers.console.accounts import ConsoleAccount
 from cli.servers.console.health import PATIENCE_S, Health
 from cli.servers.console.metrics import UNWATCHED_S, Metrics
-from cli.servers.console.routes import Refused
-from cli.servers.console.sessions import Session, Sessions, secret
-from cli.servers.web.logins import Logins, User
-from metadata.cluster.acls import Operation
+from cli.servers.console.routes import ViewRefused
+from cli.servers.console.sessions import BrowserSession, BrowserSessions, secret
+from cli.servers.web.logins import Logins, WebUser
+from metadata.cluster.acls import AclOperation
 
 UNUSED_S: Final = 300.0
 """After this time without a page, a user's connections are closed."""
@@ -37,8 +37,8 @@ class Site:
     """How long a page waits for what it can do without."""
     base_path: str = ""
     """What all addresses begin with, such as `/kafka`."""
-    sessions: Sessions = field(default_factory=Sessions)
-    accounts: dict[User, Account] = field(default_factory=dict)
+    sessions: BrowserSessions = field(default_factory=BrowserSessions)
+    accounts: dict[WebUser, ConsoleAccount] = field(default_factory=dict)
     token: str = field(default_factory=secret, repr=False)
     """That of forms without a login."""
 
@@ -46,25 +46,27 @@ class Site:
         """The clock of sessions and caches."""
         return self.logins.anonymous.network.now_s()
 
-    def session(self, user: User, token: str = "") -> Session:
+    def session(self, user: WebUser, token: str = "") -> BrowserSession:
         """A new one, which is not kept yet."""
-        return Session(user, token or self.token, self.now_s(), self.now_s())
+        return BrowserSession(user, token or self.token, self.now_s(), self.now_s())
 
-    def account(self, user: User) -> Account:
+    def account(self, user: WebUser) -> ConsoleAccount:
         """The user's, which counts as used."""
         if user not in self.accounts:
-            self.accounts[user] = Account(user, self.logins.target, self.nursery, self.patience_s)
+            self.accounts[user] = ConsoleAccount(
+                user, self.logins.target, self.nursery, self.patience_s
+            )
         self.accounts[user].used_s = self.now_s()
         return self.accounts[user]
 
-    def leave(self, user: User) -> None:
+    def leave(self, user: WebUser) -> None:
         """Close the user's connections, and without a session also forget the password."""
         if (account := self.accounts.pop(user, None)) is not None:
             account.close()
         if user not in self.sessions.users(self.now_s()):
             self.logins.forget(user)
 
-    async def scrape(self, account: Account, health: Health) -> None:
+    async def scrape(self, account: ConsoleAccount, health: Health) -> None:
         """Bring the metrics up to date, as far as that only takes a moment."""
 
         async def find() -> None:
@@ -74,16 +76,16 @@ class Site:
             await self.metrics.find_ports(account.reader, health.summary["cluster_id"], brokers)
 
         async def both() -> None:
-            if Operation.DESCRIBE_CONFIGS in health.permissions and health.views:
+            if AclOperation.DESCRIBE_CONFIGS in health.permissions and health.views:
                 await account.cache.get(("admin ports", len(health.views)), find, PORTS_S)
             await self.metrics.refresh()
 
-        with trio.move_on_after(self.patience_s), suppress(Refused):
+        with trio.move_on_after(self.patience_s), suppress(ViewRefused):
             await account.cache.get("metrics", both, 0)
 
     async def keep(self) -> None:
         """Until cancelled: go on with the history, and remove what has ended."""
-        known, has_asked = set[User](), False
+        known, has_asked = set[WebUser](), False
         while True:
             if not (self.logins.required or self.metrics.has_ports or has_asked):
                 account = self.account(self.logins.anonymous)

@@ -11,22 +11,22 @@ from typing import Any, Final, TypeVar
 from starlette.datastructures import QueryParams
 
 from cli.servers.console import history, paging
-from cli.servers.console.accounts import Account
+from cli.servers.console.accounts import ConsoleAccount
 from cli.servers.console.cache import FRESH_S
 from cli.servers.console.health import Health
 from cli.servers.console.paging import Paged
 from cli.servers.console.plots import Plot
-from cli.servers.console.routes import Refused
-from cli.servers.console.sessions import Session
+from cli.servers.console.routes import ViewRefused
+from cli.servers.console.sessions import BrowserSession
 from cli.servers.console.site import Site
-from cli.servers.web.logins import User
-from metadata.cluster.acls import Operation
+from cli.servers.web.logins import WebUser
+from metadata.cluster.acls import AclOperation
 from partitions import wire
-from partitions.client import ANY, Client, ClientError, Retry
+from partitions.client import ANY, Client, ClientError, RetryPolicy
 from partitions.errors import ErrorCode
 from partitions.tools.admin import cluster_description
 from partitions.tools.target import Target
-from raftlog.metrics.parsing import Sample
+from raftlog.metrics.parsing import MetricSample
 
 T = TypeVar("T")
 LARGEST: Final = 2**63 - 1
@@ -38,7 +38,11 @@ class Visit:
     """One request."""
 
     def __init__(
-        self, site: Site, session: Session, query: QueryParams, form: QueryParams | None = None
+        self,
+        site: Site,
+        session: BrowserSession,
+        query: QueryParams,
+        form: QueryParams | None = None,
     ) -> None:
         """Only actions have a `form`."""
         self.site, self.session, self.query, self._form = site, session, query, form
@@ -46,7 +50,7 @@ class Visit:
         """As it was when it was last asked for."""
 
     @property
-    def user(self) -> User:
+    def user(self) -> WebUser:
         """Without logins, everybody is the same one."""
         return self.session.user
 
@@ -66,7 +70,7 @@ class Visit:
         return self.site.logins.target
 
     @property
-    def account(self) -> Account:
+    def account(self) -> ConsoleAccount:
         """What the user's tabs share."""
         return self.site.account(self.user)
 
@@ -77,7 +81,7 @@ class Visit:
 
     def new_client(self) -> Client:
         """For long requests, which would delay other pages. The caller closes it."""
-        return self.account.new_client(Retry(FRESH_S))
+        return self.account.new_client(RetryPolicy(FRESH_S))
 
     # --- parameters
 
@@ -94,12 +98,12 @@ class Visit:
         return self.text(name).lower() not in ("", "0", "false", "off", "no")
 
     def number(self, name: str, default: int, low: int = 0, high: int = LARGEST) -> int:
-        """A whole number, or the default for an empty field. Raises Refused."""
+        """A whole number, or the default for an empty field. Raises ViewRefused."""
         if not (text := self.text(name).strip()):
             return default
         if not re.fullmatch("-?[0-9]{1,19}", text) or not low <= int(text) <= high:
             within = f"from {low:,}" + ("" if high == LARGEST else f" to {high:,}")
-            raise Refused(f"“{name}” must be a whole number {within}, not “{text[:40]}”.")
+            raise ViewRefused(f"“{name}” must be a whole number {within}, not “{text[:40]}”.")
         return int(text)
 
     def sorts_by(self, *names: str) -> bool:
@@ -157,7 +161,7 @@ class Visit:
             self.account.groups = await self.shared(("described", frozenset(names)), work)
         return self.account.groups
 
-    async def metrics(self) -> Mapping[int, list[Sample]]:
+    async def metrics(self) -> Mapping[int, list[MetricSample]]:
         """By broker, the latest samples of `metrics.FOR_PAGES` that the user may see."""
         await self.site.scrape(self.account, await self.health())
         latest, topics = self.site.metrics.latest, await self.topics()
@@ -186,7 +190,9 @@ class Visit:
             note = "Plots need the metrics of quorate's admin ports, and none is known."
         elif metrics.problems:
             permissions = self.known_health.permissions if self.known_health else ()
-            shown = metrics.problems[:3] if Operation.DESCRIBE in permissions else ["some brokers"]
+            shown = (
+                metrics.problems[:3] if AclOperation.DESCRIBE in permissions else ["some brokers"]
+            )
             note = f"No metrics from {', '.join(shown)}."
         return Plot(title, unit, list(metrics.history.times_ms), lines, note)
 

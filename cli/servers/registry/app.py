@@ -11,14 +11,14 @@ from urllib.parse import parse_qs, unquote
 import msgspec
 
 from cli.servers.registry import schemas, settings, subjects
-from cli.servers.registry.calls import Call, Route, Verbatim, context_name, unsupported
+from cli.servers.registry.calls import RegistryCall, Route, Verbatim, context_name, unsupported
 from cli.servers.registry.permissions import SubjectPermissions
 from cli.servers.web.logins import LoginRefused, Logins
 from cli.servers.web.server import Message, Receive, Send
 from partitions.client import ClientError
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.reader import explained
-from partitions.registry.registry import Registry
+from partitions.registry.registry import RegistryInstance
 
 MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 BODY_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -57,10 +57,10 @@ def refusal(code: int, sentence: str) -> tuple[str, bytes]:
     return MEDIA_TYPE, msgspec.json.encode({"error_code": code, "message": sentence})
 
 
-class Api:
+class RegistryApi:
     """The REST API of one instance."""
 
-    def __init__(self, registry: Registry, logins: Logins) -> None:
+    def __init__(self, registry: RegistryInstance, logins: Logins) -> None:
         self._registry, self._logins = registry, logins
         self._permissions = SubjectPermissions(registry.reader.partition.topic)
         self._root = _Node()
@@ -75,7 +75,7 @@ class Api:
         headers = dict(scope["headers"])
         try:
             result = await self._answer(scope, headers, (await receive())["body"])
-        except Refusal as error:
+        except RegistryRefusal as error:
             status, (_, body) = error.code.status, refusal(error.code, str(error))
         else:
             status, body = (204, b"") if result is None else (200, _encoded(result))
@@ -101,13 +101,13 @@ class Api:
             if method in ("POST", "PUT"):
                 _check_media_type(headers)
             query = _query(scope["query_string"])
-            call = Call(self._registry, self._permissions, user, query, body, context)
+            call = RegistryCall(self._registry, self._permissions, user, query, body, context)
             return await route(call, *variables)
         except LoginRefused as error:
-            raise Refusal(Code.UNAUTHORIZED, str(error)) from error
+            raise RegistryRefusal(Code.UNAUTHORIZED, str(error)) from error
         except ClientError as error:
             text = f"The registry cannot ask the brokers about this user: {explained(error)}"
-            raise Refusal(Code.STORE_ERROR, text) from error
+            raise RegistryRefusal(Code.STORE_ERROR, text) from error
 
     def _route(self, method: str, parts: list[str]) -> tuple[Route, list[str]]:
         node, variables = self._root, []
@@ -123,10 +123,10 @@ class Api:
             return node.methods[method], variables
         if node.methods:
             text = f"HTTP 405 Method Not Allowed: this path has {', '.join(sorted(node.methods))}"
-            raise Refusal(Code.METHOD_NOT_ALLOWED, text)
+            raise RegistryRefusal(Code.METHOD_NOT_ALLOWED, text)
         if parts[0] in UNSUPPORTED_PATHS:
             raise unsupported(UNSUPPORTED_PATHS[parts[0]], Code.NOT_FOUND)
-        raise Refusal(Code.NOT_FOUND, "HTTP 404 Not Found")
+        raise RegistryRefusal(Code.NOT_FOUND, "HTTP 404 Not Found")
 
 
 def _encoded(result: object) -> bytes:
@@ -137,7 +137,7 @@ def _decoded(part: str) -> str:
     try:
         return unquote(part, errors="strict")
     except UnicodeDecodeError:
-        raise Refusal(Code.BAD_REQUEST, "The path is not encoded as UTF-8.") from None
+        raise RegistryRefusal(Code.BAD_REQUEST, "The path is not encoded as UTF-8.") from None
 
 
 def _query(text: bytes) -> dict[str, list[str]]:
@@ -149,7 +149,7 @@ def _query(text: bytes) -> dict[str, list[str]]:
         )
     except ValueError:
         sentence = f"The query is not UTF-8, or has more than {PARAMETERS_MAX} parameters."
-        raise Refusal(Code.BAD_REQUEST, sentence) from None
+        raise RegistryRefusal(Code.BAD_REQUEST, sentence) from None
     # An empty prefix means the default context, and none means all of them.
     query = {name: some for name, some in given.items() if any(some) or name == "subjectPrefix"}
     if lacking := UNSUPPORTED_PARAMETERS.intersection(query):
@@ -162,4 +162,4 @@ def _check_media_type(headers: dict[bytes, bytes]) -> None:
     kind = headers.get(b"content-type", b"").partition(b";")[0].strip().lower()
     if kind not in _ACCEPTED and (kind or b"origin" in headers):
         text = f"HTTP 415 Unsupported Media Type: send the header Content-Type: {MEDIA_TYPE}"
-        raise Refusal(Code.UNSUPPORTED_MEDIA_TYPE, text)
+        raise RegistryRefusal(Code.UNSUPPORTED_MEDIA_TYPE, text)

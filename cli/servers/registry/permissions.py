@@ -16,12 +16,12 @@ from weakref import WeakKeyDictionary
 
 import trio
 
-from cli.servers.web.logins import User
+from cli.servers.web.logins import WebUser
 from metadata.cluster.decisions.topics import name_fault
 from partitions import wire
 from partitions.client import ANY, ClientError
 from partitions.registry import names
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.reader import SILENCE_S
 
 KEPT_S: Final = 5.0
@@ -33,7 +33,7 @@ _OPERATIONS: Final = {"Read": 3, "Write": 4, "Delete": 6, "AlterConfigs": 11}
 """Kafka's numbers."""
 
 
-class Need(Enum):
+class RequiredOperations(Enum):
     """Any of these operations is enough."""
 
     READ = ("Read", "Write")
@@ -50,7 +50,7 @@ class SubjectPermissions:
 
     def __init__(self, own_topic: str) -> None:
         self._own_topic = own_topic
-        self._known: WeakKeyDictionary[User, dict[str, tuple[int, float]]] = WeakKeyDictionary()
+        self._known: WeakKeyDictionary[WebUser, dict[str, tuple[int, float]]] = WeakKeyDictionary()
         """By topic: the bits of the operations, and until when they count."""
 
     def topic_of(self, subject: str | None) -> str:
@@ -58,17 +58,19 @@ class SubjectPermissions:
         topic, _, part = names.split(subject or "")[1].rpartition("-")
         return topic if part in ("key", "value") and not name_fault(topic) else self._own_topic
 
-    async def require(self, user: User, need: Need, subject: str | None) -> None:
-        """Raises Refusal, and ClientError if no broker can tell."""
+    async def require(self, user: WebUser, need: RequiredOperations, subject: str | None) -> None:
+        """Raises RegistryRefusal, and ClientError if no broker can tell."""
         if user.authenticator is not None and not await self.allowed(user, need, [subject or ""]):
             what = "the registry" if subject is None else f"the subject {subject}"
-            raise Refusal(
+            raise RegistryRefusal(
                 Code.FORBIDDEN,
                 f"User is denied access to {what}: this needs {' or '.join(need.value)} "
                 f"on the topic {self.topic_of(subject)}.",
             )
 
-    async def allowed(self, user: User, need: Need, subjects: Iterable[str]) -> list[str]:
+    async def allowed(
+        self, user: WebUser, need: RequiredOperations, subjects: Iterable[str]
+    ) -> list[str]:
         """Those of the subjects that the user has this permission on."""
         if user.authenticator is None:
             return list(subjects)
@@ -86,7 +88,7 @@ class SubjectPermissions:
         return [name for name, each in topics.items() if known.get(each, (0,))[0] & need.bits]
 
 
-async def _ask(user: User, topics: list[str], known: dict[str, tuple[int, float]]) -> None:
+async def _ask(user: WebUser, topics: list[str], known: dict[str, tuple[int, float]]) -> None:
     for first in range(0, len(topics), _TOPICS_AT_ONCE):
         some = topics[first : first + _TOPICS_AT_ONCE]
         request = wire.metadata.MetadataRequest(

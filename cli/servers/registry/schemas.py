@@ -7,33 +7,37 @@ from typing import Final
 from uuid import UUID
 
 from cli.servers.registry.calls import (
-    Call,
     Document,
-    Routes,
+    RegistryCall,
+    RegistryRoutes,
     Verbatim,
     content,
     number,
 )
 from partitions.registry import formats, names
-from partitions.registry.codes import Code, Refusal
-from partitions.registry.state import Schema, State, Version
+from partitions.registry.codes import Code, RegistryRefusal
+from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
 
 SCHEMAS_MAX: Final = 1000
 """In one response, as in Confluent's registry."""
 TEXT_MAX: Final = 64 * 1024 * 1024
 """Of these together."""
 
-routes = Routes()
+routes = RegistryRoutes()
 
 
 async def _find(
-    call: Call, name: str, search: Callable[[State], Sequence[Schema]], *, is_current: bool = False
-) -> Schema:
+    call: RegistryCall,
+    name: str,
+    search: Callable[[RegistryState], Sequence[StoredSchema]],
+    *,
+    is_current: bool = False,
+) -> StoredSchema:
     """What is known is answered without brokers. That it does not exist, only they can tell."""
     found = () if is_current else search(await call.recent())
     found = found or search(await call.current())
     if not found:
-        raise Refusal(Code.SCHEMA_NOT_FOUND, f"Schema {name} not found")
+        raise RegistryRefusal(Code.SCHEMA_NOT_FOUND, f"Schema {name} not found")
     if call.user.authenticator is None:
         return found[0]
     likely = call.qualified(call.text("subject"))
@@ -43,16 +47,16 @@ async def _find(
         if await call.readable(first) or await call.readable(subjects):
             return schema
     text = f"User is denied access to schema {name}: this needs Read or Write on the topic of"
-    raise Refusal(Code.FORBIDDEN, f"{text} a subject that has it.")
+    raise RegistryRefusal(Code.FORBIDDEN, f"{text} a subject that has it.")
 
 
-async def _by_id(call: Call, text: str, *, is_current: bool = False) -> Schema:
+async def _by_id(call: RegistryCall, text: str, *, is_current: bool = False) -> StoredSchema:
     wanted = number(text)
     if wanted is None:
-        raise Refusal(Code.NOT_FOUND, f"'{text}' is not the id of a schema.")
+        raise RegistryRefusal(Code.NOT_FOUND, f"'{text}' is not the id of a schema.")
     subject = call.qualified(call.text("subject"))
 
-    def search(state: State) -> Sequence[Schema]:
+    def search(state: RegistryState) -> Sequence[StoredSchema]:
         found = state.by_id(wanted, subject)
         return () if found is None else [found]
 
@@ -68,16 +72,16 @@ def _guid(text: str) -> bytes:
     try:
         return UUID(text).bytes
     except ValueError:
-        raise Refusal(Code.SCHEMA_NOT_FOUND, f"Schema {text} not found") from None
+        raise RegistryRefusal(Code.SCHEMA_NOT_FOUND, f"Schema {text} not found") from None
 
 
-async def _content(call: Call, schema: Schema) -> Document:
+async def _content(call: RegistryCall, schema: StoredSchema) -> Document:
     document = content(schema.value, schema.guid)
     document["schema"] = await call.schema_text(schema)
     return document
 
 
-async def _uses(call: Call, text: str) -> list[Version]:
+async def _uses(call: RegistryCall, text: str) -> list[SubjectVersion]:
     schema = await _by_id(call, text, is_current=True)
     uses = call.registry.reader.state.uses(schema, deleted=call.flag("deleted"))
     readable = set(await call.readable(each.subject for each in uses))
@@ -85,7 +89,7 @@ async def _uses(call: Call, text: str) -> list[Version]:
 
 
 @routes.add("GET", "/schemas/ids/{}")
-async def by_id(call: Call, text: str) -> Document:
+async def by_id(call: RegistryCall, text: str) -> Document:
     """The request of every deserializer."""
     schema = await _by_id(call, text, is_current=call.flag("fetchMaxId"))
     state, document = call.registry.reader.state, await _content(call, schema)
@@ -101,33 +105,33 @@ async def by_id(call: Call, text: str) -> Document:
 
 
 @routes.add("GET", "/schemas/ids/{}/schema")
-async def text_by_id(call: Call, text: str) -> Verbatim:
+async def text_by_id(call: RegistryCall, text: str) -> Verbatim:
     """Only the schema's text."""
     return Verbatim(await call.schema_text(await _by_id(call, text)))
 
 
 @routes.add("GET", "/schemas/ids/{}/subjects")
-async def subjects_by_id(call: Call, text: str) -> list[str]:
+async def subjects_by_id(call: RegistryCall, text: str) -> list[str]:
     """The subjects that have it."""
     return call.page(dict.fromkeys(each.subject for each in await _uses(call, text)))
 
 
 @routes.add("GET", "/schemas/ids/{}/versions")
-async def versions_by_id(call: Call, text: str) -> list[Document]:
+async def versions_by_id(call: RegistryCall, text: str) -> list[Document]:
     """The versions that have it."""
     uses = await _uses(call, text)
     return call.page({"subject": each.subject, "version": each.number} for each in uses)
 
 
 @routes.add("GET", "/schemas/guids/{}")
-async def by_guid(call: Call, text: str) -> Document:
+async def by_guid(call: RegistryCall, text: str) -> Document:
     """For records that have the guid in a header."""
     guid = _guid(text)
     return await _content(call, await _find(call, text, lambda state: state.guids.get(guid, ())))
 
 
 @routes.add("GET", "/schemas/guids/{}/ids")
-async def ids_by_guid(call: Call, text: str) -> list[Document]:
+async def ids_by_guid(call: RegistryCall, text: str) -> list[Document]:
     """Each context has an id of its own for it."""
     known = (await call.current()).guids.get(_guid(text), ())
     found = sorted(known, key=lambda each: (each.context, each.id))
@@ -139,13 +143,13 @@ async def ids_by_guid(call: Call, text: str) -> list[Document]:
 
 
 @routes.add("GET", "/schemas/types")
-async def types(call: Call) -> Sequence[str]:
+async def types(call: RegistryCall) -> Sequence[str]:
     """The formats."""
     return formats.TYPES
 
 
 @routes.add("GET", "/schemas")
-async def search(call: Call) -> list[Document]:
+async def search(call: RegistryCall) -> list[Document]:
     """The versions of all subjects with a prefix; with `aliases`, also if an alias has it."""
     state, prefix = await call.current(), call.prefix()
     aliases: dict[str, list[str]] = {}
@@ -160,6 +164,6 @@ async def search(call: Call) -> list[Document]:
     page = call.page(found, SCHEMAS_MAX)
     if sum(len(each.schema.value.schema) for each in page) > TEXT_MAX:
         text = f"These schemas have more than {TEXT_MAX} characters: ask for fewer, with limit."
-        raise Refusal(Code.BAD_REQUEST, text)
+        raise RegistryRefusal(Code.BAD_REQUEST, text)
     more = {subject: {"aliases": some} for subject, some in aliases.items()}
     return [await call.described(each) | more.get(each.subject, {}) for each in page]

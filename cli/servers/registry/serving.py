@@ -14,15 +14,15 @@ from cli.servers.registry import app
 from cli.servers.web import server
 from cli.servers.web.logins import Logins
 from cli.servers.web.running import Port
-from partitions.client import TRANSIENT, ClientError, Retry
+from partitions.client import TRANSIENT, ClientError, RetryPolicy
 from partitions.errors import ErrorCode
 from partitions.registry import repairs
 from partitions.registry import topic as own_topic
-from partitions.registry.codes import NOT_CHANGED, Code, Refusal
-from partitions.registry.reader import Reader, explained
-from partitions.registry.registry import TIMEOUT_S, Registry
-from partitions.registry.state import State
-from partitions.registry.writer import Writer
+from partitions.registry.codes import NOT_CHANGED, Code, RegistryRefusal
+from partitions.registry.reader import RegistryReader, explained
+from partitions.registry.registry import TIMEOUT_S, RegistryInstance
+from partitions.registry.state import RegistryState
+from partitions.registry.writer import RegistryWriter
 from partitions.tools.admin.connecting import failure
 from partitions.tools.errors import Failed
 from raftlog.host.faults import keep_running
@@ -64,14 +64,14 @@ class TrioHost:
                 await limiter.acquire()
         except trio.TooSlowError:
             text = f"{NOT_CHANGED}. The registry is busy with other schemas; try again."
-            raise Refusal(Code.TIMEOUT, text) from None
+            raise RegistryRefusal(Code.TIMEOUT, text) from None
         try:
             return await trio.to_thread.run_sync(work, abandon_on_cancel=True)
         finally:
             limiter.release()
 
 
-async def opened(logins: Logins, topic: str, replicas: int | None = None) -> Registry:
+async def opened(logins: Logins, topic: str, replicas: int | None = None) -> RegistryInstance:
     """An instance that has read the topic, which is created if need be. Raises Failed.
 
     It waits for brokers as long as `--timeout` says: they may be starting at the same time.
@@ -79,20 +79,24 @@ async def opened(logins: Logins, topic: str, replicas: int | None = None) -> Reg
     limit_s = logins.target.timeout_s
     try:
         with closing(logins.own()) as client:
-            client.retry = Retry(limit_s, 0.25, _AT_THE_START, wait_for_cluster=True)
+            client.retry = RetryPolicy(limit_s, 0.25, _AT_THE_START, wait_for_cluster=True)
             client.timeout_s = min(limit_s, 2 * TIMEOUT_S)
             tombstones_s = await own_topic.prepare(client, topic, replicas)
-        registry = Registry(logins.own, TrioHost(), topic, tombstones_s)
+        registry = RegistryInstance(logins.own, TrioHost(), topic, tombstones_s)
         await registry.reader.current(limit_s)
     except ClientError as error:
         raise failure(error) from error
-    except Refusal as error:
+    except RegistryRefusal as error:
         raise Failed(str(error)) from error
     return registry
 
 
 async def serve(
-    logins: Logins, port: Port, topic: str, replicas: int | None, on_ready: Callable[[State], None]
+    logins: Logins,
+    port: Port,
+    topic: str,
+    replicas: int | None,
+    on_ready: Callable[[RegistryState], None],
 ) -> None:
     """Serve until cancelled."""
     gc.disable()  # it would walk the growing state again and again
@@ -102,7 +106,7 @@ async def serve(
     finally:
         gc.enable()
     with closing(registry), closing(logins):
-        port.boundary.protect(State.__module__)
+        port.boundary.protect(RegistryState.__module__)
         on_ready(registry.reader.state)
         async with trio.open_nursery() as nursery:
             follow, prepare = partial(_follow, registry.reader), partial(_prepare, registry.writer)
@@ -111,7 +115,7 @@ async def serve(
             repair = partial(_repair, registry)
             nursery.start_soon(keep_running, port.boundary, "repairing the topic", repair)
             await server.serve(
-                app.Api(registry, logins),
+                app.RegistryApi(registry, logins),
                 port,
                 body_bytes_max=app.BODY_BYTES_MAX,
                 refusal=app.refusal,
@@ -119,7 +123,7 @@ async def serve(
             )
 
 
-async def _prepare(writer: Writer) -> None:
+async def _prepare(writer: RegistryWriter) -> None:
     try:
         await writer.prepare()
     except ClientError as error:
@@ -127,19 +131,19 @@ async def _prepare(writer: Writer) -> None:
             log.warning("changes are going to fail", reason=str(error))
 
 
-async def _repair(registry: Registry) -> None:
+async def _repair(registry: RegistryInstance) -> None:
     """Do not wait for the next change: compaction may come first."""
     while True:
         await trio.sleep(FOLLOW_S)
         if repairs.due(registry.reader.state):
             try:
                 await registry.writer.repair()
-            except Refusal as error:
+            except RegistryRefusal as error:
                 log.warning("void records stay in the topic for now", reason=str(error))
                 await trio.sleep(REPAIR_S)
 
 
-async def _follow(reader: Reader) -> None:
+async def _follow(reader: RegistryReader) -> None:
     """Keep up with the topic, and log what an operator has to know about it."""
     topic, was_failing = reader.partition.topic, False
     while True:

@@ -7,16 +7,16 @@ from typing import Any, Final
 from msgspec import UNSET, Struct, UnsetType, to_builtins
 
 from cli.servers.registry.calls import (
-    Call,
     Document,
-    Routes,
+    RegistryCall,
+    RegistryRoutes,
     check_subject,
     context_name,
     unsupported,
 )
-from cli.servers.registry.permissions import Need
+from cli.servers.registry.permissions import RequiredOperations
 from partitions.registry import changes, formats, names
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.records import Config
 from partitions.registry.registry import UNSUPPORTED_SETTINGS
 from raftlog import __version__
@@ -25,7 +25,7 @@ _LEVEL: Final = "compatibilityLevel"
 """In a change, and in the response to it, its name is `compatibility`."""
 _POLICIES: Final = (None, "STRICT", "LENIENT")
 
-routes = Routes()
+routes = RegistryRoutes()
 
 
 class _Settings(Struct, rename="camel"):
@@ -43,16 +43,16 @@ class _Mode(Struct):
     mode: str | None = None
 
 
-async def _subject(call: Call, given: str, need: Need) -> str | None:
+async def _subject(call: RegistryCall, given: str, need: RequiredOperations) -> str | None:
     """None stands for the default context. Every user may read the settings of a context."""
     subject = call.qualified(given)
     check_subject(subject, may_be_scope=True)
-    if need is not Need.READ or not names.is_scope(subject):
+    if need is not RequiredOperations.READ or not names.is_scope(subject):
         await call.permissions.require(call.user, need, subject or None)
     return subject or None
 
 
-def _given_settings(call: Call) -> Config:
+def _given_settings(call: RegistryCall) -> Config:
     everything = call.decoded(dict[str, Any])
     settings: Config = to_builtins(call.decoded(_Settings))
     for name, value in everything.items():
@@ -60,7 +60,7 @@ def _given_settings(call: Call) -> Config:
             settings[name] = None  # a mirrored topic may have it
         elif name == _LEVEL and "compatibility" not in settings:
             text = f"The level is set with `compatibility`, not with `{_LEVEL}`."
-            raise Refusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
+            raise RegistryRefusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
         elif name not in (*settings, _LEVEL) and value is not None:
             if (name, value) != ("validateRules", False):
                 raise unsupported(f"the setting {name[:40]}")
@@ -73,26 +73,29 @@ def _given_settings(call: Call) -> Config:
         settings[_LEVEL] = level and level.upper()
         if settings[_LEVEL] not in (None, *formats.LEVELS):
             text = f"Invalid compatibility level. Valid values are {', '.join(formats.LEVELS)}"
-            raise Refusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
+            raise RegistryRefusal(Code.INVALID_COMPATIBILITY_LEVEL, text)
     return settings
 
 
 @routes.add("GET", "/config", "/config/{}")
-async def config(call: Call, given: str = "") -> Config:
+async def config(call: RegistryCall, given: str = "") -> Config:
     """With `defaultToGlobal`, those that are in effect."""
-    subject, state = await _subject(call, given, Need.READ), await call.current()
+    subject, state = await _subject(call, given, RequiredOperations.READ), await call.current()
     if call.flag("defaultToGlobal"):
         return state.config(subject)
     if (own := changes.own_config(state, subject)) is None:
         text = f"Subject '{subject}' does not have subject-level compatibility configured"
-        raise Refusal(Code.NO_SUBJECT_CONFIG, text)
+        raise RegistryRefusal(Code.NO_SUBJECT_CONFIG, text)
     return own
 
 
 @routes.add("PUT", "/config", "/config/{}")
-async def update_config(call: Call, given: str = "") -> Config:
+async def update_config(call: RegistryCall, given: str = "") -> Config:
     """Settings that are not named stay."""
-    subject, settings = await _subject(call, given, Need.CONFIGURE), _given_settings(call)
+    subject, settings = (
+        await _subject(call, given, RequiredOperations.CONFIGURE),
+        _given_settings(call),
+    )
     now = await call.registry.writer.write(
         lambda state: changes.update_config(state, subject, settings)
     )
@@ -100,37 +103,37 @@ async def update_config(call: Call, given: str = "") -> Config:
 
 
 @routes.add("DELETE", "/config", "/config/{}")
-async def delete_config(call: Call, given: str = "") -> Config:
+async def delete_config(call: RegistryCall, given: str = "") -> Config:
     """Answers with the settings before."""
-    subject = await _subject(call, given, Need.CONFIGURE)
+    subject = await _subject(call, given, RequiredOperations.CONFIGURE)
     return await call.registry.writer.write(lambda state: changes.delete_config(state, subject))
 
 
 @routes.add("GET", "/mode", "/mode/{}")
-async def mode(call: Call, given: str = "") -> Document:
+async def mode(call: RegistryCall, given: str = "") -> Document:
     """With `defaultToGlobal`, the one that is in effect."""
-    subject, state = await _subject(call, given, Need.READ), await call.current()
+    subject, state = await _subject(call, given, RequiredOperations.READ), await call.current()
     found = (
         state.mode(subject) if call.flag("defaultToGlobal") else changes.own_mode(state, subject)
     )
     if found is None:
         text = f"Subject '{subject}' does not have subject-level mode configured"
-        raise Refusal(Code.NO_SUBJECT_MODE, text)
+        raise RegistryRefusal(Code.NO_SUBJECT_MODE, text)
     return {"mode": found}
 
 
 @routes.add("PUT", "/mode", "/mode/{}")
-async def set_mode(call: Call, given: str = "") -> Document:
+async def set_mode(call: RegistryCall, given: str = "") -> Document:
     """Null removes it. An import chooses ids, which subjects share: it needs the permission for
     all."""
-    subject = await _subject(call, given, Need.CONFIGURE)
+    subject = await _subject(call, given, RequiredOperations.CONFIGURE)
     given_mode = call.decoded(_Mode).mode
     name = None if given_mode is None else given_mode.upper()
     if name not in (None, *changes.MODES):
         text = f"Invalid mode. Valid values are {', '.join(changes.MODES)}."
-        raise Refusal(Code.INVALID_MODE, text)
+        raise RegistryRefusal(Code.INVALID_MODE, text)
     if name == "IMPORT":
-        await call.permissions.require(call.user, Need.CONFIGURE, None)
+        await call.permissions.require(call.user, RequiredOperations.CONFIGURE, None)
     await call.registry.writer.write(
         lambda state: changes.set_mode(state, subject, name, call.flag("force"))
     )
@@ -138,9 +141,9 @@ async def set_mode(call: Call, given: str = "") -> Document:
 
 
 @routes.add("DELETE", "/mode", "/mode/{}")
-async def delete_mode(call: Call, given: str = "") -> Document:
+async def delete_mode(call: RegistryCall, given: str = "") -> Document:
     """Answers with the mode before."""
-    subject = await _subject(call, given, Need.CONFIGURE)
+    subject = await _subject(call, given, RequiredOperations.CONFIGURE)
     before = await call.registry.writer.write(
         lambda state: changes.delete_mode(state, subject, call.flag("recursive"))
     )
@@ -148,22 +151,22 @@ async def delete_mode(call: Call, given: str = "") -> Document:
 
 
 @routes.add("GET", "/contexts")
-async def contexts(call: Call) -> list[str]:
+async def contexts(call: RegistryCall) -> list[str]:
     """Their names."""
     found = (await call.current()).context_names()
     return call.page(each for each in found if each.startswith(call.text("contextPrefix")))
 
 
 @routes.add("DELETE", "/contexts/{}")
-async def delete_context(call: Call, given: str) -> None:
+async def delete_context(call: RegistryCall, given: str) -> None:
     """It must have no versions, not even soft-deleted ones."""
     name = context_name(given)
-    await call.permissions.require(call.user, Need.DELETE, None)
+    await call.permissions.require(call.user, RequiredOperations.DELETE, None)
     await call.registry.writer.write(lambda state: changes.delete_context(state, name))
 
 
 @routes.add("GET", "/v1/metadata/id")
-async def cluster_id(call: Call) -> Document:
+async def cluster_id(call: RegistryCall) -> Document:
     """Which brokers have the schemas."""
     cluster = (await call.user.client.metadata([])).cluster_id
     clusters = {"kafka-cluster": cluster, "schema-registry-cluster": "schema-registry"}
@@ -171,6 +174,6 @@ async def cluster_id(call: Call) -> Document:
 
 
 @routes.add("GET", "/v1/metadata/version")
-async def version(call: Call) -> Document:
+async def version(call: RegistryCall) -> Document:
     """The release of quorate."""
     return {"version": __version__, "commitId": ""}

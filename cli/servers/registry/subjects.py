@@ -8,23 +8,23 @@ from typing import Annotated, Any
 from msgspec import Meta, Struct
 
 from cli.servers.registry.calls import (
-    Call,
     Document,
-    Routes,
+    RegistryCall,
+    RegistryRoutes,
     Verbatim,
     content,
     unsupported,
     version_number,
 )
-from cli.servers.registry.permissions import Need
+from cli.servers.registry.permissions import RequiredOperations
 from partitions.registry import changes, formats, names
-from partitions.registry.checks import Draft, too_many_references
-from partitions.registry.codes import Code, Refusal
+from partitions.registry.checks import SchemaDraft, too_many_references
+from partitions.registry.codes import Code, RegistryRefusal
 from partitions.registry.formats.limits import REFERENCES_MAX
-from partitions.registry.records import NUMBER_MAX, Metadata, Reference
-from partitions.registry.state import Version
+from partitions.registry.records import NUMBER_MAX, Metadata, SchemaReference
+from partitions.registry.state import SubjectVersion
 
-routes = Routes()
+routes = RegistryRoutes()
 
 _Number = Annotated[int, Meta(ge=-1, le=NUMBER_MAX)]
 
@@ -32,7 +32,7 @@ _Number = Annotated[int, Meta(ge=-1, le=NUMBER_MAX)]
 class _Body(Struct, rename="camel"):
     schema: str | None = None
     schema_type: str | None = None
-    references: list[Reference] | None = None
+    references: list[SchemaReference] | None = None
     metadata: Metadata | None = None
     id: _Number | None = None
     version: _Number | None = None
@@ -42,7 +42,7 @@ class _Body(Struct, rename="camel"):
     propagate_schema_tags: bool | None = None
 
 
-async def _draft(call: Call, subject: str, *, may_inherit: bool = False) -> Draft:
+async def _draft(call: RegistryCall, subject: str, *, may_inherit: bool = False) -> SchemaDraft:
     """The schema in the body. The user must be allowed to read what it refers to."""
     body = call.decoded(_Body)
     if body.rule_set and any(body.rule_set.values()):
@@ -51,44 +51,47 @@ async def _draft(call: Call, subject: str, *, may_inherit: bool = False) -> Draf
         raise unsupported("changing the tags in a schema")
     schema = body.schema if body.schema and not body.schema.isspace() else ""
     if not schema and not may_inherit:
-        raise Refusal(Code.INVALID_SCHEMA, "Empty schema")
+        raise RegistryRefusal(Code.INVALID_SCHEMA, "Empty schema")
     if (kind := body.schema_type or "AVRO") not in formats.TYPES:
         text = f"Invalid schema type {kind[:40]}: it is one of {', '.join(formats.TYPES)}"
-        raise Refusal(Code.INVALID_SCHEMA, text)
+        raise RegistryRefusal(Code.INVALID_SCHEMA, text)
     if len(body.references or ()) > REFERENCES_MAX:
         raise too_many_references()
     context, references = names.context_of(subject), []
     for each in body.references or ():
-        target = await call.permitted(names.within(context, each.subject), Need.READ)
+        target = await call.permitted(names.within(context, each.subject), RequiredOperations.READ)
         stored = target if context == names.DEFAULT else each.subject
-        references.append(Reference(each.name, stored, each.version))
+        references.append(SchemaReference(each.name, stored, each.version))
     given_id, normalize = -1 if body.id is None else body.id, call.flag("normalize")
-    return Draft(
+    return SchemaDraft(
         schema, kind, tuple(references), body.metadata, given_id, body.version or 0, normalize
     )
 
 
-async def _version(call: Call, given: str, text: str) -> Version:
+async def _version(call: RegistryCall, given: str, text: str) -> SubjectVersion:
     """Deserializers also need the versions that a schema refers to, even without brokers."""
-    subject, number = await call.permitted(call.qualified(given), Need.READ), version_number(text)
+    subject, number = (
+        await call.permitted(call.qualified(given), RequiredOperations.READ),
+        version_number(text),
+    )
     if (subject, number) in call.registry.reader.state.referrers:
         state = await call.recent()
         found = state.version(subject, number)
         if found is not None and not found.is_deleted and state.is_referred_to(found):
             if state.aliased(subject) == subject:
                 return found
-    subject, state = await call.subject(given, Need.READ)
+    subject, state = await call.subject(given, RequiredOperations.READ)
     try:
         return changes.version_of(state, subject, number, deleted=call.flag("deleted"))
-    except Refusal:
+    except RegistryRefusal:
         for other in state.elsewhere(subject):
-            with suppress(Refusal):
+            with suppress(RegistryRefusal):
                 return changes.version_of(state, other, number, deleted=call.flag("deleted"))
         raise
 
 
 @routes.add("GET", "/subjects")
-async def subjects(call: Call) -> list[str]:
+async def subjects(call: RegistryCall) -> list[str]:
     """Those that the user may read."""
     state, prefix = await call.current(), call.prefix(names.ANY)
     is_only_deleted = call.flag("deletedOnly")
@@ -103,9 +106,9 @@ async def subjects(call: Call) -> list[str]:
 
 
 @routes.add("GET", "/subjects/{}/versions")
-async def versions(call: Call, given: str) -> list[int]:
+async def versions(call: RegistryCall, given: str) -> list[int]:
     """Their numbers."""
-    subject, state = await call.subject(given, Need.READ)
+    subject, state = await call.subject(given, RequiredOperations.READ)
     is_only_deleted, has_signs = call.flag("deletedOnly"), call.flag("deletedAsNegative")
     deleted = call.flag("deleted") or is_only_deleted or has_signs
     found = changes.versions_of(state, subject, deleted=deleted)
@@ -117,21 +120,24 @@ async def versions(call: Call, given: str) -> list[int]:
 
 
 @routes.add("GET", "/subjects/{}/versions/{}")
-async def version(call: Call, given: str, text: str) -> Document:
+async def version(call: RegistryCall, given: str, text: str) -> Document:
     """By its number, or `latest`."""
     return await call.described(await _version(call, given, text))
 
 
 @routes.add("GET", "/subjects/{}/versions/{}/schema")
-async def version_text(call: Call, given: str, text: str) -> Verbatim:
+async def version_text(call: RegistryCall, given: str, text: str) -> Verbatim:
     """Only the schema's text."""
     return Verbatim(await call.schema_text((await _version(call, given, text)).schema))
 
 
 @routes.add("GET", "/subjects/{}/versions/{}/referencedby")
-async def referenced_by(call: Call, given: str, text: str) -> list[int]:
+async def referenced_by(call: RegistryCall, given: str, text: str) -> list[int]:
     """The ids of the schemas that refer to a version."""
-    (subject, state), number = await call.subject(given, Need.READ), version_number(text)
+    (subject, state), number = (
+        await call.subject(given, RequiredOperations.READ),
+        version_number(text),
+    )
     found = changes.version_of(state, subject, number, deleted=True)
     users = list(state.referring(found, deleted=call.flag("deleted")))
     readable = set(await call.readable(each.subject for each in users))
@@ -139,22 +145,22 @@ async def referenced_by(call: Call, given: str, text: str) -> list[int]:
 
 
 @routes.add("GET", "/subjects/{}/metadata")
-async def latest_with_metadata(call: Call, given: str) -> Document:
+async def latest_with_metadata(call: RegistryCall, given: str) -> Document:
     """The latest version with these properties."""
-    subject, state = await call.subject(given, Need.READ)
+    subject, state = await call.subject(given, RequiredOperations.READ)
     wanted = set(zip(call.query.get("key", ()), call.query.get("value", ()), strict=False))
     found = changes.versions_of(state, subject, deleted=call.flag("deleted"))
     for each in reversed(found):
         metadata = each.schema.value.metadata
         if metadata and metadata.properties and wanted <= metadata.properties.items():
             return await call.described(each)
-    raise Refusal(Code.SCHEMA_NOT_FOUND, "Schema not found")
+    raise RegistryRefusal(Code.SCHEMA_NOT_FOUND, "Schema not found")
 
 
 @routes.add("POST", "/subjects/{}/versions")
-async def register(call: Call, given: str) -> Document:
+async def register(call: RegistryCall, given: str) -> Document:
     """The request of a serializer that registers its schema."""
-    subject, state = await call.subject(given, Need.REGISTER)
+    subject, state = await call.subject(given, RequiredOperations.REGISTER)
     if call.flag("force"):
         raise unsupported("force=true when registering; set the compatibility level NONE instead")
     draft = await _draft(call, subject, may_inherit=True)
@@ -167,22 +173,22 @@ async def register(call: Call, given: str) -> Document:
 
 
 @routes.add("POST", "/subjects/{}")
-async def look_up(call: Call, given: str) -> Document:
+async def look_up(call: RegistryCall, given: str) -> Document:
     """The request of a serializer that does not."""
-    subject, state = await call.subject(given, Need.READ)
+    subject, state = await call.subject(given, RequiredOperations.READ)
     draft, deleted = await _draft(call, subject), call.flag("deleted")
     found = await call.registry.look_up(subject, draft, deleted=deleted, current=state)
     return await call.described(found)
 
 
 @routes.add("POST", "/compatibility/subjects/{}/versions", "/compatibility/subjects/{}/versions/{}")
-async def check(call: Call, given: str, text: str | None = None) -> Document:
+async def check(call: RegistryCall, given: str, text: str | None = None) -> Document:
     """With `verbose`, also an invalid schema is an answer, and not an error."""
-    subject, _ = await call.subject(given, Need.READ)
+    subject, _ = await call.subject(given, RequiredOperations.READ)
     number = None if text is None else version_number(text)
     try:
         messages = await call.registry.check(subject, await _draft(call, subject), number)
-    except Refusal as refusal:
+    except RegistryRefusal as refusal:
         if refusal.code is not Code.INVALID_SCHEMA or not call.flag("verbose"):
             raise
         messages = [str(refusal)]
@@ -191,24 +197,30 @@ async def check(call: Call, given: str, text: str | None = None) -> Document:
 
 
 @routes.add("DELETE", "/subjects/{}")
-async def delete_subject(call: Call, given: str) -> list[int]:
+async def delete_subject(call: RegistryCall, given: str) -> list[int]:
     """Answers with the numbers of its versions."""
-    (subject, _), permanent = await call.subject(given, Need.DELETE), call.flag("permanent")
+    (subject, _), permanent = (
+        await call.subject(given, RequiredOperations.DELETE),
+        call.flag("permanent"),
+    )
     return await call.registry.writer.write(
         lambda state: changes.delete_subject(state, subject, permanent)
     )
 
 
 @routes.add("DELETE", "/subjects/{}/versions/{}")
-async def delete_version(call: Call, given: str, text: str) -> int:
+async def delete_version(call: RegistryCall, given: str, text: str) -> int:
     """Answers with its number."""
-    (subject, _), number = await call.subject(given, Need.DELETE), version_number(text)
+    (subject, _), number = (
+        await call.subject(given, RequiredOperations.DELETE),
+        version_number(text),
+    )
     return await call.registry.writer.write(
         lambda state: changes.delete_version(state, subject, number, call.flag("permanent"))
     )
 
 
 @routes.add("POST", "/subjects/{}/versions/{}/tags")
-async def tags(call: Call, given: str, text: str) -> None:
+async def tags(call: RegistryCall, given: str, text: str) -> None:
     """Refused."""
     raise unsupported("changing the tags in a schema")

@@ -9,7 +9,7 @@ from raftlog.addresses import Address
 
 
 @dataclass(frozen=True, slots=True)
-class Listener:
+class WebListener:
     """Where and how a command listens."""
 
     address: Address

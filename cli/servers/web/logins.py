@@ -40,7 +40,7 @@ class LoginRefused(Exception):
 
 
 @dataclass(eq=False)
-class User:
+class WebUser:
     """Somebody whose credentials the brokers have accepted. Without logins, everybody."""
 
     name: str
@@ -89,7 +89,7 @@ class Logins:
             Target(target.bootstrap, target.timeout_s, tuple(settings.items()))
         )
         self.anonymous = self._user("", None)
-        self._known: dict[bytes, User] = {}
+        self._known: dict[bytes, WebUser] = {}
         """By a digest of the credentials, the least recently used first."""
         self._key = secrets.token_bytes(32)
         self._turns = trio.Semaphore(LOGINS_AT_ONCE)
@@ -108,12 +108,12 @@ class Logins:
         for user in (self.anonymous, *self._known.values()):
             user.client.close()
 
-    def forget(self, user: User) -> None:
+    def forget(self, user: WebUser) -> None:
         """Drop the user's credentials and connections."""
         user.client.close()
         self._known = {key: each for key, each in self._known.items() if each is not user}
 
-    async def of_header(self, authorization: str | None) -> User:
+    async def of_header(self, authorization: str | None) -> WebUser:
         """The user of an Authorization header, Basic or Bearer. Raises as `log_in`."""
         if not self.required:
             return self.anonymous
@@ -128,14 +128,14 @@ class Logins:
             raise LoginRefused("Log in with the name and the password of your Kafka user.")
         return await self.log_in(name, password)
 
-    async def log_in(self, name: str, password: str) -> User:
+    async def log_in(self, name: str, password: str) -> WebUser:
         """With OAUTHBEARER, the password is a token. Raises LoginRefused, and ClientError if no
         broker can tell."""
         return await self._logged_in(
             self.mechanism, "" if self.mechanism == TOKENS else name, password
         )
 
-    async def check(self, user: User) -> None:
+    async def check(self, user: WebUser) -> None:
         """Raises LoginRefused if the brokers no longer accept the user. While none responds, the
         last answer counts."""
         now_s = user.network.now_s()
@@ -151,7 +151,7 @@ class Logins:
             user.client.close()
             raise LoginRefused("The brokers no longer accept this login.")
 
-    async def _logged_in(self, mechanism: str, name: str, secret: str) -> User:
+    async def _logged_in(self, mechanism: str, name: str, secret: str) -> WebUser:
         both = f"{name}{secret}"
         if not secret or len(both) > CREDENTIAL_CHARACTERS_MAX or "\0" in both or "\1" in both:
             raise _refusal(mechanism)
@@ -171,14 +171,14 @@ class Logins:
         await self.check(user)
         return user
 
-    def _user(self, name: str, authenticator: Authenticator | None) -> User:
+    def _user(self, name: str, authenticator: Authenticator | None) -> WebUser:
         own = self._network(Security(self._security.tls, authenticator))
-        return User(name, own, self._client(own), authenticator, own.now_s())
+        return WebUser(name, own, self._client(own), authenticator, own.now_s())
 
     def _client(self, own: Network) -> Client:
         return Client(own, self.target.bootstrap, timeout_s=self.target.timeout_s)
 
-    async def _is_accepted(self, user: User, authenticator: Authenticator) -> bool:
+    async def _is_accepted(self, user: WebUser, authenticator: Authenticator) -> bool:
         """One broker's refusal is enough: each further one would count as another failed login."""
         errors, addresses = [], user.client.routes.in_turn()
         limit_s = self.target.timeout_s

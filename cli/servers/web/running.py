@@ -14,7 +14,7 @@ from typing import Final
 import trio
 
 from cli import parent_exit
-from cli.servers.web.listener import Listener
+from cli.servers.web.listener import WebListener
 from metadata.input.certificates import read_pem
 from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from raftlog.addresses import Address, is_loopback
@@ -50,7 +50,7 @@ class Port:
 
 
 @contextmanager
-def listening(listener: Listener, *, has_authentication: bool) -> Iterator[Port]:
+def listening(listener: WebListener, *, has_authentication: bool) -> Iterator[Port]:
     """The open port. Raises Failed, also if it would serve other machines unprotected."""
     tls = _tls(listener)
     if listener.descriptor is None:
@@ -65,7 +65,7 @@ def listening(listener: Listener, *, has_authentication: bool) -> Iterator[Port]
         yield Port(opened, Address(host, port), tls, listener.hosts)
 
 
-def _check_protection(listener: Listener, has_authentication: bool) -> None:
+def _check_protection(listener: WebListener, has_authentication: bool) -> None:
     needs = []
     if listener.tls_cert is None and not listener.unsafe_no_tls:
         needs.append("TLS (--tls-cert, or else --unsafe-no-tls)")
@@ -79,7 +79,7 @@ def _check_protection(listener: Listener, has_authentication: bool) -> None:
         raise Invalid(text)
 
 
-def _tls(listener: Listener) -> TlsContext | None:
+def _tls(listener: WebListener) -> TlsContext | None:
     if listener.tls_cert is None:
         if listener.tls_key is not None:
             raise Invalid("--tls-key needs --tls-cert")
@@ -93,7 +93,7 @@ def _tls(listener: Listener) -> TlsContext | None:
         raise Invalid(str(error)) from error
 
 
-def _listen(listener: Listener) -> socket.socket:
+def _listen(listener: WebListener) -> socket.socket:
     address = listener.address
     try:
         if listener.descriptor is not None:

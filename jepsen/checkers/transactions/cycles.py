@@ -25,7 +25,7 @@ from jepsen.checkers.transactions.dependencies import (
     Edge,
     Edges,
     Fields,
-    Transactions,
+    HistoryTransactions,
 )
 
 _TIMES: Final = (PROCESS, REALTIME)
@@ -70,7 +70,7 @@ A transaction has two places: twice its number, or one more if it was reached by
 
 
 def find(
-    txns: Transactions,
+    txns: HistoryTransactions,
     data: Callable[[], Edges],
     *,
     realtime: bool = True,

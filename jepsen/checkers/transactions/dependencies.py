@@ -10,7 +10,7 @@ from array import array
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from typing import Any, Final, NamedTuple
 
-from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, Call, Op, spans, unpaired
+from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, HistoryCall, Op, spans, unpaired
 
 WW: Final = "ww"
 """The second transaction wrote the next version."""
@@ -50,7 +50,7 @@ NONE: Final = -1
 """In the place of a transaction's number."""
 
 
-class Transactions:
+class HistoryTransactions:
     """The transactions of a history. Only their order in time is kept, which `read` fills in."""
 
     def __init__(self, history: Iterable[Op], *, every: bool = False) -> None:
@@ -102,12 +102,12 @@ class Transactions:
             if op.process != NEMESIS and (op.f in names or self._admits(op, names)):
                 yield op
 
-    def calls(self, numbers: Collection[int]) -> dict[int, Call]:
+    def calls(self, numbers: Collection[int]) -> dict[int, HistoryCall]:
         """Look some transactions up, by reading the history again."""
         found = {}
         for number, _, _, invoke, end in spans(self.lines() if numbers else ()):
             if number in numbers:
-                found[number] = Call(invoke, end)
+                found[number] = HistoryCall(invoke, end)
                 if len(found) == len(numbers):
                     break
         return found

@@ -13,7 +13,7 @@ LETTERS_MAX: Final = 120
 """Of a single value."""
 
 
-class Part(NamedTuple):
+class TransactionText(NamedTuple):
     """A part of a transaction as text. `marked` is what another read of the key lacks."""
 
     before: str
@@ -32,14 +32,14 @@ def around(values: Sequence[Any], position: int | None = None) -> str:
     return "".join(_excerpt(values, len(values) if position is None else position))
 
 
-def _excerpt(values: Sequence[Any], position: int) -> Part:
+def _excerpt(values: Sequence[Any], position: int) -> TransactionText:
     start = position - AROUND if position > 2 * AROUND else 0
     end = position + AROUND + 1 if len(values) > position + 2 * AROUND + 1 else len(values)
     before = ["…"] * (start > 0) + list(map(_short, values[start:position]))
     after = list(map(_short, values[position + 1 : end])) + ["…"] * (end < len(values))
     if position >= len(values):
-        return Part("[" + ", ".join(before), "]")
-    return Part(
+        return TransactionText("[" + ", ".join(before), "]")
+    return TransactionText(
         "[" + ", ".join([*before, ""]), _short(values[position]), ", ".join(["", *after]) + "]"
     )
 
@@ -54,7 +54,9 @@ def _short(value: Any) -> str:
     return text if len(text) <= LETTERS_MAX else text[: LETTERS_MAX - 1] + "…"
 
 
-def parts(transactions: Mapping[str, Any], keys: Collection[Any]) -> dict[str, list[Part]]:
+def parts(
+    transactions: Mapping[str, Any], keys: Collection[Any]
+) -> dict[str, list[TransactionText]]:
     """The parts of each transaction. Of many, those with the `keys` of the anomaly are kept."""
     chosen = {name: _chosen(txn["value"], keys) for name, txn in transactions.items()}
     reads: dict[str, list[Any]] = {}
@@ -69,7 +71,7 @@ def parts(transactions: Mapping[str, Any], keys: Collection[Any]) -> dict[str, l
             len(transactions[name]["value"]) - len(some),
         )
         found[name] = [_part(part, reads if is_ok else None) for part in some]
-        found[name] += [Part(f"{more} more")] * (more > 0)
+        found[name] += [TransactionText(f"{more} more")] * (more > 0)
     return found
 
 
@@ -82,26 +84,26 @@ def _is_read(part: Sequence[Any]) -> bool:
     return len(part) == 3 and part[0] == "r"
 
 
-def _part(part: Sequence[Any], reads: Mapping[str, Iterable[Any]] | None) -> Part:
+def _part(part: Sequence[Any], reads: Mapping[str, Iterable[Any]] | None) -> TransactionText:
     if len(part) == 3 and part[0] in ("append", "w", "send"):
         verb = "write" if part[0] == "w" else part[0]
-        return Part(f"{verb} {_short(part[2])} to {label(part[1])}")
+        return TransactionText(f"{verb} {_short(part[2])} to {label(part[1])}")
     if not _is_read(part):
-        return Part(" ".join([str(part[0]), *map(_short, part[1:])]))
+        return TransactionText(" ".join([str(part[0]), *map(_short, part[1:])]))
     key, value = label(part[1]), part[2]
     if reads is None:
-        return Part(f"read {key}")
+        return TransactionText(f"read {key}")
     others = [other for other in reads[repr(part[1])] if other != value]
     if not isinstance(value, list):
         return (
-            Part(f"read {key} as ", _short(value))
+            TransactionText(f"read {key} as ", _short(value))
             if others
-            else Part(f"read {key} as {_short(value)}")
+            else TransactionText(f"read {key} as {_short(value)}")
         )
     positions = [
         first_difference(value, other if isinstance(other, list) else []) for other in others
     ]
     if not positions:
-        return Part(f"read {key} as {around(value)}")
+        return TransactionText(f"read {key} as {around(value)}")
     before, marked, after = _excerpt(value, min(positions))
-    return Part(f"read {key} as {before}", marked, after)
+    return TransactionText(f"read {key} as {before}", marked, after)

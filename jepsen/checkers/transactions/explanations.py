@@ -7,15 +7,15 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from jepsen.checkers.transactions.cycles import Cycle
-from jepsen.checkers.transactions.dependencies import PROCESS, RW, WR, WW, Edge, Transactions
+from jepsen.checkers.transactions.dependencies import PROCESS, RW, WR, WW, Edge, HistoryTransactions
 from jepsen.checkers.transactions.differences import label, parts
 from jepsen.checkers.verdict import EXAMPLES_MAX
-from jepsen.histories.operation import FAIL, INFO, OK, Call
+from jepsen.histories.operation import FAIL, INFO, OK, HistoryCall
 
 _OUTCOMES: Final = {OK: "committed", FAIL: "failed", INFO: "has an unknown outcome"}
 
 
-class Finding(NamedTuple):
+class AnomalyFinding(NamedTuple):
     """An anomaly other than a cycle."""
 
     name: str
@@ -26,16 +26,16 @@ class Finding(NamedTuple):
 
 
 def examples(
-    found: Iterable[Finding | Cycle], txns: Transactions
+    found: Iterable[AnomalyFinding | Cycle], txns: HistoryTransactions
 ) -> tuple[dict[str, list[Any]], dict[str, int]]:
     """Describe some examples of each anomaly, and count all of them."""
-    shown, numbers = list[Finding | Cycle](), set[int]()
+    shown, numbers = list[AnomalyFinding | Cycle](), set[int]()
     count: Counter[str] = Counter()
     for each in found:
         count[each.name] += 1
         if count[each.name] <= EXAMPLES_MAX:
             shown.append(each)
-            if isinstance(each, Finding):
+            if isinstance(each, AnomalyFinding):
                 numbers.update(each.transactions)
             else:
                 numbers.update(edge.before for edge in each.edges)
@@ -46,14 +46,14 @@ def examples(
     return dict(explained), dict(count)
 
 
-def explain(anomaly: Finding | Cycle, calls: Mapping[int, Call]) -> dict[str, Any]:
+def explain(anomaly: AnomalyFinding | Cycle, calls: Mapping[int, HistoryCall]) -> dict[str, Any]:
     """Describe an anomaly: `text` for people, the `transactions` by the names used in it, and the
     `keys` that matter.
 
     A cycle also has `edges`, with the reason why the transaction `before` comes before the one
     `after`.
     """
-    if isinstance(anomaly, Finding):
+    if isinstance(anomaly, AnomalyFinding):
         involved, keys = _named(anomaly.transactions, calls), [anomaly.key]
         text = _text(involved, keys, [anomaly.text])
         return {"text": text, "transactions": involved, "keys": keys}
@@ -75,7 +75,7 @@ def explain(anomaly: Finding | Cycle, calls: Mapping[int, Call]) -> dict[str, An
     return {"text": text, "transactions": involved, "keys": keys, "edges": edges}
 
 
-def _named(numbers: Iterable[int], calls: Mapping[int, Call]) -> dict[str, Any]:
+def _named(numbers: Iterable[int], calls: Mapping[int, HistoryCall]) -> dict[str, Any]:
     return {f"T{position}": _data(calls[number]) for position, number in enumerate(numbers, 1)}
 
 
@@ -89,7 +89,7 @@ def _text(involved: Mapping[str, Any], keys: Sequence[Any], story: Iterable[str]
     return "\n".join(f"{line}." for line in (*who, *story))
 
 
-def _data(call: Call) -> dict[str, Any]:
+def _data(call: HistoryCall) -> dict[str, Any]:
     invoke, end = call
     return {
         "type": end.type if end else INFO,
@@ -100,7 +100,7 @@ def _data(call: Call) -> dict[str, Any]:
     }
 
 
-def _reason(edge: Edge, names: Mapping[int, str], calls: Mapping[int, Call]) -> str:
+def _reason(edge: Edge, names: Mapping[int, str], calls: Mapping[int, HistoryCall]) -> str:
     before, after = names[edge.before], names[edge.after]
     if edge.kind == WW:
         return f"{after} wrote {edge.new!r} to {label(edge.key)} after the {edge.old!r} of {before}"

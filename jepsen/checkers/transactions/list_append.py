@@ -16,9 +16,9 @@ from typing import Any, Final
 
 from jepsen.checkers.transactions import cycles
 from jepsen.checkers.transactions.cycles import Cycle
-from jepsen.checkers.transactions.dependencies import NONE, Edges, Transactions, of_versions
+from jepsen.checkers.transactions.dependencies import NONE, Edges, HistoryTransactions, of_versions
 from jepsen.checkers.transactions.differences import around, first_difference, label
-from jepsen.checkers.transactions.explanations import Finding, examples
+from jepsen.checkers.transactions.explanations import AnomalyFinding, examples
 from jepsen.checkers.transactions.isolation import STRICT, broken, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
@@ -42,7 +42,7 @@ def judge(
     Without `realtime` or `process`, the corresponding order is ignored. A list that was read as
     None is empty. Raises ValueError if a value is appended to the same list twice.
     """
-    txns = Transactions(history)
+    txns = HistoryTransactions(history)
     lists, contradictions = _lists(txns)
     for each in lists:
         each.settle()
@@ -51,7 +51,7 @@ def judge(
         return chain.from_iterable(each.edges() for each in lists)
 
     lost = [finding for each in lists if realtime for finding in each.lost(txns.first)]
-    found: Iterator[Finding | Cycle] = chain(
+    found: Iterator[AnomalyFinding | Cycle] = chain(
         contradictions,
         chain.from_iterable(each.findings() for each in lists),
         lost,
@@ -67,10 +67,10 @@ def judge(
     return verdict
 
 
-def _lists(txns: Transactions) -> tuple[list[List], list[Finding]]:
+def _lists(txns: HistoryTransactions) -> tuple[list[List], list[AnomalyFinding]]:
     """All lists, and the anomalies within single transactions."""
     lists: dict[Any, List] = {}
-    found: list[Finding] = []
+    found: list[AnomalyFinding] = []
     for number, type_, txn in txns.read():
         may_contradict = False
         for f, key, value in txn:
@@ -96,7 +96,7 @@ def _lists(txns: Transactions) -> tuple[list[List], list[Finding]]:
     return list(lists.values()), found
 
 
-def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Finding]:
+def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[AnomalyFinding]:
     """Compare the reads of a transaction with its own earlier reads and appends."""
     known: dict[Any, list[Any]] = {}
     own: dict[Any, list[Any]] = {}
@@ -108,14 +108,14 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Findi
             if values != known[key] if key in known else tail and values[-len(tail) :] != tail:
                 read = around(values, first_difference(values, known.get(key, values)))
                 text = f"T1 read {read} from {label(key)}, unlike its own earlier reads or appends"
-                yield Finding("internal", text, (number,), key)
+                yield AnomalyFinding("internal", text, (number,), key)
             known[key], seen[key] = list(values), set(values)
         elif key not in known:
             own.setdefault(key, []).append(value)
         else:
             if value in seen[key]:
                 text = f"T1 read {value!r} from {label(key)} before appending it"
-                yield Finding("future-read", text, (number,), key)
+                yield AnomalyFinding("future-read", text, (number,), key)
             known[key].append(value)
 
 
@@ -170,7 +170,7 @@ class List:
         elif not self.appended.keys() <= (seen := set(self.values)):
             self._unseen = [value for value in self.appended if value not in seen]
 
-    def findings(self) -> Iterator[Finding]:
+    def findings(self) -> Iterator[AnomalyFinding]:
         """Find contradicting reads, and values that should not have been read."""
         if self.values:
             yield from self._elements(self._readers[-1][0], self.values)
@@ -180,18 +180,18 @@ class List:
                 f"T1 and T2 disagree on value number {position + 1} of {label(key)}: "
                 f"T1 read {values[position]!r}, and T2 read {self.values[position]!r}"
             )
-            yield Finding("incompatible-order", text, (reader, self._readers[-1][0]), key)
+            yield AnomalyFinding("incompatible-order", text, (reader, self._readers[-1][0]), key)
             yield from self._elements(reader, values)
         yield from self._intermediate()
         yield from self._updates()
 
-    def _elements(self, reader: int, values: Sequence[Any]) -> Iterator[Finding]:
+    def _elements(self, reader: int, values: Sequence[Any]) -> Iterator[AnomalyFinding]:
         key, appended, failed = self.key, self.appended, self.failed
         distinct = set(values)
         if len(distinct) < len(values):
             ((value, times),) = Counter(values).most_common(1)
             text = f"T1 read {value!r} from {label(key)} {times} times, but it is unique"
-            yield Finding("duplicate-elements", text, (reader,), key)
+            yield AnomalyFinding("duplicate-elements", text, (reader,), key)
         if appended.keys() >= distinct:
             return
         aborted = None
@@ -199,41 +199,41 @@ class List:
             if value in failed:
                 aborted = failed[value]
                 text = f"T1 read the {value!r} that T2 appended to {label(key)}, but T2 failed"
-                yield Finding("G1a", text, (reader, aborted), key)
+                yield AnomalyFinding("G1a", text, (reader, aborted), key)
             elif value not in appended:
                 text = f"T1 read {value!r} from {label(key)}, which was never appended"
-                yield Finding("garbage-read", text, (reader,), key)
+                yield AnomalyFinding("garbage-read", text, (reader,), key)
             elif aborted is not None:
                 text = f"T2 appended {value!r} to T1's version of {label(key)}, but T1 failed"
-                yield Finding("dirty-update", text, (aborted, appended[value]), key)
+                yield AnomalyFinding("dirty-update", text, (aborted, appended[value]), key)
                 aborted = None
 
-    def _intermediate(self) -> Iterator[Finding]:
+    def _intermediate(self) -> Iterator[AnomalyFinding]:
         lengths = {value: length for length, value in enumerate(self.values, 1)}
         for (value, writer), (_, next_writer) in pairwise(self.appended.items()):
             if writer == next_writer and value in lengths:
                 for reader in self._readers[lengths[value]]:
                     if reader != writer:
                         text = f"T1 read {label(self.key)} up to {value!r}, but T2 appended more"
-                        yield Finding("G1b", text, (reader, writer), self.key)
+                        yield AnomalyFinding("G1b", text, (reader, writer), self.key)
 
-    def _updates(self) -> Iterator[Finding]:
+    def _updates(self) -> Iterator[AnomalyFinding]:
         """Find appends to the same version. If a later read has them, there is also a cycle."""
         if len(self._unseen) > 1:
             writers = {self.appended[value] for value in self._unseen}
             for first, second in pairwise(sorted(writers.intersection(self._readers[-1]))):
                 read = around(self.values)
                 text = f"T1 and T2 read {read} from {label(self.key)}, and appended to it"
-                yield Finding("lost-update", text, (first, second), self.key)
+                yield AnomalyFinding("lost-update", text, (first, second), self.key)
 
-    def lost(self, first: Sequence[int]) -> Iterator[Finding]:
+    def lost(self, first: Sequence[int]) -> Iterator[AnomalyFinding]:
         """Find appends that are missing in reads that began after their completion."""
         reader = max(chain.from_iterable(self._readers), default=NONE) if self._unseen else NONE
         for value in self._unseen:
             writer = self.appended[value]
             if NONE < first[writer] <= reader:
                 text = f"T1 appended {value!r} to {label(self.key)}, and T2 later read it without"
-                yield Finding("lost-append", text, (writer, reader), self.key)
+                yield AnomalyFinding("lost-append", text, (writer, reader), self.key)
 
     def edges(self) -> Edges:
         """The edges of this list. There are none if a value occurs at several positions."""

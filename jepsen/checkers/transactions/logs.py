@@ -15,9 +15,9 @@ from operator import itemgetter
 from typing import Any
 
 from jepsen.checkers import queue
-from jepsen.checkers.logs import TXN, Log, VersionOrders, polled
+from jepsen.checkers.logs import TXN, ObservedLog, VersionOrders, polled
 from jepsen.checkers.transactions import cycles
-from jepsen.checkers.transactions.dependencies import WR, Edges, Transactions
+from jepsen.checkers.transactions.dependencies import WR, Edges, HistoryTransactions
 from jepsen.checkers.transactions.explanations import examples
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
@@ -70,7 +70,7 @@ def _circular(
     for number, begun, ended, invoke, end in spans(history if suspects else ()):
         if number in suspects:
             lines += [(begun, invoke), (ended, end)] if end else [(begun, invoke)]
-    txns = Transactions([op for _, op in sorted(lines, key=itemgetter(0))], every=True)
+    txns = HistoryTransactions([op for _, op in sorted(lines, key=itemgetter(0))], every=True)
     old = sorted(suspects)
     numbers = {number: own for own, number in enumerate(old)}
     polls = [
@@ -92,7 +92,7 @@ def _circular(
     return examples(cycles.find(txns, edges), txns)
 
 
-def _interleaved(logs: Iterable[Log]) -> int:
+def _interleaved(logs: Iterable[ObservedLog]) -> int:
     """The number of groups of transactions whose records have contradicting orders."""
     after: defaultdict[int, list[int]] = defaultdict(list)
     for log in logs:

@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, pairwise
 from typing import Any
 
-from jepsen.checkers.transactions.dependencies import Transactions
+from jepsen.checkers.transactions.dependencies import HistoryTransactions
 from jepsen.checkers.transactions.differences import label
-from jepsen.checkers.transactions.explanations import Finding, examples
+from jepsen.checkers.transactions.explanations import AnomalyFinding, examples
 from jepsen.checkers.transactions.isolation import STRICT, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
@@ -26,7 +26,7 @@ _Reads = dict[frozenset[tuple[Any, Any]], int]
 @gc_disabled()
 def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
     """Check a history. Raises ValueError if a key is written twice, or is in two groups."""
-    txns = Transactions(history)
+    txns = HistoryTransactions(history)
     writes: dict[Any, tuple[Any, int, str]] = {}
     groups: dict[frozenset[Any], _Reads] = {}
     for number, type_, parts in txns.read():
@@ -66,21 +66,23 @@ def _doubt_unseen(
         verdict.doubt(f"no read shows the last {unseen} of {len(done)} writes")
 
 
-def _forks(reads: _Reads) -> Iterator[Finding]:
+def _forks(reads: _Reads) -> Iterator[AnomalyFinding]:
     for one, other in pairwise(sorted(reads, key=len)):
         if not one <= other:
             first, second = (min(only, key=str)[0] for only in (one - other, other - one))
             text = f"T1 saw {label(first)} written but not {label(second)}, and T2 the opposite"
-            yield Finding("long-fork", text, (reads[one], reads[other]), first)
+            yield AnomalyFinding("long-fork", text, (reads[one], reads[other]), first)
 
 
-def _unwritten(reads: _Reads, writes: Mapping[Any, tuple[Any, int, str]]) -> Iterator[Finding]:
+def _unwritten(
+    reads: _Reads, writes: Mapping[Any, tuple[Any, int, str]]
+) -> Iterator[AnomalyFinding]:
     readers = {each: reader for seen, reader in reads.items() for each in seen}
     for (key, value), reader in sorted(readers.items(), key=lambda each: (each[1], str(each[0]))):
         written, writer, type_ = writes.get(key, (None, 0, OK))
         if written != value:
             text = f"T1 read {value!r} from {label(key)}, which was never written"
-            yield Finding("garbage-read", text, (reader,), key)
+            yield AnomalyFinding("garbage-read", text, (reader,), key)
         elif type_ == FAIL:
             text = f"T1 read the {value!r} that T2 wrote to {label(key)}, but T2 failed"
-            yield Finding("G1a", text, (reader, writer), key)
+            yield AnomalyFinding("G1a", text, (reader, writer), key)

@@ -26,10 +26,10 @@ from jepsen.checkers.transactions.dependencies import (
     WR,
     WW,
     Edges,
-    Transactions,
+    HistoryTransactions,
 )
 from jepsen.checkers.transactions.differences import label
-from jepsen.checkers.transactions.explanations import Finding, examples
+from jepsen.checkers.transactions.explanations import AnomalyFinding, examples
 from jepsen.checkers.transactions.isolation import MODELS, STRICT, verdict_of
 from jepsen.checkers.verdict import Verdict
 from jepsen.garbage_collection import gc_disabled
@@ -45,7 +45,7 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
     """Check a history against one of the `MODELS`. Raises ValueError if a value is written to the
     same key twice."""
     forbidden = MODELS[model]
-    txns = Transactions(history)
+    txns = HistoryTransactions(history)
     state = _Registers(txns, writes_follow_reads="G1c" in forbidden)
     if "G-single-process" in forbidden:
         state.follow(txns.lines(), each_process="G-single-realtime" not in forbidden)
@@ -95,7 +95,7 @@ class Register:
             self.unfit[previous] = "G1b", self.writer.pop(previous)
         self.writer[value] = number
 
-    def findings(self) -> Iterator[Finding]:
+    def findings(self) -> Iterator[AnomalyFinding]:
         """Find values that should not have been read, and complete the order of the values."""
         key = self.key
         for value, readers in self.readers.items():
@@ -105,14 +105,14 @@ class Register:
                 text = f"T1 read the {value!r} that T2 wrote to {label(key)}, but T2 {why}"
                 for reader in readers:
                     if reader != writer:
-                        yield Finding(name, text, (reader, writer), key)
+                        yield AnomalyFinding(name, text, (reader, writer), key)
             elif value is not None and value not in self.writer:
                 text = f"T1 read {value!r} from {label(key)}, which was never written"
-                yield Finding("garbage-read", text, (readers[0],), key)
+                yield AnomalyFinding("garbage-read", text, (readers[0],), key)
         if self.observed:
             yield from self._add_observed()
 
-    def _add_observed(self) -> Iterator[Finding]:
+    def _add_observed(self) -> Iterator[AnomalyFinding]:
         """A contradicting read adds nothing to the order: its edges then show the cycle."""
         whole = {value: set(later) for value, later in self.later.items()}
         for old, new in self.observed:
@@ -130,7 +130,7 @@ class Register:
                     f"but other operations show that {new!r} is the older value"
                 )
                 involved = reader, self.writer[new], self.writer[old]
-                yield Finding("cyclic-versions", text, involved, self.key)
+                yield AnomalyFinding("cyclic-versions", text, involved, self.key)
 
     def edges(self, junctions: Iterator[int]) -> Edges:
         """The edges of this key. It uses at most one of the `junctions` for each value read."""
@@ -189,9 +189,9 @@ class _Use:
 class _Registers:
     """All registers, and the anomalies within single transactions."""
 
-    def __init__(self, txns: Transactions, *, writes_follow_reads: bool) -> None:
+    def __init__(self, txns: HistoryTransactions, *, writes_follow_reads: bool) -> None:
         self.by_key: dict[Any, Register] = {}
-        self.findings: list[Finding] = []
+        self.findings: list[AnomalyFinding] = []
         self.reads = 0
         self._writes_follow_reads = writes_follow_reads
         self._uses: dict[int, list[_Use]] = {}
@@ -218,7 +218,7 @@ class _Registers:
                     if use.known == value:
                         continue
                     text = f"T1 read {value!r} from {label(key)} after it had {use.known!r} there"
-                    self.findings.append(Finding("internal", text, (number,), key))
+                    self.findings.append(AnomalyFinding("internal", text, (number,), key))
                 register.readers.setdefault(value, []).append(number)
             else:
                 continue
@@ -234,11 +234,11 @@ class _Registers:
         key = register.key
         if old == new or register.unfit.get(old) == ("G1b", number):
             text = f"T1 read {old!r} from {label(key)} before writing it"
-            self.findings.append(Finding("future-read", text, (number,), key))
+            self.findings.append(AnomalyFinding("future-read", text, (number,), key))
             return
         if (other := register.updater.setdefault(old, number)) != number:
             text = f"T1 and T2 read {old!r} from {label(key)}, and both wrote to it"
-            self.findings.append(Finding("lost-update", text, (other, number), key))
+            self.findings.append(AnomalyFinding("lost-update", text, (other, number), key))
         if self._writes_follow_reads:
             register.later.setdefault(old, set()).add(new)
 

@@ -148,7 +148,7 @@ class Agent:
             return self._process.pid
 
     def process(self, method: str, *arguments: Any) -> Any:
-        """Call a method of the latest `Process`."""
+        """Call a method of the latest `NodeProcess`."""
         return getattr(self._process, method)(*arguments)
 
     def look(self, position: int) -> tuple[int | None, str]:

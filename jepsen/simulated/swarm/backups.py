@@ -10,14 +10,14 @@ from jepsen.simulated.swarm.copying import CLOCK_ERRORS_MS, READ, Copying, Work
 from partitions.client import imports
 from partitions.copy.backup import pruning, verification
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.plan import Choice
+from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.copier import DELETED_KEYS
-from partitions.copy.model import Exists, Kind
+from partitions.copy.model import CopyFaultKind, Exists
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
 
@@ -73,7 +73,10 @@ class Backups(Copying):
         )
         command.world.note(command.address, "verify", verified.faults, verified.differences)
         self._report(
-            [*verified.damage, *[str(f) for f in verified.faults if f.kind is Kind.DAMAGED]]
+            [
+                *verified.damage,
+                *[str(f) for f in verified.faults if f.kind is CopyFaultKind.DAMAGED],
+            ]
         )
         # Some topics keep their tombstones for less time than any copy takes.
         return all(DELETED_KEYS in each for each in verified.differences)
@@ -85,12 +88,16 @@ class Backups(Copying):
     async def finish(self, topics: Sequence[str]) -> None:
         topics = await self._add_delay_topics(topics)
         is_whole = self._random.random() < 0.5
-        choice = Choice() if is_whole else Choice(topics=dict.fromkeys([*topics, READ]))
-        options = Options(replication_factor=1, passphrase=self._passphrase)
+        choice = (
+            RestoreSelection()
+            if is_whole
+            else RestoreSelection(topics=dict.fromkeys([*topics, READ]))
+        )
+        options = RestoreOptions(replication_factor=1, passphrase=self._passphrase)
 
         async def restore(command: SimCommand) -> bool:
             repository, client = Repository(command, command), command.client(self._target)
-            restoring = Restore(repository, client, choice, options)
+            restoring = BackupRestore(repository, client, choice, options)
             try:
                 await restoring.prepare()
             except Exists:  # The last one was killed after it had opened the topics.

@@ -19,12 +19,18 @@ from partitions.testing.copies import SETTLE_US, Violation, settle
 from partitions.testing.network import US
 from partitions.tools import errors
 from partitions.tools.admin import broker_views, health
-from partitions.tools.admin.queues.lookup import Queue
+from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.queues.replay import Replay
 from partitions.tools.admin.reassignments import moving, pending_operations
 
 T = TypeVar("T")
-_FAILURES: Final = (ClientError, CopyError, errors.Failed, errors.TimedOut, errors.Unavailable)
+_FAILURES: Final = (
+    ClientError,
+    CopyError,
+    errors.Failed,
+    errors.TimedOut,
+    errors.ClusterUnavailable,
+)
 
 
 async def attempt(
@@ -46,7 +52,7 @@ async def complaints(cluster: SimCluster) -> list[str]:
     command = SimCommand(cluster)
     found = await broker_views.ask_brokers(command.client(cluster))
     await command.kill()
-    if not any(isinstance(view, broker_views.View) for view in found.values()):
+    if not any(isinstance(view, broker_views.BrokerView) for view in found.values()):
         return ["no broker responds"]
     summary = health.summarize(found)
     verdict = health.verdict(summary)
@@ -59,7 +65,7 @@ async def replay(
     """Send dead letters back. Returns how many stay, or None if the command does not end."""
 
     async def work(command: SimCommand) -> int:
-        queue = Queue(topic, topic, group, dead_letter_topic)
+        queue = ShareQueue(topic, topic, group, dead_letter_topic)
         return (await Replay(command.client(cluster), queue).run()).stayed
 
     return await attempt(SimCommand(cluster), work, killed_at)
@@ -87,7 +93,7 @@ async def move(context: SimulatedContext, random: Random) -> None:
 
     async def throttle(rate: str | None) -> None:
         await configs.alter(
-            cluster.client(), configs.ResourceType.BROKER, {"": {LEADER_RATE: rate}}
+            cluster.client(), configs.ConfigOwnerType.BROKER, {"": {LEADER_RATE: rate}}
         )
 
     await throttle(random.choice((RATES[0], RATES[0], None)))

@@ -12,7 +12,7 @@ from typing import Final
 from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.delay_topics import waiting_in
 from jepsen.simulated.swarm.findings import Findings
-from metadata.cluster.acls import Operation, ResourceType
+from metadata.cluster.acls import AclOperation, AclResourceType
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
 from partitions.client import CONTROLLER, Client, ClientError, delays, users
@@ -43,12 +43,12 @@ async def change_access(client: Client, random: Random) -> None:
 async def _grant(client: Client, name: str, key: bytes) -> None:
     await users.import_credentials(client, [users.Credential(name, _SHA_256, 4096, key, key, key)])
     acl = wire.create_acls.AclCreation(
-        resource_type=ResourceType.TOPIC,
+        resource_type=AclResourceType.TOPIC,
         resource_name=name,
         resource_pattern_type=_LITERAL,
         principal=f"User:{name}",
         host="*",
-        operation=Operation.READ,
+        operation=AclOperation.READ,
         permission_type=_ALLOW,
     )
     await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))

@@ -20,7 +20,7 @@ from partitions.client import TopicPartition, imports, offsets
 from partitions.client.groups import progress
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import Selection
+from partitions.copy.model import TopicSelection
 from partitions.records import Record, build_batch
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import Violation
@@ -154,7 +154,7 @@ class Mirroring(Copying):
     async def _copy(self, command: SimCommand, topics: Sequence[str] = ()) -> bool:
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         clients = command.client(self._source), command.client(self._target)
-        done = await Mirror(*clients, wanted=Selection(topics), replication_factor=1).cycle()
+        done = await Mirror(*clients, wanted=TopicSelection(topics), replication_factor=1).cycle()
         command.world.note(command.address, "mirror", done.faults)
         self._stopped = {fault.topic for fault in done.faults}
         return done.is_finished
@@ -199,7 +199,7 @@ class Mirroring(Copying):
             return True
         command.clock_error_ms = self._random.choice(CLOCK_ERRORS_MS)
         clients = command.client(self._source), command.client(self._target)
-        outcome = await Promotion(*clients, Selection(names)).run(5)
+        outcome = await Promotion(*clients, TopicSelection(names)).run(5)
         obstacles[:] = outcome.obstacles
         return outcome.is_open
 

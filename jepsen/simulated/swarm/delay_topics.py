@@ -75,7 +75,7 @@ class DelayTopicKeeper:
 
     async def _set_limit(self, limit: str | None) -> None:
         await configs.alter(
-            self._client, configs.ResourceType.TOPIC, {self._target: {SIZE_LIMIT: limit}}
+            self._client, configs.ConfigOwnerType.TOPIC, {self._target: {SIZE_LIMIT: limit}}
         )
 
     async def _refuse_for_a_while(self) -> None:

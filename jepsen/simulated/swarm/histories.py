@@ -88,7 +88,7 @@ class _Story:
 
 
 class RestoreDraw(NamedTuple):
-    """What happens in one `Restore`."""
+    """What happens in one `RestoreScript`."""
 
     order: tuple[int, ...] = (1, 2, 3)
     """The snapshots are taken in this order, of as many brokers."""
@@ -121,7 +121,7 @@ class RestoreDraw(NamedTuple):
         )
 
 
-class Restore(_Story):
+class RestoreScript(_Story):
     """All brokers are restored from snapshots of different moments.
 
     With the step of the manual, all of them run in the end, with equal replicas. Without it, those
@@ -307,7 +307,7 @@ def _has(broker: SimBroker, record_id: RecordId, value: bytes) -> bool:
     return False
 
 
-class Clone(_Story):
+class CloneScript(_Story):
     """The machine of a stopped broker is cloned, and both start, while the others run or start too.
 
     One of the two keeps its directory. No acknowledged write is lost, also if each of them reaches

@@ -13,10 +13,10 @@ from jepsen.simulated.swarm.findings import Findings
 from metadata.cluster.acls import (
     MATCH,
     WILDCARD,
-    Operation,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
     PatternType,
-    Permission,
-    ResourceType,
 )
 from partitions import wire
 from partitions.client import CONTROLLER, Client, TopicPartition, configs, users
@@ -44,21 +44,23 @@ async def furnish(client: Client, topic: str, random: Random) -> None:
         ]
     )
     acl = wire.create_acls.AclCreation(
-        resource_type=ResourceType.TOPIC,
+        resource_type=AclResourceType.TOPIC,
         resource_name=name,
         resource_pattern_type=pattern,
         principal=f"User:{OWNER}",
         host="*",
-        operation=random.choice([Operation.READ, Operation.WRITE, Operation.DELETE]),
-        permission_type=random.choice(list(Permission)),
+        operation=random.choice([AclOperation.READ, AclOperation.WRITE, AclOperation.DELETE]),
+        permission_type=random.choice(list(AclPermission)),
     )
     await client.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=[acl]))
     await _set_quota(client, random.randrange(10**9, 10**10))
     retention_ms = str(random.randrange(30, 3000) * _DAY_MS)
     await configs.alter(
-        client, configs.ResourceType.BROKER, {"": {"log.retention.ms": retention_ms}}
+        client, configs.ConfigOwnerType.BROKER, {"": {"log.retention.ms": retention_ms}}
     )
-    await configs.alter(client, configs.ResourceType.TOPIC, {topic: {"segment.ms": retention_ms}})
+    await configs.alter(
+        client, configs.ConfigOwnerType.TOPIC, {topic: {"segment.ms": retention_ms}}
+    )
 
 
 async def clear_out(client: SimClient, topic: str, group: str) -> None:
@@ -77,7 +79,7 @@ async def clear_out(client: SimClient, topic: str, group: str) -> None:
     deletion = schema.ScramCredentialDeletion(name=OWNER, mechanism=_SHA_256)
     await client.request(CONTROLLER, schema.AlterUserScramCredentialsRequest(deletions=[deletion]))
     await _set_quota(client, None)
-    await configs.alter(client, configs.ResourceType.BROKER, {"": {"log.retention.ms": None}})
+    await configs.alter(client, configs.ConfigOwnerType.BROKER, {"": {"log.retention.ms": None}})
     await client.delete_records(topic, 0, (await bounds(client, topic))[1])
     await resets.delete_offsets(client, group, [TopicPartition(topic, 0)])
 
@@ -99,11 +101,11 @@ async def state_of(client: Client, topics: Collection[str], read: str, group: st
     found["the cluster's settings"] = await describing.cluster_settings(client)
     found[f"group {group}"] = await progress.positions(client, group)
     found[f"the records of {read}"] = await bounds(client, read)
-    described = await describing.described(client, configs.ResourceType.TOPIC, topics)
+    described = await describing.described(client, configs.ConfigOwnerType.TOPIC, topics)
     for name in topics:
         found[f"the settings of {name}"] = {key: e.value for key, e in described[name].items()}
         request = wire.describe_acls.DescribeAclsRequest(
-            resource_type_filter=ResourceType.TOPIC,
+            resource_type_filter=AclResourceType.TOPIC,
             resource_name_filter=name,
             pattern_type_filter=MATCH,
             principal_filter=None,

@@ -17,8 +17,14 @@ from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.ledgers import read_whole
 from partitions.client import ClientError, configs
 from partitions.client.groups import progress
-from partitions.client.groups.descriptions import Kind
-from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, Message, ShareConsumer
+from partitions.client.groups.descriptions import GroupProtocol
+from partitions.client.groups.share_consumer import (
+    ACCEPT,
+    REJECT,
+    RELEASE,
+    AcquiredRecord,
+    ShareConsumer,
+)
 from partitions.records import Record, build_batch
 from partitions.testing.command import SimCommand
 from partitions.testing.copies import SETTLE_US, Violation
@@ -72,7 +78,7 @@ class DrawnQueue:
         }
         await configs.alter(
             SimCommand(self._cluster).client(self._cluster),
-            configs.ResourceType.GROUP,
+            configs.ConfigOwnerType.GROUP,
             {GROUP: settings},
         )
         for topic, records in (TOPIC, self._jobs), (DEAD_LETTER_TOPIC, self._strays):
@@ -102,7 +108,7 @@ class DrawnQueue:
             if context.healed and not messages:
                 due_us = due_us or context.now_us() + 2 * SETTLE_US
                 with suppress(ClientError):
-                    places = await progress.positions(client, GROUP, Kind.SHARE)
+                    places = await progress.positions(client, GROUP, GroupProtocol.SHARE)
                     if [each.lag for each in places.values()] == [0]:
                         break
                 if context.now_us() > due_us:
@@ -110,7 +116,9 @@ class DrawnQueue:
         await worker.close()
         client.close()
 
-    async def _handle(self, worker: ShareConsumer, message: Message, received_us: int) -> None:
+    async def _handle(
+        self, worker: ShareConsumer, message: AcquiredRecord, received_us: int
+    ) -> None:
         offset, job = message.record.offset, _job(message.record)
         fate = self._fates[job] if offset < JOBS else _FINE
         fails = fate == _HOPELESS or (fate == _FLAKY and message.deliveries == 1)

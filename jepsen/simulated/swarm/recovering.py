@@ -92,7 +92,7 @@ def _recover(
 
     def follow(other: SimBroker) -> None:
         forced = tuple(copy.group for copy in first.copies)
-        written = recover.Report(_look(broker).properties, before.copies, forced)
+        written = recover.RecoveryReport(_look(broker).properties, before.copies, forced)
         report = recover.decode_report(json.dumps(recover.encode_report(written, first)), "report")
         plan = recover.plan_follow(_look(other), report)
         recover.follow(
@@ -117,7 +117,7 @@ def _interrupt(broker: SimBroker, command: Callable[[], None], random: Random) -
         random.choice((disk.kill, disk.crash))()
 
 
-def _look(broker: SimBroker) -> recover.Directory:
+def _look(broker: SimBroker) -> recover.ExaminedDirectory:
     return recover.examine(broker.disk, _part_bytes(broker))
 
 

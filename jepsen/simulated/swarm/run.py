@@ -13,17 +13,17 @@ from jepsen.simulated import background_tasks, delays, operator, store, tiering
 from jepsen.simulated.client import TOPIC
 from jepsen.simulated.context import CLIENT_POOLS, ClientPool, SimulatedContext
 from jepsen.simulated.draw import FEATURES, STORM_S, UNSYNCED_BYTES, Draw
-from jepsen.simulated.plan import Plan
-from jepsen.simulated.run import LIMIT_US, REPLICAS, Run
+from jepsen.simulated.plan import SimulationPlan
+from jepsen.simulated.run import LIMIT_US, REPLICAS, SimulatedRun
 from jepsen.simulated.swarm import commands, lone_faults, recovering, retries, staging, stop_hooks
 from jepsen.simulated.swarm.backups import Backups
 from jepsen.simulated.swarm.copying import Copying, Mirroring
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.healing import Healing
-from jepsen.simulated.swarm.histories import Clone, Restore, RestoreDraw
+from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from jepsen.simulated.swarm.ledgers import Ledger
 from jepsen.simulated.swarm.queues import DrawnQueue
-from jepsen.simulated.swarm.stops import Stop
+from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from jepsen.simulated.swarm.watches import RedundancyWatch, check_rest
 from jepsen.workloads import WORKLOADS, judging
@@ -39,10 +39,10 @@ JOBS: Final = "jobs"
 SIDE_POOL: Final = ClientPool(3, 20.0)
 
 
-class SwarmRun(Run):
+class SwarmRun(SimulatedRun):
     """See the package."""
 
-    def __init__(self, plan: Plan, draw: Draw) -> None:
+    def __init__(self, plan: SimulationPlan, draw: Draw) -> None:
         super().__init__(plan)
         self._draw, self._findings = draw, Findings()
         self._tiny = thresholds.draw(thresholds.declared(*PACKAGES), plan.seed, draw.tiny_share)
@@ -106,12 +106,12 @@ class SwarmRun(Run):
             Healing(seed, random("healing"), settings).run(self._findings)
             TightRepair(seed, random("repair")).run(self._findings)
         if "hooks" in self._draw.activities:
-            Stop(seed, random("stop")).run(self._findings)
+            StopScript(seed, random("stop")).run(self._findings)
         if "restore" in self._draw.activities:
             restore = RestoreDraw.draw(random("restore's draw"))
-            Restore(seed, random("restore"), restore, settings).run(self._findings)
+            RestoreScript(seed, random("restore"), restore, settings).run(self._findings)
         if "clone" in self._draw.activities:
-            Clone(seed, random("clone"), settings).run(self._findings)
+            CloneScript(seed, random("clone"), settings).run(self._findings)
 
     async def _prepare(self) -> None:
         client, draw = self.cluster.client(), self._draw

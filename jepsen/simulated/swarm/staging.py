@@ -17,12 +17,12 @@ from jepsen.simulated.swarm.commands import newest_image
 from jepsen.simulated.swarm.findings import Findings
 from partitions.client import ClientError, TopicPartition, configs
 from partitions.client import tiering as requests
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.records import Record, build_batch
 from partitions.testing.client import SimClient
-from partitions.testing.clones import Clone
+from partitions.testing.clones import ClonedCluster
 from partitions.testing.cluster import SimCluster
-from partitions.testing.consumer import Consumer
+from partitions.testing.consumer import SimConsumer
 from partitions.testing.copies import SETTLE_US, Violation
 from partitions.testing.network import US, address_of
 from partitions.testing.tiering import check_objects
@@ -44,7 +44,7 @@ async def run_beside(cluster: SimCluster, random: Random, findings: Findings) ->
     await client.create_topic(TOPIC, 1, 3, tiering.CONFIGS)
     values += [await _write(client, TOPIC, random) for _ in range(RECORDS)]
     await check_objects(cluster, TOPIC, 1)
-    clone = Clone(cluster, random, frozen=random.random() < 0.5)
+    clone = ClonedCluster(cluster, random, frozen=random.random() < 0.5)
     await cluster.sleep(random.choice(AGES_US))
     clone.start()
     misuse = clone.cluster.spawn(_misuse(clone.cluster, Random(random.random()), findings))
@@ -59,7 +59,7 @@ async def run_beside(cluster: SimCluster, random: Random, findings: Findings) ->
     if clone.changes:
         raise Violation("clone-writes", f"a clone has written {clone.changes[0]}")
     await check_objects(cluster, TOPIC, 1)
-    consumer = Consumer(client, TOPIC, 1)
+    consumer = SimConsumer(client, TOPIC, 1)
     await consumer.read_to_end()
     if not {*values} <= {*consumer.values[0]}:
         raise Violation("lost", f"{TOPIC} lacks records after a clone has run")
@@ -94,7 +94,7 @@ async def _take(
         for _ in range(2):
             await _write(client, topic, random)
     elif step == "retention":
-        await configs.alter(client, ResourceType.TOPIC, {topic: {"retention.bytes": "1"}})
+        await configs.alter(client, ConfigOwnerType.TOPIC, {topic: {"retention.bytes": "1"}})
     elif step == "trim":
         await client.delete_records(topic, 0, await client.list_offsets(topic, 0))
     elif step == "delete":

@@ -10,7 +10,7 @@ from typing import Final
 
 from jepsen.simulated.swarm.findings import Findings
 from jepsen.simulated.swarm.lone_faults import PARTITIONS, TOPIC, failed_writes
-from partitions.replicas.redundancy import Risk
+from partitions.replicas.redundancy import StopRisk
 from partitions.replicas.slow_disk import SLOW_AFTER_US
 from partitions.testing.broker import SimBroker
 from partitions.testing.cluster import SimCluster
@@ -23,7 +23,7 @@ NOTICE_US: Final = 3 * US // 2
 """Brokers look at their disks once a second."""
 
 
-class Stop:
+class StopScript:
     """It has a cluster of its own, in which nothing else holds up a write."""
 
     def __init__(self, seed: int, random: Random, faults: tuple[str, ...] | None = None) -> None:
@@ -76,8 +76,8 @@ class Stop:
         elif name == "cut":
             self._cluster.cut_off(broker.node)
 
-    def _risks(self, asked: SimBroker, node: int) -> Promise[list[Risk]]:
-        found: Promise[list[Risk]] = Promise()
+    def _risks(self, asked: SimBroker, node: int) -> Promise[list[StopRisk]]:
+        found: Promise[list[StopRisk]] = Promise()
         redundancy = asked.broker.partitions.redundancy
         asked.broker.engine.reactor.call_soon(lambda: redundancy.risks([node], found.resolve))
         return found

@@ -9,7 +9,8 @@ Rules of this package:
 - No entry is proposed before `validation` has encoded and applied it.
 - A decision is made on the image that will be true when its records are applied. A controller
   that decides again before its last entry is committed decides on `Pipeline.image`.
-- The brokers' sessions are soft state of the controller (`Sessions`); only fencing is a record.
+- The brokers' sessions are soft state of the controller (`BrokerSessions`); only fencing is a
+  record.
 - The error names the field that is wrong, its value and what is allowed.
 
 Start reading at `decision`, then `topics`. Brokers for new partitions are chosen by
@@ -20,10 +21,10 @@ from __future__ import annotations
 
 from metadata.cluster.decisions.acls import create_acls, delete_acls
 from metadata.cluster.decisions.brokers import (
+    BrokerHeartbeat,
+    BrokerHeartbeatReply,
     BrokerRegistration,
-    Heartbeat,
-    HeartbeatReply,
-    Registered,
+    RegistrationResult,
     create_cluster,
     fence_expired,
     fence_lost,
@@ -42,11 +43,11 @@ from metadata.cluster.decisions.partitions import (
     settle,
 )
 from metadata.cluster.decisions.pending_operations import reassign_all
-from metadata.cluster.decisions.placement import Candidate, place
+from metadata.cluster.decisions.placement import PlacementCandidate, place
 from metadata.cluster.decisions.producer_ids import BLOCK_SIZE, ProducerIdBlock, allot_producer_ids
 from metadata.cluster.decisions.quotas import alter_quotas
 from metadata.cluster.decisions.recoveries import skip_forgotten_groups
-from metadata.cluster.decisions.sessions import Sessions
+from metadata.cluster.decisions.sessions import BrokerSessions
 from metadata.cluster.decisions.topics import (
     Capacity,
     CreatedTopic,
@@ -57,7 +58,7 @@ from metadata.cluster.decisions.topics import (
     forget_remote_topic,
 )
 from metadata.cluster.decisions.voters import (
-    Location,
+    BrokerLocation,
     add_voter,
     bootstrap_store,
     choose_voter,
@@ -68,22 +69,22 @@ from metadata.cluster.decisions.voters import (
 
 __all__ = [
     "BLOCK_SIZE",
+    "BrokerHeartbeat",
+    "BrokerHeartbeatReply",
+    "BrokerLocation",
     "BrokerRegistration",
-    "Candidate",
+    "BrokerSessions",
     "Capacity",
     "ConfigChange",
     "ConfigOperation",
     "CreatedTopic",
     "Decision",
-    "Heartbeat",
-    "HeartbeatReply",
-    "Location",
     "NewPartitions",
     "NewTopic",
     "Pipeline",
+    "PlacementCandidate",
     "ProducerIdBlock",
-    "Registered",
-    "Sessions",
+    "RegistrationResult",
     "TopicDefaults",
     "add_voter",
     "allot_producer_ids",

@@ -9,10 +9,10 @@ from typing import Final
 from metadata.cluster.acls import (
     WILDCARD,
     AclFilter,
-    Operation,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
     PatternType,
-    Permission,
-    ResourceType,
     network_of,
 )
 from metadata.cluster.decisions.decision import Decision
@@ -80,17 +80,17 @@ def _check(image: MetadataImage, acl: Acl) -> None:
 def _fault(acl: Acl) -> str | None:
     """What is wrong with a new ACL."""
     for name, value, allowed in (
-        ("resource_type", acl.resource_type, tuple(ResourceType)),
+        ("resource_type", acl.resource_type, tuple(AclResourceType)),
         ("pattern_type", acl.pattern_type, tuple(PatternType)),
-        ("operation", acl.operation, tuple(Operation)),
-        ("permission_type", acl.permission, tuple(Permission)),
+        ("operation", acl.operation, tuple(AclOperation)),
+        ("permission_type", acl.permission, tuple(AclPermission)),
     ):
         if value not in allowed:
             return f"{name} {value} is not possible in an ACL"
     for name, text in (("resource_name", acl.resource_name), ("principal", acl.principal)):
         if not 0 < len(text) <= TEXT_CHARACTERS_MAX:
             return f"{name} has {len(text)} characters, not 1 to {TEXT_CHARACTERS_MAX}"
-    if acl.resource_type == ResourceType.CLUSTER and acl.resource_name != CLUSTER_NAME:
+    if acl.resource_type == AclResourceType.CLUSTER and acl.resource_name != CLUSTER_NAME:
         return f"the only cluster is called {CLUSTER_NAME}"
     if ":" not in acl.principal:
         return f"principal {acl.principal[:80]!r} has no type: did you mean User:NAME?"

@@ -49,7 +49,7 @@ _NONE: TopicAndPartition = ("", -1)
 """In an exchange: nothing comes back."""
 
 
-class Share(Enum):
+class BalancedQuantity(Enum):
     """What a broker gets."""
 
     FAIR = "as much as the others"
@@ -57,14 +57,14 @@ class Share(Enum):
     NOTHING = "its replicas move to others"
 
 
-class Member(NamedTuple):
+class BalancedBroker(NamedTuple):
     """A broker that has replicas, or may get some."""
 
     node: int
     machine: str
     rack: str | None
     """None: the machine is a separate rack."""
-    share: Share = Share.FAIR
+    share: BalancedQuantity = BalancedQuantity.FAIR
     available_bytes: int | None = None
     """What its disk can take, if that is known. Replicas that leave it add nothing, because they
     are deleted last."""
@@ -87,10 +87,13 @@ def has_majority(replicas: Collection[object], live: Collection[object]) -> bool
 
 
 def balance(
-    members: Iterable[Member], partitions: Mapping[TopicAndPartition, Load], *, by_load: bool = True
+    members: Iterable[BalancedBroker],
+    partitions: Mapping[TopicAndPartition, Load],
+    *,
+    by_load: bool = True,
 ) -> dict[TopicAndPartition, Nodes]:
     """New replicas of the partitions that have to change. Step 3 is only made `by_load`."""
-    layout = Layout(members, partitions)
+    layout = ReplicaLayout(members, partitions)
     layout.empty()
     layout.spread()
     while layout.even_replicas() or (by_load and layout.even_loads()):
@@ -100,20 +103,20 @@ def balance(
 
 
 def evacuate(
-    members: Iterable[Member], partitions: Mapping[TopicAndPartition, Load]
+    members: Iterable[BalancedBroker], partitions: Mapping[TopicAndPartition, Load]
 ) -> dict[TopicAndPartition, Nodes]:
     """Only what is needed for the members that are to have nothing. Their replicas stay where no
     other broker can take them."""
-    layout = Layout(members, partitions)
+    layout = ReplicaLayout(members, partitions)
     layout.empty()
     return layout.changes()
 
 
-class Layout:
+class ReplicaLayout:
     """The replicas of all partitions, while they change."""
 
     def __init__(
-        self, members: Iterable[Member], partitions: Mapping[TopicAndPartition, Load]
+        self, members: Iterable[BalancedBroker], partitions: Mapping[TopicAndPartition, Load]
     ) -> None:
         ordered = sorted(members)
         self._domains = {
@@ -121,8 +124,8 @@ class Layout:
             for each in ordered
         }
         """What fails at once: the machine, and the rack."""
-        self._leaving = [each.node for each in ordered if each.share is Share.NOTHING]
-        self._fair = [each.node for each in ordered if each.share is Share.FAIR]
+        self._leaving = [each.node for each in ordered if each.share is BalancedQuantity.NOTHING]
+        self._fair = [each.node for each in ordered if each.share is BalancedQuantity.FAIR]
         self._partitions = partitions
         self._available_bytes = {
             x.node: x.available_bytes for x in ordered if x.available_bytes is not None

@@ -14,11 +14,12 @@ from typing import NamedTuple
 from metadata.cluster.codec import check_record
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.features import supports
-from metadata.cluster.decisions.sessions import Sessions
+from metadata.cluster.decisions.sessions import BrokerSessions
 from metadata.cluster.errors import ErrorCode, MetadataError, RecordError
 from metadata.cluster.feature_levels import STORE_MEMBERS
-from metadata.cluster.image import Broker, Cluster, MetadataImage
+from metadata.cluster.image import BrokerImage, Cluster, MetadataImage
 from metadata.cluster.records import (
+    AdvertisedListener,
     BrokerFenced,
     BrokerRegistered,
     BrokerRemoved,
@@ -26,7 +27,6 @@ from metadata.cluster.records import (
     ClusterCreated,
     FeatureRange,
     FirstUser,
-    Listener,
     StoreFoundersSet,
 )
 from raftlog.addresses import InvalidAddress, join, split
@@ -44,20 +44,20 @@ class BrokerRegistration(NamedTuple):
     node: int
     directory: bytes
     incarnation: bytes
-    listeners: tuple[Listener, ...]
+    listeners: tuple[AdvertisedListener, ...]
     peer_host: str
     peer_port: int
     rack: str | None
     features: tuple[FeatureRange, ...]
 
 
-class Registered(NamedTuple):
+class RegistrationResult(NamedTuple):
     """The answer to a registration."""
 
     epoch: int
 
 
-class Heartbeat(NamedTuple):
+class BrokerHeartbeat(NamedTuple):
     """A heartbeat of a broker."""
 
     node: int
@@ -66,7 +66,7 @@ class Heartbeat(NamedTuple):
     """The broker's own image holds its registration with this epoch."""
 
 
-class HeartbeatReply(NamedTuple):
+class BrokerHeartbeatReply(NamedTuple):
     """Whether the broker is fenced once the heartbeat's records are committed."""
 
     fenced: bool
@@ -88,8 +88,8 @@ def create_cluster(
 
 
 def register_broker(
-    image: MetadataImage, request: BrokerRegistration, sessions: Sessions, now_us: int
-) -> Decision[Registered]:
+    image: MetadataImage, request: BrokerRegistration, sessions: BrokerSessions, now_us: int
+) -> Decision[RegistrationResult]:
     """Register a process; it starts fenced. The same process asking again gets its epoch.
 
     A node that was heard from within its session cannot be taken over by a process with
@@ -106,7 +106,7 @@ def register_broker(
     if known is None and len(image.brokers) >= BROKERS_MAX:
         raise _invalid(f"there are {BROKERS_MAX} brokers, which is the most: remove one first")
     if known is None:
-        return Decision((record,), Registered(record.epoch))
+        return Decision((record,), RegistrationResult(record.epoch))
     if known.registration.incarnation == request.incarnation:
         return _register_again(known, record)
     same = known.registration.directory == request.directory
@@ -116,23 +116,23 @@ def register_broker(
             f"node {request.node} is alive with another directory; if that process died, retry "
             f"in {sessions.timeout_us // 1000} ms; otherwise two brokers have the same node.id",
         )
-    return Decision((record,), Registered(record.epoch))
+    return Decision((record,), RegistrationResult(record.epoch))
 
 
 def heartbeat(
-    image: MetadataImage, request: Heartbeat, sessions: Sessions, now_us: int
-) -> Decision[HeartbeatReply]:
+    image: MetadataImage, request: BrokerHeartbeat, sessions: BrokerSessions, now_us: int
+) -> Decision[BrokerHeartbeatReply]:
     """Renew the session; fence or unfence when that is due. Changes `sessions`."""
     broker = _current(image, request.node, request.epoch)
     sessions.touch(request.node, now_us)
     if broker.fenced and request.caught_up:
         unfence = BrokerUnfenced(request.node, request.epoch)
-        return Decision((unfence,), HeartbeatReply(fenced=False))
-    return Decision((), HeartbeatReply(broker.fenced))
+        return Decision((unfence,), BrokerHeartbeatReply(fenced=False))
+    return Decision((), BrokerHeartbeatReply(broker.fenced))
 
 
 def fence_expired(
-    image: MetadataImage, sessions: Sessions, now_us: int
+    image: MetadataImage, sessions: BrokerSessions, now_us: int
 ) -> Decision[tuple[int, ...]]:
     """Fence the brokers whose sessions are over; their nodes. Changes `sessions`.
 
@@ -195,13 +195,13 @@ def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> D
     return Decision((BrokerRemoved(node, broker.epoch),), node)
 
 
-def require_broker(image: MetadataImage, node: int, epoch: int) -> Broker:
+def require_broker(image: MetadataImage, node: int, epoch: int) -> BrokerImage:
     """The broker, registered with this epoch; else BROKER_ID_NOT_REGISTERED or
     STALE_BROKER_EPOCH."""
     return _current(image, node, epoch)
 
 
-def _current(image: MetadataImage, node: int, epoch: int) -> Broker:
+def _current(image: MetadataImage, node: int, epoch: int) -> BrokerImage:
     broker = image.brokers.get(node)
     if broker is None:
         raise MetadataError(
@@ -225,15 +225,15 @@ def _record(image: MetadataImage, request: BrokerRegistration) -> BrokerRegister
     return record
 
 
-def _register_again(known: Broker, record: BrokerRegistered) -> Decision[Registered]:
+def _register_again(known: BrokerImage, record: BrokerRegistered) -> Decision[RegistrationResult]:
     if replace(record, epoch=known.epoch) == known.registration:
-        return Decision((), Registered(known.epoch))
+        return Decision((), RegistrationResult(known.epoch))
     if known.registration.directory != record.directory:
         raise MetadataError(
             ErrorCode.INVALID_REGISTRATION,
             f"node {record.node}: one incarnation cannot have two directory ids",
         )
-    return Decision((record,), Registered(record.epoch))
+    return Decision((record,), RegistrationResult(record.epoch))
 
 
 def _require_cluster(image: MetadataImage, cluster_id: str) -> None:

@@ -27,7 +27,7 @@ from metadata.cluster.decisions.topics import (
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import CONSUMER_GROUPS, require_level
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.records import ConfigResource, ConfigSet, ResourceType
+from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet
 from metadata.settings.consistency import group_inconsistency
 from metadata.settings.definition import VALUE_CHARACTERS_MAX, ConfigDef, ConfigType
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
@@ -94,7 +94,7 @@ def alter_configs(
     require_readable(image, changed, partial(_definition, resource))
     after = {key: value for key, value in {**present, **changed}.items() if value is not None}
     records: list[ConfigSet] = []
-    if resource.type is ResourceType.TOPIC:
+    if resource.type is ConfigResourceType.TOPIC:
         check_registry(resource.name, changed, present, broker)
         require_consistent(after)
         check_kind(resource.name, present, after, broker)
@@ -102,7 +102,7 @@ def alter_configs(
         count = len(require_topic(image, resource.name).partitions)
         check_delay_topic_partitions(image, after, count, ErrorCode.INVALID_CONFIG)
         records += tier_topic(image, resource.name, present, after, broker)
-    elif resource.type is not ResourceType.GROUP:
+    elif resource.type is not ConfigResourceType.GROUP:
         check_store(image, resource, changed)
     elif problem := group_inconsistency(after, broker):
         raise MetadataError(ErrorCode.INVALID_CONFIG, problem)
@@ -122,12 +122,12 @@ def _check_form(changes: Sequence[ConfigChange]) -> None:
 
 
 def _check_resource(image: MetadataImage, resource: ConfigResource) -> None:
-    if resource.type is ResourceType.TOPIC:
+    if resource.type is ConfigResourceType.TOPIC:
         if fault := name_fault(resource.name):
             code = ErrorCode.INVALID_TOPIC_EXCEPTION if resource.name else ErrorCode.INVALID_REQUEST
             raise MetadataError(code, f"the name of a topic {fault}")
         require_topic(image, resource.name)
-    elif resource.type is ResourceType.GROUP:
+    elif resource.type is ConfigResourceType.GROUP:
         _check_group(image, resource)
     elif resource.name and not _is_broker(image, resource.name):
         raise MetadataError(
@@ -192,9 +192,9 @@ def _items(text: str | None) -> list[str]:
 
 
 def _definition(resource: ConfigResource, name: str) -> ConfigDef:
-    if resource.type is ResourceType.TOPIC:
+    if resource.type is ConfigResourceType.TOPIC:
         return topic_definition(name)
-    if resource.type is ResourceType.GROUP:
+    if resource.type is ConfigResourceType.GROUP:
         return group_definition(name)
     definition = broker_definition(name)
     if not definition.dynamic:

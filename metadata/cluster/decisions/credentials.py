@@ -15,7 +15,7 @@ from metadata.cluster.scram_credentials import (
     ITERATIONS_MIN,
     NOBODY,
     NUMBERS,
-    Mechanism,
+    ScramMechanism,
 )
 
 NAME_CHARACTERS_MAX: Final = 1_000
@@ -46,7 +46,7 @@ def alter_credentials(
             _check(user, credential)
             added += (user, mechanism) not in image.credentials
         elif (user, mechanism) not in image.credentials:
-            title = Mechanism(mechanism).title
+            title = ScramMechanism(mechanism).title
             text = f"user {user[:80]!r} has no credential for {title}"
             raise MetadataError(ErrorCode.RESOURCE_NOT_FOUND, text)
     if added and len(image.credentials) + added > CREDENTIALS_MAX:

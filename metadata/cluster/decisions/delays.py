@@ -13,7 +13,7 @@ from metadata.cluster.feature_levels import DELAY_TOPIC_STATE, require_level
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.settings.delays import DELAY_DEFAULT, DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
 from metadata.settings.effective import BrokerLayers, topic_config
-from metadata.settings.kinds import DELAY_TOPIC, Writer, kind_of
+from metadata.settings.kinds import DELAY_TOPIC, PartitionWriter, kind_of
 from metadata.settings.topics import IMPORT_SOURCE
 
 
@@ -28,7 +28,7 @@ def bound_id(image: MetadataImage, target: str) -> str:
     if found is None:
         raise _invalid(f"there is no topic {target}: create it first")
     kind = kind_of(target, image.topic_config(target))
-    if Writer.DELIVERY not in kind.writers:
+    if PartitionWriter.DELIVERY not in kind.writers:
         raise _invalid(f"{target} cannot be a target: it is {kind.name}")
     return found.topic_id.hex()
 

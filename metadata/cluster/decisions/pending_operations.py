@@ -16,7 +16,7 @@ from metadata.cluster.decisions.topics import DRAIN, is_draining, require_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import REASSIGNMENTS, require_level
 from metadata.cluster.image import MetadataImage, Partition
-from metadata.cluster.records import ConfigSet, OperationKind, Record, ResourceType, WishSet
+from metadata.cluster.records import ConfigResourceType, ConfigSet, OperationKind, Record, WishSet
 
 LEAVING = (OperationKind.DECOMMISSION, OperationKind.REPLACE)
 CANCELLED_MAX = 1_000
@@ -62,7 +62,7 @@ def request_operation(
     records: list[Record] = []
     if kind in LEAVING:
         records += _ended(image, (*LEAVING, OperationKind.REFILL), node)
-        records.append(ConfigSet(ResourceType.BROKER, str(node), DRAIN, "true"))
+        records.append(ConfigSet(ConfigResourceType.BROKER, str(node), DRAIN, "true"))
     return Decision((*records, WishSet(kind, node, nodes)), None)
 
 
@@ -75,7 +75,7 @@ def cancel_for_broker(image: MetadataImage, node: int) -> Decision[None]:
         )
     broker = image.brokers.get(node)
     if broker is not None and node in (leaving := leaving_brokers(image)):
-        records.append(ConfigSet(ResourceType.BROKER, str(node), DRAIN, None))
+        records.append(ConfigSet(ConfigResourceType.BROKER, str(node), DRAIN, None))
         moving_away = [
             (topic.topic_id, number)
             for topic in image.topics.values()
@@ -133,7 +133,7 @@ def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -
         if all(each.node != node for each in partition.replicas):
             yield from _ended(image, (*LEAVING, OperationKind.REFILL) if own else LEAVING, node)
             if node in image.brokers and node in leaving_brokers(image):
-                yield ConfigSet(ResourceType.BROKER, str(node), DRAIN, None)
+                yield ConfigSet(ConfigResourceType.BROKER, str(node), DRAIN, None)
 
 
 def _ended(

@@ -33,7 +33,7 @@ from metadata.cluster.errors import ErrorCode, MetadataError
 from raftlog.types import ReplicaId
 
 
-class Candidate(NamedTuple):
+class PlacementCandidate(NamedTuple):
     """A broker that replicas may be placed on."""
 
     replica: ReplicaId
@@ -58,7 +58,7 @@ _Ring = list[_RingMember]
 
 
 def place(
-    candidates: Sequence[Candidate], partitions: int, replication_factor: int, start: int
+    candidates: Sequence[PlacementCandidate], partitions: int, replication_factor: int, start: int
 ) -> list[Replicas]:
     """Replicas of `partitions` new partitions, preferred leader first.
 
@@ -81,8 +81,8 @@ def place(
 
 def extend(
     layout: Sequence[Replicas],
-    live: Sequence[Candidate],
-    down: Sequence[Candidate],
+    live: Sequence[PlacementCandidate],
+    down: Sequence[PlacementCandidate],
     count: int,
     start: int,
 ) -> list[Replicas]:
@@ -102,7 +102,7 @@ def rack_label(machine: str, rack: str | None) -> str:
     return f"machine {machine}" if rack is None else f"rack {rack}"
 
 
-def _ring(candidates: Sequence[Candidate]) -> tuple[_Ring, bool]:
+def _ring(candidates: Sequence[PlacementCandidate]) -> tuple[_Ring, bool]:
     """The ring; and whether all racks are equally large, and all machines."""
     racks: dict[str, dict[str, list[_RingMember]]] = {}
     for replica, machine, rack in sorted(candidates, key=lambda candidate: candidate.replica):

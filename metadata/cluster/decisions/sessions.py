@@ -5,7 +5,7 @@ from __future__ import annotations
 from metadata.cluster.image import MetadataImage
 
 
-class Sessions:
+class BrokerSessions:
     """Node -> time of the last heartbeat. All sessions have one length, so the order of
     heartbeats is the order of expiry, and every operation is O(1) per broker."""
 

@@ -9,7 +9,7 @@ from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import TIERED_STORAGE, TIERING_UPKEEP, require_level
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import ALL_BROKERS
-from metadata.cluster.records import ConfigResource, ConfigSet, ResourceType
+from metadata.cluster.records import ConfigResource, ConfigResourceType, ConfigSet
 from metadata.settings import BrokerLayers, TopicConfig, topic_config, topic_entries
 from metadata.settings.tiering import (
     AS_RETENTION,
@@ -86,7 +86,7 @@ def tier_topic(
     _check_retention(topic_config(after, broker))
     if image.config(ALL_BROKERS).get(URL):
         return []
-    return [ConfigSet(ResourceType.BROKER, "", URL, url)]
+    return [ConfigSet(ConfigResourceType.BROKER, "", URL, url)]
 
 
 def _check_restore(topic: str, before: Mapping[str, str] | None, after: Mapping[str, str]) -> None:

@@ -16,7 +16,7 @@ from metadata.cluster.decisions.delays import (
     target_of,
 )
 from metadata.cluster.decisions.kinds import check_kind, check_registry
-from metadata.cluster.decisions.placement import Candidate, Replicas, extend, place
+from metadata.cluster.decisions.placement import PlacementCandidate, Replicas, extend, place
 from metadata.cluster.decisions.tiering import require_tiering_level, tier_topic
 from metadata.cluster.errors import ErrorCode, MetadataError
 from metadata.cluster.feature_levels import (
@@ -34,11 +34,11 @@ from metadata.cluster.image import MetadataImage, Topic
 from metadata.cluster.image.draft import collision_name
 from metadata.cluster.records import (
     ConfigResource,
+    ConfigResourceType,
     ConfigSet,
     PartitionAssigned,
     Record,
     RemoteTopicSet,
-    ResourceType,
     TopicCreated,
     TopicDeleted,
 )
@@ -148,7 +148,8 @@ def create_topic(
     if validate_only:
         return Decision((), created)
     settings = [
-        ConfigSet(ResourceType.TOPIC, request.name, key, value) for key, value in configs.items()
+        ConfigSet(ConfigResourceType.TOPIC, request.name, key, value)
+        for key, value in configs.items()
     ]
     records: list[Record] = [*of_store, TopicCreated(topic_id, request.name), *settings]
     records += assigned(image, topic_id, 0, layout)
@@ -212,10 +213,10 @@ def placed(
 
     Raises INVALID_REPLICATION_FACTOR if there are too few brokers, or no live majority.
     """
-    live: list[Candidate] = []
-    down: list[Candidate] = []
+    live: list[PlacementCandidate] = []
+    down: list[PlacementCandidate] = []
     for broker in image.brokers.values():
-        candidate = Candidate(
+        candidate = PlacementCandidate(
             broker.replica, broker.registration.peer_host, broker.registration.rack
         )
         (down if broker.fenced or broker.node in full else live).append(candidate)
@@ -261,21 +262,21 @@ def _full_disks(nodes: Collection[int]) -> str:
 
 
 def _staying(
-    image: MetadataImage, brokers: list[Candidate], count: int, machines: int
-) -> list[Candidate]:
+    image: MetadataImage, brokers: list[PlacementCandidate], count: int, machines: int
+) -> list[PlacementCandidate]:
     """The brokers that do not drain, if they are `count` on so many `machines`; else all."""
     staying = [each for each in brokers if not is_draining(image, each.replica.node)]
     return staying if len(staying) >= count and _machines(staying) >= machines else brokers
 
 
-def _machines(brokers: Sequence[Candidate]) -> int:
+def _machines(brokers: Sequence[PlacementCandidate]) -> int:
     return len({broker.machine for broker in brokers})
 
 
 def is_draining(image: MetadataImage, node: int) -> bool:
     """Whether the broker's dynamic configuration says that it drains. The setting in its file is
     not known here."""
-    own = image.config(ConfigResource(ResourceType.BROKER, str(node)))
+    own = image.config(ConfigResource(ConfigResourceType.BROKER, str(node)))
     return own.get(DRAIN) == "true"
 
 

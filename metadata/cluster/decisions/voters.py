@@ -16,7 +16,7 @@ from raftlog.types import ReplicaId
 Voters = tuple[int, ...]
 
 
-class Location(NamedTuple):
+class BrokerLocation(NamedTuple):
     """Where a broker runs."""
 
     machine: str
@@ -87,7 +87,7 @@ def bootstrap_store(image: MetadataImage, voters: Collection[ReplicaId]) -> Deci
 
 
 def choose_voter(
-    voters: Collection[int], live: Mapping[int, Location], candidates: Collection[int]
+    voters: Collection[int], live: Mapping[int, BrokerLocation], candidates: Collection[int]
 ) -> int | None:
     """The candidate that should get a vote: on a machine and in a rack without one, if any.
 

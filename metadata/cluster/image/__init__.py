@@ -16,12 +16,12 @@ Start reading at `state`, then `draft` (applying), `delta` (comparing), `snapsho
 
 from __future__ import annotations
 
-from metadata.cluster.image.delta import Change, ImageDelta, PartitionChange, difference
+from metadata.cluster.image.delta import ImageDelta, PartitionChange, ValueChange, difference
 from metadata.cluster.image.draft import apply_records
 from metadata.cluster.image.snapshot import decode_snapshot, encode_snapshot, state_hash
 from metadata.cluster.image.state import (
     EMPTY_IMAGE,
-    Broker,
+    BrokerImage,
     Cluster,
     MetadataImage,
     Partition,
@@ -30,14 +30,14 @@ from metadata.cluster.image.state import (
 
 __all__ = [
     "EMPTY_IMAGE",
-    "Broker",
-    "Change",
+    "BrokerImage",
     "Cluster",
     "ImageDelta",
     "MetadataImage",
     "Partition",
     "PartitionChange",
     "Topic",
+    "ValueChange",
     "apply_records",
     "decode_snapshot",
     "difference",

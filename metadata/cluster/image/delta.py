@@ -6,14 +6,14 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Generic, NamedTuple, TypeVar
 
-from metadata.cluster.image.state import Broker, MetadataImage, Partition, Topic
+from metadata.cluster.image.state import BrokerImage, MetadataImage, Partition, Topic
 from metadata.cluster.records import ConfigResource
 from raftlog.types import LogPosition
 
 T = TypeVar("T")
 
 
-class Change(NamedTuple, Generic[T]):
+class ValueChange(NamedTuple, Generic[T]):
     """A value before and after; None where it did not exist. The two are never equal."""
 
     before: T | None
@@ -38,7 +38,7 @@ class ImageDelta:
     """Position of the newer image."""
     cluster: bool
     """The cluster, its store, its feature level, its voters or the stop reservation changed."""
-    brokers: tuple[Change[Broker], ...]
+    brokers: tuple[ValueChange[BrokerImage], ...]
     topics_created: tuple[Topic, ...]
     topics_deleted: tuple[Topic, ...]
     """As they were, with the partitions whose groups must stop."""
@@ -117,9 +117,9 @@ def _keys(old: Mapping[T, Any], new: Mapping[T, Any]) -> Iterable[T]:
 
 
 def _changes(
-    old: Mapping[int, Broker], new: Mapping[int, Broker], keys: Iterable[int]
-) -> tuple[Change[Broker], ...]:
-    changes = [Change(old.get(key), new.get(key)) for key in keys]
+    old: Mapping[int, BrokerImage], new: Mapping[int, BrokerImage], keys: Iterable[int]
+) -> tuple[ValueChange[BrokerImage], ...]:
+    changes = [ValueChange(old.get(key), new.get(key)) for key in keys]
     return tuple([change for change in changes if change.before != change.after])
 
 

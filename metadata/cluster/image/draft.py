@@ -11,7 +11,7 @@ from metadata.cluster import records as r
 from metadata.cluster.errors import ImageError
 from metadata.cluster.image.delta import ImageDelta, Touched, compare
 from metadata.cluster.image.state import (
-    Broker,
+    BrokerImage,
     Cluster,
     K,
     MetadataImage,
@@ -105,7 +105,7 @@ class _Draft:
             topic = self._topic(topic_id)
             self._topics.set(topic_id, replace(topic, partitions=tuple(partitions)))
         for resource, settings in self._settings.items():
-            if resource.type is r.ResourceType.GROUP:
+            if resource.type is r.ConfigResourceType.GROUP:
                 known = self._configs.get(resource) is not None
                 self._configured_groups += bool(settings) - known
             before = self._configs.get(resource) or {}
@@ -173,7 +173,7 @@ class _Draft:
         if record.epoch < self._next_broker_epoch:
             raise ImageError(f"broker epochs below {self._next_broker_epoch} are taken: {record}")
         self._next_broker_epoch = record.epoch + 1
-        self._brokers.set(record.node, Broker(record, fenced=True))
+        self._brokers.set(record.node, BrokerImage(record, fenced=True))
 
     def broker_fenced(self, record: r.BrokerFenced) -> None:
         self._brokers.set(record.node, replace(self._broker(record), fenced=True))
@@ -184,7 +184,7 @@ class _Draft:
     def broker_removed(self, record: r.BrokerRemoved) -> None:
         self._broker(record)
         self._brokers.remove(record.node)
-        self._drop_settings(r.ConfigResource(r.ResourceType.BROKER, str(record.node)))
+        self._drop_settings(r.ConfigResource(r.ConfigResourceType.BROKER, str(record.node)))
 
     def stop_reserved(self, record: r.StopReserved) -> None:
         if record.number <= self._stop_reservation.number:
@@ -201,7 +201,7 @@ class _Draft:
             raise ImageError(f"the store has initial voters already: {record}")
         self._store_initial_voters = record.founders
 
-    def _broker(self, record: r.BrokerFenced | r.BrokerUnfenced | r.BrokerRemoved) -> Broker:
+    def _broker(self, record: r.BrokerFenced | r.BrokerUnfenced | r.BrokerRemoved) -> BrokerImage:
         broker = self._brokers.get(record.node)
         if broker is None or broker.epoch != record.epoch:
             raise ImageError(f"no broker is registered with that node and epoch: {record}")
@@ -224,7 +224,7 @@ class _Draft:
         self._topics.remove(topic.topic_id)
         self._topic_ids.remove(topic.name)
         self._collisions.remove(collision_name(topic.name))
-        self._drop_settings(r.ConfigResource(r.ResourceType.TOPIC, topic.name))
+        self._drop_settings(r.ConfigResource(r.ConfigResourceType.TOPIC, topic.name))
 
     def remote_topic_set(self, record: r.RemoteTopicSet) -> None:
         _set(self._remote_topics, record.topic_id, record.name if record.exists else None)
@@ -298,7 +298,7 @@ class _Draft:
 
     def config_set(self, record: r.ConfigSet) -> None:
         resource = r.ConfigResource(record.resource_type, record.resource_name)
-        if resource.type is r.ResourceType.TOPIC:
+        if resource.type is r.ConfigResourceType.TOPIC:
             topic_id = self._topic_ids.get(resource.name)
             if topic_id is None:
                 raise ImageError(f"there is no such topic: {record}")

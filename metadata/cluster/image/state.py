@@ -11,11 +11,11 @@ from metadata.cluster.records import (
     Acl,
     BrokerRegistered,
     ConfigResource,
+    ConfigResourceType,
     OperationKey,
     OperationKind,
     OwnerTokenSet,
     QuotaEntity,
-    ResourceType,
     ScramCredential,
     StopReserved,
 )
@@ -35,7 +35,7 @@ class Cluster:
 
 
 @dataclass(frozen=True, slots=True)
-class Broker:
+class BrokerImage:
     """A registered broker. `registration` is the record as it was written."""
 
     registration: BrokerRegistered
@@ -121,7 +121,7 @@ class MetadataImage:
     position: LogPosition = ZERO_POSITION
     cluster: Cluster | None = None
     """None only before the log's first record."""
-    brokers: Mapping[int, Broker] = field(default_factory=dict)
+    brokers: Mapping[int, BrokerImage] = field(default_factory=dict)
     topics: Mapping[bytes, Topic] = field(default_factory=dict)
     """By topic id."""
     topic_ids: Mapping[str, bytes] = field(default_factory=dict)
@@ -193,10 +193,10 @@ class MetadataImage:
 
     def topic_config(self, name: str) -> Mapping[str, str]:
         """The dynamic configuration of the topic called `name`."""
-        stored = self.config(ConfigResource(ResourceType.TOPIC, name))
+        stored = self.config(ConfigResource(ConfigResourceType.TOPIC, name))
         return {**stored, "cleanup.policy": "compact"} if name in COMPACTED_TOPICS else stored
 
-    def unfenced(self) -> tuple[Broker, ...]:
+    def unfenced(self) -> tuple[BrokerImage, ...]:
         """The live brokers, by node id."""
         return tuple([b for _, b in sorted(self.brokers.items()) if not b.fenced])
 

@@ -29,7 +29,7 @@ class Durations(Generic[K]):
         return frozenset(k for k, since in self._since_us.items() if now_us - since >= duration_us)
 
 
-class History:
+class ReconcilerHistory:
     """Remembers fenced brokers, the pace of copies, and re-replications."""
 
     def __init__(self) -> None:

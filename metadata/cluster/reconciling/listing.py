@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from metadata.cluster.decisions.balance import Nodes
 from metadata.cluster.decisions.pending_operations import is_void
 from metadata.cluster.image import MetadataImage
-from metadata.cluster.reconciling.plan import Plan, Progress
+from metadata.cluster.reconciling.plan import OperationProgress, ReconcilerPlan
 from metadata.cluster.reconciling.problems import Cause, Problem, problem_of_earlier_release
 from metadata.cluster.records import OperationKind
 
@@ -24,7 +24,7 @@ def command_of(kind: str) -> str:
     return "re-replicate" if kind == "refill" else kind
 
 
-class Listed(NamedTuple):
+class ListedOperation(NamedTuple):
     """One item of the response to ListWishes, whose schema describes the fields."""
 
     kind: str
@@ -55,7 +55,7 @@ class Listed(NamedTuple):
         return self._asdict() | {"problem": self.problem.sentence() if self.problem else ""}
 
 
-def encode_rows(rows: Sequence[Listed]) -> dict[str, Any]:
+def encode_rows(rows: Sequence[ListedOperation]) -> dict[str, Any]:
     """Return the controller's answer to the broker that has forwarded ListWishes.
 
     A broker of 0.4.0 fails on an unknown key in a row, and ignores one beside the rows. So each
@@ -65,7 +65,7 @@ def encode_rows(rows: Sequence[Listed]) -> dict[str, Any]:
     return {"wishes": [row.fields() for row in rows], "causes": causes}
 
 
-def decode_rows(values: Mapping[str, Any]) -> Iterator[Listed]:
+def decode_rows(values: Mapping[str, Any]) -> Iterator[ListedOperation]:
     """Read what `encode_rows` has written, or a controller of 0.4.0."""
     for fields, typed in zip_longest(values.get("wishes", ()), values.get("causes", ())):
         sentence, problem = fields["problem"], None
@@ -76,29 +76,35 @@ def decode_rows(values: Mapping[str, Any]) -> Iterator[Listed]:
         elif sentence:
             is_blocked = bool(fields["partitions_stuck"])
             problem = problem_of_earlier_release(sentence, names_partition=is_blocked)
-        yield Listed(**{**fields, "problem": problem})
+        yield ListedOperation(**{**fields, "problem": problem})
 
 
-def listed(image: MetadataImage, plan: Plan | None) -> Iterator[Listed]:
+def listed(image: MetadataImage, plan: ReconcilerPlan | None) -> Iterator[ListedOperation]:
     """The brokers come first, and then the partitions. `plan` is the latest one."""
     problems = dict(plan.moves.problems) if plan else {}
     for node, text in sorted(plan.moves.disk_problems.items()) if plan else ():
-        yield Listed(SPACE, node, problem=Problem(text))
+        yield ListedOperation(SPACE, node, problem=Problem(text))
     for (kind, subject), nodes in sorted(image.wishes.items()):
         if is_void(image, kind, subject):
             continue
         if kind is not OperationKind.REPLICAS:
-            progress = plan.progress.get((kind, subject), Progress()) if plan else Progress()
+            progress = (
+                plan.progress.get((kind, subject), OperationProgress())
+                if plan
+                else OperationProgress()
+            )
             if kind is OperationKind.REPLACE:
                 progress = progress._replace(is_done=subject not in image.brokers)
-            yield Listed(kind.name.lower(), subject, "", -1, nodes, *progress)
+            yield ListedOperation(kind.name.lower(), subject, "", -1, nodes, *progress)
         elif found := image.group(subject):
             place = found[0].name, found[1]
-            yield Listed(kind.name.lower(), -1, *place, nodes, problem=problems.pop(place, None))
+            yield ListedOperation(
+                kind.name.lower(), -1, *place, nodes, problem=problems.pop(place, None)
+            )
     if plan is not None:
         for place, problem in problems.items():
             nodes = plan.moves.wanted(plan.moves.partitions[place])
-            yield Listed(MOVE, -1, *place, nodes, problem=problem)
+            yield ListedOperation(MOVE, -1, *place, nodes, problem=problem)
 
 
 def too_few_replicas(image: MetadataImage) -> Iterator[tuple[str, str]]:

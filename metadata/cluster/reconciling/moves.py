@@ -19,11 +19,11 @@ from collections.abc import Collection, Iterable
 from functools import cached_property
 
 from metadata.cluster.decisions.balance import (
-    Layout,
+    BalancedBroker,
+    BalancedQuantity,
     Load,
-    Member,
     Nodes,
-    Share,
+    ReplicaLayout,
     TopicAndPartition,
     balance,
     has_majority,
@@ -32,7 +32,7 @@ from metadata.cluster.decisions.pending_operations import leaving_brokers
 from metadata.cluster.image import Partition
 from metadata.cluster.reconciling.problems import NO_MAJORITY, Problem
 from metadata.cluster.reconciling.repair_space import TO_BEGIN, TO_GO_ON, RepairSpace
-from metadata.cluster.reconciling.situation import LedPartition, Situation
+from metadata.cluster.reconciling.situation import ClusterSituation, LedPartition
 from metadata.cluster.records import OperationKind
 from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId
@@ -67,7 +67,7 @@ def may_delete_copy(led: LedPartition, damaged: Collection[int], replicas: int) 
 class Moves:
     """Plans when it is made. The public attributes are the result."""
 
-    def __init__(self, situation: Situation) -> None:
+    def __init__(self, situation: ClusterSituation) -> None:
         self._situation, self._image = situation, situation.image
         self._settings = situation.settings
         self._live_replicas = {broker.replica for broker in self._image.unfenced()}
@@ -255,27 +255,30 @@ class Moves:
             return self._space.allows(node, 0, TO_GO_ON)
         return self._space.allows(node, self._situation.size(partition.group), TO_BEGIN)
 
-    def _members(self, percent: int) -> list[Member]:
+    def _members(self, percent: int) -> list[BalancedBroker]:
         members = []
         for node, broker in self._image.brokers.items():
             disk, own = self._situation.disks.get(node), broker.registration
             takes = node in self._situation.takers and not (disk and disk.is_full)
-            share = Share.FAIR if takes else Share.PRESENT
+            share = BalancedQuantity.FAIR if takes else BalancedQuantity.PRESENT
             available = (
                 self._available_bytes(node, percent),
                 self._space.available_bytes(node, TO_BEGIN),
             )
             available_bytes = min([each for each in available if each is not None], default=None)
-            members.append(Member(node, own.peer_host, own.rack, share, available_bytes))
+            members.append(BalancedBroker(node, own.peer_host, own.rack, share, available_bytes))
         return members
 
     @cached_property
-    def _layout(self) -> Layout:
+    def _layout(self) -> ReplicaLayout:
         """It ranks the brokers, and leaves their space to `_fits`."""
         loads = {partition: Load(self.wanted(each)) for partition, each in self.partitions.items()}
         members = [each._replace(available_bytes=None) for each in self._members(100)]
         removed = {n for load in loads.values() for n in load.replicas} - set(self._image.brokers)
-        return Layout([*members, *[Member(n, "", None, Share.PRESENT) for n in removed]], loads)
+        return ReplicaLayout(
+            [*members, *[BalancedBroker(n, "", None, BalancedQuantity.PRESENT) for n in removed]],
+            loads,
+        )
 
     def _choose(
         self, topic_partition: TopicAndPartition, source: int, takers: Iterable[int]
@@ -619,7 +622,9 @@ class Moves:
         is_shared = bool(free) and max(free) - min(free) < 0.1
         percent = 100 if is_tight and is_shared else self._easy_percent
         members = [
-            each._replace(share=Share.PRESENT) if each.node in situation.stalled else each
+            each._replace(share=BalancedQuantity.PRESENT)
+            if each.node in situation.stalled
+            else each
             for each in self._members(percent)
         ]
         plan = balance(members, loads, by_load=False)

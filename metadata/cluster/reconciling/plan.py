@@ -9,11 +9,11 @@ from metadata.cluster.decisions.balance import Nodes, TopicAndPartition, has_maj
 from metadata.cluster.decisions.decision import Decision
 from metadata.cluster.decisions.partitions import reassign
 from metadata.cluster.decisions.pending_operations import is_void, leaving_brokers
-from metadata.cluster.decisions.voters import Location, choose_voter
+from metadata.cluster.decisions.voters import BrokerLocation, choose_voter
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.reconciling.moves import CHANGES_MAX, Moves, nodes_of
 from metadata.cluster.reconciling.problems import Problem
-from metadata.cluster.reconciling.situation import Situation
+from metadata.cluster.reconciling.situation import ClusterSituation
 from metadata.cluster.records import (
     BrokerRemoved,
     OperationKey,
@@ -24,7 +24,7 @@ from metadata.cluster.records import (
 )
 
 
-class Progress(NamedTuple):
+class OperationProgress(NamedTuple):
     """How far the pending operation for a broker is."""
 
     partitions_left: int = -1
@@ -34,10 +34,10 @@ class Progress(NamedTuple):
     is_done: bool = False
 
 
-class Plan:
+class ReconcilerPlan:
     """Plans when it is made, which may take a second in a large cluster."""
 
-    def __init__(self, situation: Situation) -> None:
+    def __init__(self, situation: ClusterSituation) -> None:
         self._situation, self._image = situation, situation.image
         self.moves = Moves(situation)
         self.voters = next_voters(situation)
@@ -56,23 +56,23 @@ class Plan:
         has_votes = not self._situation.voters.isdisjoint(self._situation.leaving)
         return is_waiting or has_votes or self.moves.has_work or not self.moves.is_even
 
-    def _of_partitions(self, left: list[TopicAndPartition]) -> Progress:
+    def _of_partitions(self, left: list[TopicAndPartition]) -> OperationProgress:
         problems = self.moves.problems
         stuck = [partition for partition in left if partition in problems]
         first = problems[stuck[0]]._replace(partition=stuck[0]) if stuck else None
-        return Progress(len(left), len(stuck), first, is_done=not left)
+        return OperationProgress(len(left), len(stuck), first, is_done=not left)
 
-    def _of_re_replication(self, node: int) -> Progress:
+    def _of_re_replication(self, node: int) -> OperationProgress:
         moves = self.moves
         left = [
             partition for partition, each in moves.partitions.items() if moves.lacks(node, each)
         ]
         if node not in self._situation.reports:
             problem = Problem(f"broker {node} does not respond, or runs an earlier release")
-            return Progress(len(left), problem=problem)
+            return OperationProgress(len(left), problem=problem)
         return self._of_partitions(left)
 
-    def _of_leaving(self, node: int, kind: OperationKind) -> Progress:
+    def _of_leaving(self, node: int, kind: OperationKind) -> OperationProgress:
         left = [
             partition
             for partition, each in self.moves.partitions.items()
@@ -130,7 +130,7 @@ def _basis(image: MetadataImage) -> tuple[object, ...]:
     return image.brokers, image.voters, image.wishes, leaving_brokers(image)
 
 
-def next_voters(situation: Situation) -> Nodes:
+def next_voters(situation: ClusterSituation) -> Nodes:
     """The voters of the metadata quorum, without the brokers that are leaving.
 
     A lost broker only gives its vote to another one. One that an operator removes loses it anyway,
@@ -143,7 +143,7 @@ def next_voters(situation: Situation) -> Nodes:
         # A successor that has died before it could vote is replaced too.
         going += sorted(situation.absent.intersection(voters) - situation.voters - set(going))
     staying = {
-        broker.node: Location(broker.registration.peer_host, broker.registration.rack)
+        broker.node: BrokerLocation(broker.registration.peer_host, broker.registration.rack)
         for broker in image.unfenced()
         if broker.node not in situation.leaving
     }

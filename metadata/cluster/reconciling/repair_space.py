@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from metadata.cluster.reconciling.situation import Disk, Situation
+from metadata.cluster.reconciling.situation import ClusterSituation, DiskState
 
 
 class Limit(NamedTuple):
@@ -29,7 +29,9 @@ TO_GO_ON: Final = Limit(90, 1.25)
 class RepairSpace:
     """Compares the brokers' disks with the limits."""
 
-    def __init__(self, situation: Situation, lacking: Mapping[int, Mapping[int, int]]) -> None:
+    def __init__(
+        self, situation: ClusterSituation, lacking: Mapping[int, Mapping[int, int]]
+    ) -> None:
         """`lacking` has the bytes that each broker has yet to receive, by group. It may change."""
         self._disks = situation.disks
         self._lacking = lacking
@@ -63,5 +65,5 @@ class RepairSpace:
         )
 
 
-def _look_alike(one: Disk, other: Disk) -> bool:
+def _look_alike(one: DiskState, other: DiskState) -> bool:
     return one.total == other.total and 100 * abs(one.free - other.free) <= one.total

@@ -24,7 +24,7 @@ class BalancingSettings(NamedTuple):
     missing_brokers_max: int = 1
 
 
-class Disk(NamedTuple):
+class DiskState(NamedTuple):
     """A broker's data directory. The sizes are bytes."""
 
     total: int
@@ -61,10 +61,10 @@ class LedPartition(NamedTuple):
         return self.in_sync + self.behind
 
 
-class Report(NamedTuple):
+class BrokerReport(NamedTuple):
     """What a broker tells the controller. The replicas are only listed on request."""
 
-    disk: Disk
+    disk: DiskState
     led: tuple[LedPartition, ...] = ()
     offline: tuple[int, ...] = ()
     """The groups of its damaged replicas."""
@@ -73,12 +73,12 @@ class Report(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Situation:
+class ClusterSituation:
     """The reports were made when their brokers had this image or a later one."""
 
     image: MetadataImage
     settings: BalancingSettings
-    reports: Mapping[int, Report]
+    reports: Mapping[int, BrokerReport]
     """Brokers that are silent, or run an earlier release, have none."""
     earlier: frozenset[int] = frozenset()
     """These have answered, but run an earlier release."""
@@ -116,7 +116,7 @@ class Situation:
         return dict.fromkeys(sorted(self.lost)) | leaving_brokers(self.image)
 
     @cached_property
-    def disks(self) -> Mapping[int, Disk]:
+    def disks(self) -> Mapping[int, DiskState]:
         """The known disks, by broker."""
         return {node: report.disk for node, report in self.reports.items()}
 

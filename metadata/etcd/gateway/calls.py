@@ -8,9 +8,9 @@ from http import HTTPStatus
 from itertools import chain
 from typing import Any, Final
 
-from metadata.etcd.call import CANCELED, OK, Call, Method, Status
+from metadata.etcd.call import CANCELED, OK, EtcdCall, GrpcStatus, Method
 from metadata.etcd.gateway.json_messages import write, write_pieces
-from metadata.etcd.gateway.responses import JSON, Responses
+from metadata.etcd.gateway.responses import JSON, ResponseWriter
 from metadata.etcd.pieces import Large
 from raftlog.types import Buffer
 
@@ -21,7 +21,7 @@ _HTTP_STATUSES: Final = (
 """HTTP's status for each code of gRPC."""
 
 
-class GatewayCall(Call):
+class GatewayCall(EtcdCall):
     """One call, which is one HTTP request."""
 
     __slots__ = (
@@ -35,7 +35,9 @@ class GatewayCall(Call):
         "_responses",
     )
 
-    def __init__(self, responses: Responses, method: Method, abort: Callable[[], None]) -> None:
+    def __init__(
+        self, responses: ResponseWriter, method: Method, abort: Callable[[], None]
+    ) -> None:
         """If the method has many responses, these are sent at once, a chunk each. `abort` closes
         the connection."""
         super().__init__()
@@ -78,7 +80,7 @@ class GatewayCall(Call):
             self._has_started = True
             self._responses.start(*headers)
 
-    def end(self, status: Status = OK) -> None:
+    def end(self, status: GrpcStatus = OK) -> None:
         if self.ended:
             return
         self._code = status.code
@@ -93,7 +95,7 @@ class GatewayCall(Call):
             self._responses.whole(200, JSON, self._body)
         self.lost()
 
-    def _fail(self, status: Status) -> None:
+    def _fail(self, status: GrpcStatus) -> None:
         code, text = status
         http = HTTPStatus(_HTTP_STATUSES[code])
         if not self._has_started:

@@ -25,11 +25,11 @@ from h11 import (
     Request,
 )
 
-from metadata.etcd.call import INVALID_ARGUMENT, REQUEST_BYTES_MAX, Method, Status
+from metadata.etcd.call import INVALID_ARGUMENT, REQUEST_BYTES_MAX, GrpcStatus, Method
 from metadata.etcd.errors import REQUEST_TOO_LARGE
 from metadata.etcd.gateway.calls import GatewayCall
 from metadata.etcd.gateway.json_messages import Malformed, read
-from metadata.etcd.gateway.responses import PLAIN, Responses
+from metadata.etcd.gateway.responses import PLAIN, ResponseWriter
 from raftlog.types import Buffer
 
 HEAD_BYTES_MAX: Final = 16 * 1024
@@ -44,7 +44,7 @@ _TOKENS: Final = (b"authorization", b"grpc-metadata-token")
 _ERROR_CHARACTERS_MAX: Final = 200
 
 
-class Page(NamedTuple):
+class HttpPage(NamedTuple):
     """The response to a GET request."""
 
     content_type: str
@@ -53,7 +53,7 @@ class Page(NamedTuple):
 
 
 Query = Mapping[str, list[str]]
-Probe = Callable[[Query, Callable[[Page], None]], None]
+Probe = Callable[[Query, Callable[[HttpPage], None]], None]
 """Answers a GET request with these parameters, at once or later."""
 
 
@@ -66,7 +66,8 @@ def routes_of(methods: Iterable[Method]) -> dict[str, Method]:
 
 
 class GatewayConnection:
-    """The state of a connection, without its socket: see `metadata.host.etcd.Connection`."""
+    """The state of a connection, without its socket: see
+    `metadata.host.etcd.TransportConnection`."""
 
     common_name = ""
     """That of the client's certificate."""
@@ -74,7 +75,7 @@ class GatewayConnection:
     def __init__(
         self,
         methods: Mapping[str, Method],
-        pages: Mapping[str, Callable[[], Page]],
+        pages: Mapping[str, Callable[[], HttpPage]],
         write: Callable[[list[Buffer]], object],
         call_soon: Callable[[Callable[[], None]], None],
         close: Callable[[], None],
@@ -90,7 +91,7 @@ class GatewayConnection:
         self._probes = probes or {}
         self._close = close
         self._http = Connection(SERVER, max_incomplete_event_size=HEAD_BYTES_MAX)
-        self._responses = Responses(self._http, write, call_soon, self._proceed)
+        self._responses = ResponseWriter(self._http, write, call_soon, self._proceed)
         self._body: list[bytes] = []
         self._body_bytes = 0
         self._call: GatewayCall | None = None
@@ -179,7 +180,7 @@ class GatewayConnection:
         else:
             self._responses.plain(405 if page or probe or method else 404)
 
-    def _show(self, page: Page) -> None:
+    def _show(self, page: HttpPage) -> None:
         if not self._closed:
             self._responses.whole(page.status, page.content_type, page.body)
 
@@ -196,7 +197,7 @@ class GatewayConnection:
         try:
             requests = read(method.request, body)
         except Malformed as error:
-            call.end(Status(INVALID_ARGUMENT, str(error)[:_ERROR_CHARACTERS_MAX]))
+            call.end(GrpcStatus(INVALID_ARGUMENT, str(error)[:_ERROR_CHARACTERS_MAX]))
             return
         if not method.many_requests:
             requests = requests[:1] or [method.request()]

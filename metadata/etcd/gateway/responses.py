@@ -24,7 +24,7 @@ class _Announced:
         return self._size
 
 
-class Responses:
+class ResponseWriter:
     """Writes responses, one after the other."""
 
     def __init__(

@@ -14,9 +14,9 @@ from metadata.etcd.call import (
     OK,
     REQUEST_BYTES_MAX,
     RESOURCE_EXHAUSTED,
-    Call,
+    EtcdCall,
+    GrpcStatus,
     Method,
-    Status,
 )
 from metadata.etcd.grpc.credit import CREDIT_PER_CALL, Credit
 from metadata.etcd.grpc.frames import (
@@ -26,8 +26,8 @@ from metadata.etcd.grpc.frames import (
     FRAME_BYTES_MAX,
     HEADERS,
     WINDOW_MAX,
-    ClientError,
-    ErrorCode,
+    Http2ErrorCode,
+    Http2ProtocolError,
     frame,
     head,
     reset,
@@ -54,7 +54,7 @@ _RESPONSE_HEAD: Final = head(len(RESPONSE), HEADERS, END_HEADERS, 0)[:-4]
 _DONE_HEAD: Final = head(len(DONE), HEADERS, END_HEADERS | END_STREAM, 0)[:-4]
 
 
-class Calls:
+class GrpcCalls:
     """The open calls of a connection, by stream."""
 
     def __init__(self, output: Output, credit: Credit) -> None:
@@ -73,16 +73,16 @@ class Calls:
         self.credit.left += CREDIT_PER_CALL
         self.open.pop(call.stream, None)  # it is gone if the connection is
         if not call.client_done:
-            self.leave(call.stream, ErrorCode.NO_ERROR)
+            self.leave(call.stream, Http2ErrorCode.NO_ERROR)
 
-    def leave(self, stream: int, code: ErrorCode) -> None:
+    def leave(self, stream: int, code: Http2ErrorCode) -> None:
         """Reset a stream that the client has not ended."""
         self.output.add(reset(stream, code))
         self.left[stream] = None
         if len(self.left) > LEFT_MAX:
             del self.left[next(iter(self.left))]
 
-    def abort(self, stream: int, code: ErrorCode) -> None:
+    def abort(self, stream: int, code: Http2ErrorCode) -> None:
         """End a stream for an error of the client."""
         self.credit.spend()
         self.cancel(stream)
@@ -101,7 +101,7 @@ class Calls:
         for call in self.open.values():
             call.window += change
             if call.window > WINDOW_MAX:
-                raise ClientError(ErrorCode.FLOW_CONTROL_ERROR, "a window is too large")
+                raise Http2ProtocolError(Http2ErrorCode.FLOW_CONTROL_ERROR, "a window is too large")
             self.output.resume(call)
 
     def lost(self) -> None:
@@ -112,7 +112,7 @@ class Calls:
             call.lost()
 
 
-class GrpcCall(Call):
+class GrpcCall(EtcdCall):
     """One call, which is one HTTP/2 stream."""
 
     __slots__ = (
@@ -132,8 +132,10 @@ class GrpcCall(Call):
         "_trailers",
     )
 
-    def __init__(self, calls: Calls, stream: int, method: Method, requires_leader: bool) -> None:
-        Call.__init__(self)
+    def __init__(
+        self, calls: GrpcCalls, stream: int, method: Method, requires_leader: bool
+    ) -> None:
+        EtcdCall.__init__(self)
         self.requires_leader = requires_leader
         self.stream = stream
         self.window = calls.window
@@ -194,7 +196,7 @@ class GrpcCall(Call):
         if not partial:
             self._partial = None
         elif self._calls.unfinished_bytes > UNFINISHED_BYTES_MAX:
-            self.end(Status(RESOURCE_EXHAUSTED, "too many large requests at the same time"))
+            self.end(GrpcStatus(RESOURCE_EXHAUSTED, "too many large requests at the same time"))
 
     def _end_of_message(self, partial: bytearray, start: int) -> int:
         """The end of the message at `start`; 0 if it is incomplete or the call has ended."""
@@ -203,7 +205,7 @@ class GrpcCall(Call):
         _, size = _PREFIX.unpack_from(partial, start)
         if size > REQUEST_BYTES_MAX:
             text = f"grpc: received message larger than max ({size} vs. {REQUEST_BYTES_MAX})"
-            self.end(Status(RESOURCE_EXHAUSTED, text))
+            self.end(GrpcStatus(RESOURCE_EXHAUSTED, text))
             return 0
         end: int = start + _PREFIX.size + size
         return end if end <= len(partial) else 0
@@ -217,9 +219,9 @@ class GrpcCall(Call):
             plain = b""
         if len(plain) > REQUEST_BYTES_MAX:
             text = f"grpc: received message after decompression larger than max {REQUEST_BYTES_MAX}"
-            self.end(Status(RESOURCE_EXHAUSTED, text))
+            self.end(GrpcStatus(RESOURCE_EXHAUSTED, text))
         elif not gzip.eof:
-            self.end(Status(INTERNAL, "grpc: failed to decompress the received message"))
+            self.end(GrpcStatus(INTERNAL, "grpc: failed to decompress the received message"))
         else:
             self._take(plain)
 
@@ -229,7 +231,7 @@ class GrpcCall(Call):
         try:
             request = method.request.FromString(message)
         except DecodeError:
-            self.end(Status(INTERNAL, "grpc: failed to unmarshal the received message"))
+            self.end(GrpcStatus(INTERNAL, "grpc: failed to unmarshal the received message"))
             return
         if method.many_requests:
             self._served = True
@@ -237,12 +239,12 @@ class GrpcCall(Call):
         elif self._request is None:
             self._request = request
         else:
-            self.end(Status(INTERNAL, "more than one request"))
+            self.end(GrpcStatus(INTERNAL, "more than one request"))
 
     def _finish(self) -> None:
         """The client has sent everything."""
         if self._partial:
-            self.end(Status(INTERNAL, "the last request is incomplete"))
+            self.end(GrpcStatus(INTERNAL, "the last request is incomplete"))
         elif self._request is not None:
             self._method.serve(self, self._request)
         elif self._served:
@@ -250,7 +252,7 @@ class GrpcCall(Call):
         elif self._method.many_requests:
             self.end()  # no service knows about this call
         else:
-            self.end(Status(INTERNAL, "there is no request"))
+            self.end(GrpcStatus(INTERNAL, "there is no request"))
 
     # --- responses
 
@@ -284,7 +286,7 @@ class GrpcCall(Call):
     def announce(self, size: int) -> None:
         """Begin a response in pieces."""
         if size > RESPONSE_BYTES_MAX:
-            self.end(Status(RESOURCE_EXHAUSTED, f"grpc: message too large ({size} bytes)"))
+            self.end(GrpcStatus(RESOURCE_EXHAUSTED, f"grpc: message too large ({size} bytes)"))
         elif not self.ended:
             if not self._answered:
                 self._send_headers()
@@ -309,7 +311,7 @@ class GrpcCall(Call):
         """Responses that wait for the client's windows or for the socket."""
         return len(self.waiting)
 
-    def end(self, status: Status = OK) -> None:
+    def end(self, status: GrpcStatus = OK) -> None:
         """End the call, after the responses sent before."""
         if self.ended:
             return

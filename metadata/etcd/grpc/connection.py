@@ -1,7 +1,7 @@
 """One client's HTTP/2 connection: reads its frames, and holds it to the protocol and the limits.
 
-An error of the client that ends the connection is a `ClientError`, which becomes GOAWAY. Errors
-that end one stream become RST_STREAM.
+An error of the client that ends the connection is an `Http2ProtocolError`, which becomes GOAWAY.
+Errors that end one stream become RST_STREAM.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Final
 
 from metadata.etcd.call import Method
 from metadata.etcd.grpc import frames
-from metadata.etcd.grpc.calls import CALL_WINDOW_BYTES, Calls, GrpcCall
+from metadata.etcd.grpc.calls import CALL_WINDOW_BYTES, GrpcCall, GrpcCalls
 from metadata.etcd.grpc.credit import Credit
 from metadata.etcd.grpc.frames import (
     ACK,
@@ -23,8 +23,8 @@ from metadata.etcd.grpc.frames import (
     PADDED,
     PREFACE,
     WINDOW_MAX,
-    ClientError,
-    ErrorCode,
+    Http2ErrorCode,
+    Http2ProtocolError,
     read_head,
     violation,
 )
@@ -54,7 +54,8 @@ _SETTINGS: Final = frames.settings(
 
 
 class GrpcConnection:
-    """The state of a connection, without its socket: see `metadata.host.etcd.Connection`."""
+    """The state of a connection, without its socket: see
+    `metadata.host.etcd.TransportConnection`."""
 
     common_name = ""
     """That of the client's certificate."""
@@ -70,7 +71,7 @@ class GrpcConnection:
         the socket, after what was written."""
         self._output = Output(write, call_soon, self._on_full)
         self._credit = Credit()
-        self._calls = Calls(self._output, self._credit)
+        self._calls = GrpcCalls(self._output, self._credit)
         self._heads = HeadReader(methods, self._credit)
         self._close = close
         self._started = False
@@ -98,7 +99,7 @@ class GrpcConnection:
                 if not start:
                     return 0, _FIRST_BYTES
             return self._read_frames(data, start)
-        except ClientError as error:
+        except Http2ProtocolError as error:
             self._fail(error)
         return len(data), 0
 
@@ -143,7 +144,7 @@ class GrpcConnection:
             high, low, kind, flags, stream = read_head(data, start)
             size = high << 8 | low
             if size > FRAME_BYTES_MAX:
-                raise ClientError(ErrorCode.FRAME_SIZE_ERROR, "the frame is too large")
+                raise Http2ProtocolError(Http2ErrorCode.FRAME_SIZE_ERROR, "the frame is too large")
             after = start + HEAD_BYTES + size
             if after > end:
                 return start, HEAD_BYTES + size
@@ -180,9 +181,9 @@ class GrpcConnection:
         self._credit.spend()
         self._check_used(stream)
         if stream in self._calls.open:
-            self._calls.abort(stream, ErrorCode.STREAM_CLOSED)
+            self._calls.abort(stream, Http2ErrorCode.STREAM_CLOSED)
         elif stream not in self._calls.left:
-            raise ClientError(ErrorCode.STREAM_CLOSED, f"stream {stream} has ended")
+            raise Http2ProtocolError(Http2ErrorCode.STREAM_CLOSED, f"stream {stream} has ended")
 
     def _check_used(self, stream: int) -> None:
         if not 0 < stream <= self._last_stream:
@@ -202,7 +203,9 @@ class GrpcConnection:
             raise violation("CONTINUATION without HEADERS")
         block.append(payload)
         if len(block) > CONTINUATIONS_MAX + 1 or sum(map(len, block)) > HEADER_LIST_BYTES_MAX:
-            raise ClientError(ErrorCode.ENHANCE_YOUR_CALM, "the header block is too large")
+            raise Http2ProtocolError(
+                Http2ErrorCode.ENHANCE_YOUR_CALM, "the header block is too large"
+            )
         if flags & END_HEADERS:
             self._block = []
             self._on_block(self._block_flags, stream, b"".join(block))
@@ -219,7 +222,7 @@ class GrpcConnection:
         elif flags & END_STREAM:
             call.receive(b"", END_STREAM)
         else:
-            self._calls.abort(stream, ErrorCode.PROTOCOL_ERROR)
+            self._calls.abort(stream, Http2ErrorCode.PROTOCOL_ERROR)
 
     def _open(self, last: int, stream: int, head: Head | None) -> None:
         """Start a call; `last` if the client sends no DATA."""
@@ -228,14 +231,14 @@ class GrpcConnection:
         self._last_stream = stream
         calls = self._calls
         if head is None:
-            calls.abort(stream, ErrorCode.PROTOCOL_ERROR)
+            calls.abort(stream, Http2ErrorCode.PROTOCOL_ERROR)
         elif head.method is None:
             flags = END_HEADERS | END_STREAM
             self._output.add(frames.frame(frames.HEADERS, flags, stream, head.refusal))
             if not last:
-                calls.leave(stream, ErrorCode.NO_ERROR)
+                calls.leave(stream, Http2ErrorCode.NO_ERROR)
         elif len(calls.open) >= CALLS_MAX:
-            calls.abort(stream, ErrorCode.REFUSED_STREAM)
+            calls.abort(stream, Http2ErrorCode.REFUSED_STREAM)
         else:
             call = calls.open[stream] = GrpcCall(calls, stream, head.method, head.requires_leader)
             call.token, call.common_name = head.token, self.common_name
@@ -261,7 +264,7 @@ class GrpcConnection:
         if stream:
             raise violation("SETTINGS for a stream")
         if len(payload) % 6 or (flags & ACK and payload):
-            raise ClientError(ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a wrong size")
+            raise Http2ProtocolError(Http2ErrorCode.FRAME_SIZE_ERROR, "SETTINGS of a wrong size")
         if flags & ACK:
             return
         window = calls.window
@@ -305,14 +308,14 @@ class GrpcConnection:
             return
         call.window += size
         if not size or call.window > WINDOW_MAX:
-            code = ErrorCode.FLOW_CONTROL_ERROR if size else ErrorCode.PROTOCOL_ERROR
+            code = Http2ErrorCode.FLOW_CONTROL_ERROR if size else Http2ErrorCode.PROTOCOL_ERROR
             self._calls.abort(stream, code)
         else:
             self._output.resume(call)
 
     # --- the end
 
-    def _fail(self, error: ClientError) -> None:
+    def _fail(self, error: Http2ProtocolError) -> None:
         """Tell the client why, and close."""
         if self._ended:
             return
@@ -323,12 +326,12 @@ class GrpcConnection:
         self._close()
 
     def _on_full(self) -> None:
-        self._fail(ClientError(ErrorCode.ENHANCE_YOUR_CALM, "the client does not read"))
+        self._fail(Http2ProtocolError(Http2ErrorCode.ENHANCE_YOUR_CALM, "the client does not read"))
 
 
 def _check_size(payload: bytes, size: int) -> None:
     if len(payload) != size:
-        raise ClientError(ErrorCode.FRAME_SIZE_ERROR, "the frame has a wrong size")
+        raise Http2ProtocolError(Http2ErrorCode.FRAME_SIZE_ERROR, "the frame has a wrong size")
 
 
 _HANDLERS: Final = (  # by type of frame

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from metadata.etcd.grpc.frames import ClientError, ErrorCode
+from metadata.etcd.grpc.frames import Http2ErrorCode, Http2ProtocolError
 
 CREDIT_MAX: Final = 10_000
 """A client begins with this, and can cancel as many calls at once."""
@@ -30,7 +30,9 @@ class Credit:
         self.left = min(self.left + CREDIT_PER_READ, CREDIT_MAX)
 
     def spend(self, amount: int = 1) -> None:
-        """Take credit; raises ClientError when there is none left."""
+        """Take credit; raises Http2ProtocolError when there is none left."""
         self.left -= amount
         if self.left < 0:
-            raise ClientError(ErrorCode.ENHANCE_YOUR_CALM, "too many frames without progress")
+            raise Http2ProtocolError(
+                Http2ErrorCode.ENHANCE_YOUR_CALM, "too many frames without progress"
+            )

@@ -32,7 +32,7 @@ _SETTING: Final = Struct(">HL")
 read_settings: Final = _SETTING.iter_unpack
 
 
-class ErrorCode(IntEnum):
+class Http2ErrorCode(IntEnum):
     """The reasons for the end of a stream or connection."""
 
     NO_ERROR = 0
@@ -45,18 +45,18 @@ class ErrorCode(IntEnum):
     ENHANCE_YOUR_CALM = 11
 
 
-class ClientError(Exception):
+class Http2ProtocolError(Exception):
     """The client broke a rule that ends the connection."""
 
-    def __init__(self, code: ErrorCode, text: str) -> None:
+    def __init__(self, code: Http2ErrorCode, text: str) -> None:
         super().__init__(text)
         self.code = code
         self.text = text
 
 
-def violation(text: str) -> ClientError:
+def violation(text: str) -> Http2ProtocolError:
     """An error of the most common kind."""
-    return ClientError(ErrorCode.PROTOCOL_ERROR, text)
+    return Http2ProtocolError(Http2ErrorCode.PROTOCOL_ERROR, text)
 
 
 def head(size: int, kind: int, flags: int, stream: int) -> bytes:
@@ -75,21 +75,23 @@ def settings(values: dict[int, int]) -> bytes:
 
 
 def check_setting(key: int, value: int) -> None:
-    """Raise ClientError if the value is outside of the protocol's range."""
+    """Raise Http2ProtocolError if the value is outside of the protocol's range."""
     if key == INITIAL_WINDOW_SIZE and value > WINDOW_MAX:
-        raise ClientError(ErrorCode.FLOW_CONTROL_ERROR, "the initial window is too large")
+        raise Http2ProtocolError(
+            Http2ErrorCode.FLOW_CONTROL_ERROR, "the initial window is too large"
+        )
     if (key == ENABLE_PUSH and value > 1) or (
         key == MAX_FRAME_SIZE and not FRAME_BYTES_MAX <= value < 2**24
     ):
         raise violation(f"setting {key} is {value}")
 
 
-def reset(stream: int, code: ErrorCode) -> bytes:
+def reset(stream: int, code: Http2ErrorCode) -> bytes:
     """End a stream."""
     return frame(RST_STREAM, 0, stream, code.to_bytes(4))
 
 
-def go_away(last_stream: int, code: ErrorCode, text: str) -> bytes:
+def go_away(last_stream: int, code: Http2ErrorCode, text: str) -> bytes:
     """Announce the end of the connection."""
     return frame(GOAWAY, 0, 0, last_stream.to_bytes(4) + code.to_bytes(4) + text.encode())
 

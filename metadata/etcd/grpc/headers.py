@@ -13,9 +13,9 @@ from urllib.parse import quote
 
 from hpack import Decoder, Encoder, HPACKError
 
-from metadata.etcd.call import INTERNAL, INVALID_ARGUMENT, UNIMPLEMENTED, Method, Status
+from metadata.etcd.call import INTERNAL, INVALID_ARGUMENT, UNIMPLEMENTED, GrpcStatus, Method
 from metadata.etcd.grpc.credit import Credit
-from metadata.etcd.grpc.frames import ClientError, ErrorCode
+from metadata.etcd.grpc.frames import Http2ErrorCode, Http2ProtocolError
 
 HEADER_LIST_BYTES_MAX: Final = 16 * 1024
 """Maximum size of a request's headers, as HTTP/2 counts it. Tokens are the longest."""
@@ -68,19 +68,19 @@ DONE: Final = _encode([("grpc-status", "0")])
 
 
 @lru_cache(maxsize=256)
-def trailers(status: Status) -> bytes:
+def trailers(status: GrpcStatus) -> bytes:
     """The trailers after responses."""
     return _encode(_status_fields(status))
 
 
 @lru_cache(maxsize=256)
-def only_trailers(status: Status, http_status: int = 200) -> bytes:
+def only_trailers(status: GrpcStatus, http_status: int = 200) -> bytes:
     """The whole answer of a call without responses."""
     start = [(":status", str(http_status)), ("content-type", "application/grpc")]
     return _encode(start + _status_fields(status))
 
 
-def _status_fields(status: Status) -> list[tuple[str, str]]:
+def _status_fields(status: GrpcStatus) -> list[tuple[str, str]]:
     fields = [("grpc-status", str(status.code))]
     if status.text:
         text = quote(status.text[:STATUS_TEXT_MAX], safe=_PRINTABLE, errors="replace")
@@ -124,7 +124,7 @@ class HeadReader:
         try:
             fields = tuple(self._decoder.decode(block, raw=True))
         except HPACKError as error:
-            raise ClientError(ErrorCode.COMPRESSION_ERROR, str(error)) from None
+            raise Http2ProtocolError(Http2ErrorCode.COMPRESSION_ERROR, str(error)) from None
         self._credit.spend(1 + (len(block) + FIELD_BYTES * len(fields)) // BYTES_PER_CREDIT)
         resized = b"\x20" <= block[:1] < b"\x40"
         if resized or self._decoder.header_table.dynamic_entries:
@@ -178,13 +178,13 @@ def _head(fields: dict[bytes, bytes], methods: Mapping[str, Method]) -> Head:
     kind = fields.get(b"content-type", b"")
     if kind.partition(b";")[0] not in _CONTENT_TYPES:
         text = f'invalid gRPC request content-type "{_text(kind)}"'
-        return Head(None, only_trailers(Status(INVALID_ARGUMENT, text), 415))
+        return Head(None, only_trailers(GrpcStatus(INVALID_ARGUMENT, text), 415))
     if fields[b":method"] != b"POST":
-        return Head(None, only_trailers(Status(INTERNAL, "the method must be POST"), 405))
+        return Head(None, only_trailers(GrpcStatus(INTERNAL, "the method must be POST"), 405))
     encoding = fields.get(b"grpc-encoding", b"identity")
     if encoding not in (b"identity", b"gzip"):
         text = f'grpc: Decompressor is not installed for grpc-encoding "{_text(encoding)}"'
-        refusal = only_trailers(Status(UNIMPLEMENTED, text))
+        refusal = only_trailers(GrpcStatus(UNIMPLEMENTED, text))
         return Head(None, refusal + _encode([("grpc-accept-encoding", "gzip")]))
     path = _text(fields[b":path"])
     method = methods.get(path)
@@ -198,11 +198,11 @@ def _text(value: bytes) -> str:
     return value[:STATUS_TEXT_MAX].decode("ascii", "replace")
 
 
-def _unknown(path: str, methods: Mapping[str, Method]) -> Status:
+def _unknown(path: str, methods: Mapping[str, Method]) -> GrpcStatus:
     """The words of gRPC's own servers, which some clients look for."""
     service, slash, name = path.removeprefix("/").rpartition("/")
     if not slash:
-        return Status(UNIMPLEMENTED, f'malformed method name: "{path}"')
+        return GrpcStatus(UNIMPLEMENTED, f'malformed method name: "{path}"')
     if any(known.startswith(f"/{service}/") for known in methods):
-        return Status(UNIMPLEMENTED, f"unknown method {name} for service {service}")
-    return Status(UNIMPLEMENTED, f"unknown service {service}")
+        return GrpcStatus(UNIMPLEMENTED, f"unknown method {name} for service {service}")
+    return GrpcStatus(UNIMPLEMENTED, f"unknown service {service}")

@@ -14,8 +14,8 @@ from metadata.etcd.grpc.frames import (
     DATA,
     FRAME_BYTES_MAX,
     WINDOW_MAX,
-    ClientError,
-    ErrorCode,
+    Http2ErrorCode,
+    Http2ProtocolError,
     head,
 )
 from raftlog.types import Buffer
@@ -101,7 +101,9 @@ class Output:
         """The client takes `size` bytes more."""
         self.window += size
         if self.window > WINDOW_MAX:
-            raise ClientError(ErrorCode.FLOW_CONTROL_ERROR, "the connection's window is too large")
+            raise Http2ProtocolError(
+                Http2ErrorCode.FLOW_CONTROL_ERROR, "the connection's window is too large"
+            )
         if self.turns and not self._scheduled:
             self._schedule()
 

@@ -10,43 +10,43 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
-from metadata.etcd.call import REQUEST_BYTES_MAX, Call, Method, Serve
+from metadata.etcd.call import REQUEST_BYTES_MAX, EtcdCall, Method, Serve
 from metadata.etcd.errors import TOO_MANY_REQUESTS
-from metadata.etcd.services.backend import Backend, Rejected, end_for, guarded
-from metadata.store.auth.permissions import Need
+from metadata.etcd.services.backend import EtcdBackend, Rejected, end_for, guarded
+from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.errors import LoginRequired
 
 NEEDS: Final = {
-    "etcdserverpb.KV": dict.fromkeys(("Range", "Put", "DeleteRange", "Txn"), Need.USER),
-    "etcdserverpb.Cluster": {"MemberList": Need.USER},
-    "etcdserverpb.Maintenance": dict.fromkeys(("Status", "Alarm"), Need.USER),
+    "etcdserverpb.KV": dict.fromkeys(("Range", "Put", "DeleteRange", "Txn"), RequiredAccess.USER),
+    "etcdserverpb.Cluster": {"MemberList": RequiredAccess.USER},
+    "etcdserverpb.Maintenance": dict.fromkeys(("Status", "Alarm"), RequiredAccess.USER),
     "etcdserverpb.Auth": {
-        "Authenticate": Need.NOTHING,
-        "UserGet": Need.USER,
-        "RoleGet": Need.USER,
+        "Authenticate": RequiredAccess.NOTHING,
+        "UserGet": RequiredAccess.USER,
+        "RoleGet": RequiredAccess.USER,
     },
 }
 """Methods that are not listed here, and whose service is not listed below, need the role root."""
 OF_SERVICES: Final = {
-    "etcdserverpb.Watch": Need.NOTHING,  # it refuses single watches instead
-    "grpc.health.v1.Health": Need.NOTHING,
-    "etcdserverpb.Lease": Need.USER,
-    "v3lockpb.Lock": Need.USER,
-    "v3electionpb.Election": Need.USER,
+    "etcdserverpb.Watch": RequiredAccess.NOTHING,  # it refuses single watches instead
+    "grpc.health.v1.Health": RequiredAccess.NOTHING,
+    "etcdserverpb.Lease": RequiredAccess.USER,
+    "v3lockpb.Lock": RequiredAccess.USER,
+    "v3electionpb.Election": RequiredAccess.USER,
 }
 _OVERHEAD_BYTES: Final = 1024
 
 
-def need_of(path: str) -> Need:
+def need_of(path: str) -> RequiredAccess:
     """What the method with this path in gRPC needs."""
     _, service, name = path.split("/")
-    return NEEDS.get(service, {}).get(name, OF_SERVICES.get(service, Need.ROOT))
+    return NEEDS.get(service, {}).get(name, OF_SERVICES.get(service, RequiredAccess.ROOT))
 
 
-class Admission:
+class RequestAdmission:
     """The check before every request to one member."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
         self._authenticator = backend.member.authenticator
 
@@ -55,7 +55,7 @@ class Admission:
         auth, need, serve = self._backend.auth, need_of(method.path), method.serve
         contain = partial(self._backend.member.boundary.contain, f"request {method.path[1:]}")
 
-        def check(call: Call, request: Any) -> None:
+        def check(call: EtcdCall, request: Any) -> None:
             call.need, call.contain = need, contain
             try:
                 if auth.enabled or call.token:
@@ -67,7 +67,7 @@ class Admission:
 
         return method._replace(serve=check)
 
-    def _admit(self, call: Call, request: Any, serve: Serve) -> None:
+    def _admit(self, call: EtcdCall, request: Any, serve: Serve) -> None:
         if type(call.state) is _Held:
             call.state.add(request)
         elif call.state is None and self._authenticator.is_ahead(call.token):
@@ -77,7 +77,7 @@ class Admission:
         else:
             self._serve(call, request, serve)
 
-    def _serve(self, call: Call, request: Any, serve: Serve) -> None:
+    def _serve(self, call: EtcdCall, request: Any, serve: Serve) -> None:
         if call.user is not None and call.token:
             with suppress(LoginRequired):  # a stream keeps its token in use, and outlives it
                 self._authenticator.user_of(call.token)
@@ -88,7 +88,7 @@ class Admission:
 class _Held:
     """The requests of a call whose token is from a member that is ahead of this one."""
 
-    def __init__(self, call: Call, serve: Callable[[Any], None]) -> None:
+    def __init__(self, call: EtcdCall, serve: Callable[[Any], None]) -> None:
         self._call = call
         self._serve = guarded(lambda call, request: serve(request))
         self._requests: list[Any] = []

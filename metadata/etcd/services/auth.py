@@ -8,36 +8,36 @@ from functools import partial
 from typing import Any
 
 from metadata.etcd import messages
-from metadata.etcd.call import Call
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.errors import OF_REASONS, PERMISSION_NOT_GIVEN, TOO_MANY_REQUESTS, status_of
-from metadata.etcd.services.backend import Backend, Rejected, guarded
+from metadata.etcd.services.backend import EtcdBackend, Rejected, guarded
 from metadata.etcd.services.requests import end_of
 from metadata.etcd.users import permission_of
 from metadata.store.auth import changes, passwords, permissions
-from metadata.store.auth.changes import MEMBER, ChangeAuth, Reason, User
+from metadata.store.auth.changes import MEMBER, AuthErrorReason, ChangeAuth, RequestUser
 from metadata.store.errors import StoreError, Unavailable
 
 
 class AuthService:
     """Changes are writes of the store; hashes are computed before, by this member."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
         self._authenticator = backend.member.authenticator
 
-    def _reply(self, call: Call, response: str, **fields: Any) -> None:
+    def _reply(self, call: EtcdCall, response: str, **fields: Any) -> None:
         kind = getattr(messages, f"Auth{response}Response")
         call.reply(kind(header=self._backend.header(), **fields))
 
-    def _change(self, call: Call, response: str, change: ChangeAuth) -> None:
+    def _change(self, call: EtcdCall, response: str, change: ChangeAuth) -> None:
         self._backend.write(call, change, lambda *result: self._reply(call, response))
 
     def _describe(
-        self, call: Call, response: str, what: int, name: str, fields: Callable[[Any], Any]
+        self, call: EtcdCall, response: str, what: int, name: str, fields: Callable[[Any], Any]
     ) -> None:
         backend = self._backend
 
-        def current(call: Call, request: None) -> None:
+        def current(call: EtcdCall, request: None) -> None:
             found = backend.permissions.describe(backend.actor(call), what, name)
             self._reply(call, response, **fields(found))
 
@@ -45,15 +45,15 @@ class AuthService:
 
     # --- the store as a whole
 
-    def enable(self, call: Call, request: Any) -> None:
+    def enable(self, call: EtcdCall, request: Any) -> None:
         """From now on, clients need a user."""
         self._change(call, "Enable", ChangeAuth(changes.ENABLE))
 
-    def disable(self, call: Call, request: Any) -> None:
+    def disable(self, call: EtcdCall, request: Any) -> None:
         """Let every client do everything."""
         self._change(call, "Disable", ChangeAuth(changes.DISABLE))
 
-    def status(self, call: Call, request: Any) -> None:
+    def status(self, call: EtcdCall, request: Any) -> None:
         """Whether authentication is enabled."""
         names = ("enabled", "authRevision")
         self._describe(
@@ -64,12 +64,12 @@ class AuthService:
             lambda found: dict(zip(names, found, strict=True)),
         )
 
-    def authenticate(self, call: Call, request: Any) -> None:
+    def authenticate(self, call: EtcdCall, request: Any) -> None:
         """Check a password, and answer with a token that all members accept."""
         self._backend.confirmed(call, self._authenticate, request)
 
-    def _authenticate(self, call: Call, request: Any) -> None:
-        def checked(call: Call, result: User | StoreError) -> None:
+    def _authenticate(self, call: EtcdCall, request: Any) -> None:
+        def checked(call: EtcdCall, result: RequestUser | StoreError) -> None:
             if isinstance(result, StoreError):
                 raise Rejected(status_of(result))
             start, operation = self._authenticator.draw_token(result)
@@ -92,7 +92,7 @@ class AuthService:
 
     # --- users
 
-    def add_user(self, call: Call, request: Any) -> None:
+    def add_user(self, call: EtcdCall, request: Any) -> None:
         """Add a user."""
         change = ChangeAuth(changes.ADD_USER, request.name)
         if request.options.no_password:
@@ -100,7 +100,7 @@ class AuthService:
         else:
             self._with_password(call, "UserAdd", change, request)
 
-    def change_password(self, call: Call, request: Any) -> None:
+    def change_password(self, call: EtcdCall, request: Any) -> None:
         """Change a user's password. With an empty one it cannot authenticate."""
         change = ChangeAuth(changes.SET_PASSWORD, request.name)
         if request.password or request.hashedPassword:
@@ -108,8 +108,10 @@ class AuthService:
         else:
             self._change(call, "UserChangePassword", change)
 
-    def _with_password(self, call: Call, response: str, change: ChangeAuth, request: Any) -> None:
-        def hashed(call: Call, result: bytes | None) -> None:
+    def _with_password(
+        self, call: EtcdCall, response: str, change: ChangeAuth, request: Any
+    ) -> None:
+        def hashed(call: EtcdCall, result: bytes | None) -> None:
             if result is None:
                 raise Rejected(TOO_MANY_REQUESTS)
             self._change(call, response, change._replace(password=result))
@@ -126,44 +128,44 @@ class AuthService:
                 )
                 self._authenticator.hashing.add(changes.ROOT, work, lambda: not call.ended, done)
         except ValueError:
-            raise Rejected(OF_REASONS[Reason.INVALID]) from None
+            raise Rejected(OF_REASONS[AuthErrorReason.INVALID]) from None
         except Unavailable:
             raise Rejected(TOO_MANY_REQUESTS) from None
 
-    def delete_user(self, call: Call, request: Any) -> None:
+    def delete_user(self, call: EtcdCall, request: Any) -> None:
         """Remove a user."""
         self._change(call, "UserDelete", ChangeAuth(changes.REMOVE_USER, request.name))
 
-    def grant_role(self, call: Call, request: Any) -> None:
+    def grant_role(self, call: EtcdCall, request: Any) -> None:
         """Give a user a role."""
         change = ChangeAuth(changes.GRANT_ROLE, request.user, request.role)
         self._change(call, "UserGrantRole", change)
 
-    def revoke_role(self, call: Call, request: Any) -> None:
+    def revoke_role(self, call: EtcdCall, request: Any) -> None:
         """Take a role from a user."""
         change = ChangeAuth(changes.REVOKE_ROLE, request.name, request.role)
         self._change(call, "UserRevokeRole", change)
 
-    def get_user(self, call: Call, request: Any) -> None:
+    def get_user(self, call: EtcdCall, request: Any) -> None:
         """The roles of a user."""
         what = permissions.ROLES_OF_USER
         self._describe(call, "UserGet", what, request.name, lambda found: {"roles": found})
 
-    def list_users(self, call: Call, request: Any) -> None:
+    def list_users(self, call: EtcdCall, request: Any) -> None:
         """The names of all users."""
         self._describe(call, "UserList", permissions.USERS, "", lambda found: {"users": found})
 
     # --- roles
 
-    def add_role(self, call: Call, request: Any) -> None:
+    def add_role(self, call: EtcdCall, request: Any) -> None:
         """Add a role."""
         self._change(call, "RoleAdd", ChangeAuth(changes.ADD_ROLE, role=request.name))
 
-    def delete_role(self, call: Call, request: Any) -> None:
+    def delete_role(self, call: EtcdCall, request: Any) -> None:
         """Remove a role."""
         self._change(call, "RoleDelete", ChangeAuth(changes.REMOVE_ROLE, role=request.role))
 
-    def grant_permission(self, call: Call, request: Any) -> None:
+    def grant_permission(self, call: EtcdCall, request: Any) -> None:
         """Give a role a permission."""
         if not request.HasField("perm"):
             raise Rejected(PERMISSION_NOT_GIVEN)
@@ -172,13 +174,13 @@ class AuthService:
         change = change._replace(key=given.key, end=end_of(given.range_end))
         self._change(call, "RoleGrantPermission", change)
 
-    def revoke_permission(self, call: Call, request: Any) -> None:
+    def revoke_permission(self, call: EtcdCall, request: Any) -> None:
         """Take a permission from a role."""
         change = ChangeAuth(changes.REVOKE_PERMISSION, role=request.role)
         change = change._replace(key=request.key, end=end_of(request.range_end))
         self._change(call, "RoleRevokePermission", change)
 
-    def get_role(self, call: Call, request: Any) -> None:
+    def get_role(self, call: EtcdCall, request: Any) -> None:
         """The permissions of a role."""
 
         def fields(grants: Any) -> dict[str, Any]:
@@ -186,6 +188,6 @@ class AuthService:
 
         self._describe(call, "RoleGet", permissions.GRANTS_OF_ROLE, request.role, fields)
 
-    def list_roles(self, call: Call, request: Any) -> None:
+    def list_roles(self, call: EtcdCall, request: Any) -> None:
         """The names of all roles."""
         self._describe(call, "RoleList", permissions.ROLES, "", lambda found: {"roles": found})

@@ -7,13 +7,13 @@ from functools import partial
 from typing import Any, Final
 
 from metadata.etcd.alarms import Alarms
-from metadata.etcd.call import UNAVAILABLE, Call, Serve, Status
+from metadata.etcd.call import UNAVAILABLE, EtcdCall, GrpcStatus, Serve
 from metadata.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS, status_of
 from metadata.etcd.messages import ResponseHeader
-from metadata.store.auth.changes import Actor, User
-from metadata.store.auth.permissions import Need
+from metadata.store.auth.changes import Actor, RequestUser
+from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.errors import Refused, StoreError
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.operations import Operation
 from metadata.store.pending import PendingRequests
 from metadata.store.state.keyspace import Keyspace
@@ -33,24 +33,24 @@ SLICE_US: Final = 2_000
 class Rejected(Exception):
     """The request is answered with this status."""
 
-    def __init__(self, status: Status) -> None:
+    def __init__(self, status: GrpcStatus) -> None:
         super().__init__(status.text)
         self.status = status
 
 
-def end_for(call: Call, error: Exception) -> None:
+def end_for(call: EtcdCall, error: Exception) -> None:
     """Answer a call with the exception that its service has raised."""
     if isinstance(error, Rejected):
         call.end(error.status)
     elif isinstance(error, Refused):
         call.end(status_of(error))
     elif isinstance(error, GroupOffline):
-        call.end(Status(UNAVAILABLE, f"etcdserver: {error}"))
+        call.end(GrpcStatus(UNAVAILABLE, f"etcdserver: {error}"))
     else:
         call.fail(error)
 
 
-def attempt(call: Call, step: Callable[..., object], *arguments: Any) -> None:
+def attempt(call: EtcdCall, step: Callable[..., object], *arguments: Any) -> None:
     """Do a part of a call's work. Every callback of a service goes through here or `guarded`, so
     that an exception ends only its call."""
     try:
@@ -62,7 +62,7 @@ def attempt(call: Call, step: Callable[..., object], *arguments: Any) -> None:
 def guarded(serve: Serve) -> Serve:
     """The service, with its exceptions as answers."""
 
-    def guard(call: Call, request: Any) -> None:
+    def guard(call: EtcdCall, request: Any) -> None:
         try:
             serve(call, request)
         except Exception as error:
@@ -74,7 +74,7 @@ def guarded(serve: Serve) -> Serve:
 class _Work(TimeSlices):
     """Work waits while the state is in the middle of an entry or a snapshot."""
 
-    def __init__(self, member: Member) -> None:
+    def __init__(self, member: StoreMember) -> None:
         super().__init__(member.reactor, SLICE_US)
         self._replica = member.replica
 
@@ -93,7 +93,7 @@ class _Waiting:
 
     __slots__ = ("_call", "_number", "_pending", "_then")
 
-    def __init__(self, pending: PendingRequests, call: Call, then: Callable[..., None]) -> None:
+    def __init__(self, pending: PendingRequests, call: EtcdCall, then: Callable[..., None]) -> None:
         self._pending = pending
         self._call = call
         self._then = then
@@ -130,10 +130,10 @@ class _Waiting:
             end_for(self._call, error)
 
 
-class Backend:
+class EtcdBackend:
     """The store as the services of one member see it."""
 
-    def __init__(self, member: Member, cluster_id: str) -> None:
+    def __init__(self, member: StoreMember, cluster_id: str) -> None:
         self.member = member
         self.auth, self.permissions = member.machine.auth, member.machine.permissions
         self.cluster_name = cluster_id
@@ -148,11 +148,11 @@ class Backend:
         """The present state of this member."""
         return self.member.machine.keys
 
-    def later(self, call: Call, step: Callable[[], None]) -> None:
+    def later(self, call: EtcdCall, step: Callable[[], None]) -> None:
         """Continue a call after other work."""
         self._work.later(partial(attempt, call, step))
 
-    def after(self, delay_us: int, call: Call, step: Callable[[], None]) -> Timer:
+    def after(self, delay_us: int, call: EtcdCall, step: Callable[[], None]) -> Timer:
         """Continue a call after some time."""
         reactor = self.member.reactor
         return reactor.call_at(reactor.now_us() + delay_us, partial(attempt, call, step))
@@ -184,7 +184,7 @@ class Backend:
         return header
 
     def write(
-        self, call: Call, operation: Operation, then: Callable[[int, Any], None], size: int = 0
+        self, call: EtcdCall, operation: Operation, then: Callable[[int, Any], None], size: int = 0
     ) -> None:
         """Apply a write, then call `then` with its revision and result. An error ends the call.
 
@@ -195,7 +195,7 @@ class Backend:
     def write_as(
         self,
         actor: Actor,
-        call: Call,
+        call: EtcdCall,
         operation: Operation,
         then: Callable[[int, Any], None],
         size: int = 0,
@@ -209,17 +209,17 @@ class Backend:
         self.member.write(operation, written, actor)
         waiting.begin(lambda: session.give_up(written), size)
 
-    def confirmed(self, call: Call, serve: Serve, request: Any) -> None:
+    def confirmed(self, call: EtcdCall, serve: Serve, request: Any) -> None:
         """Serve the request once this member has applied all writes acknowledged before, if the
         client still has what the method needs."""
         self.when_current(call, lambda: self._serve_if_admitted(call, serve, request))
 
-    def _serve_if_admitted(self, call: Call, serve: Serve, request: Any) -> None:
+    def _serve_if_admitted(self, call: EtcdCall, serve: Serve, request: Any) -> None:
         if self.auth.enabled:
             self.admit(call)
         serve(call, request)
 
-    def when_current(self, call: Call, then: Callable[[], None]) -> None:
+    def when_current(self, call: EtcdCall, then: Callable[[], None]) -> None:
         """Call `then` once this member has applied all writes acknowledged before. An error ends
         the call."""
         self._refuse_if_full()
@@ -230,23 +230,23 @@ class Backend:
 
     # --- permissions: these raise Refused
 
-    def actor(self, call: Call) -> User | None:
+    def actor(self, call: EtcdCall) -> RequestUser | None:
         """The user of a call: that of its token, or else of its certificate."""
         if call.user is None and self.auth.enabled:
             token = call.token
             call.user = (
                 self.member.authenticator.user_of(token)
                 if token
-                else User.certified(call.common_name)
+                else RequestUser.certified(call.common_name)
             )
         return call.user
 
-    def admit(self, call: Call) -> None:
+    def admit(self, call: EtcdCall) -> None:
         """Check that the client has what the method needs."""
-        if call.need is not Need.NOTHING:
+        if call.need is not RequiredAccess.NOTHING:
             self.permissions.check(self.actor(call), call.need)
 
-    def check_read(self, call: Call, key: bytes, end: bytes | None) -> None:
+    def check_read(self, call: EtcdCall, key: bytes, end: bytes | None) -> None:
         """Check that the client may read a range now."""
         if self.auth.enabled:
             self.permissions.check_read(self.actor(call), key, end)

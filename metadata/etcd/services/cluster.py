@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from metadata.etcd.call import Call
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.client_urls import ClientUrls
 from metadata.etcd.errors import (
     MEMBER_BAD_URLS,
@@ -21,12 +21,12 @@ from metadata.etcd.messages import (
     MemberRemoveResponse,
     MemberUpdateResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected, attempt
+from metadata.etcd.services.backend import EtcdBackend, Rejected, attempt
 from metadata.store.errors import InvalidRequest, Unavailable
 from metadata.store.membership import check_removal
 from metadata.store.operations import AddMember, RemoveMember, UpdateMember
 from metadata.store.state.machine import refuse_invalid
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from metadata.store.values import MemberStatus
 from raftlog.addresses import normal
 
@@ -36,7 +36,7 @@ SCHEME = "http://"
 class ClusterService:
     """A member's peer URL is its address in the store. New members become voters by themselves."""
 
-    def __init__(self, backend: Backend, urls: ClientUrls) -> None:
+    def __init__(self, backend: EtcdBackend, urls: ClientUrls) -> None:
         self._backend = backend
         self._urls = urls
 
@@ -45,7 +45,7 @@ class ClusterService:
         voters = {member.node for member in membership.status() if member.votes}
         return [self._member(member, member.node in voters) for member in membership.listed]
 
-    def _member(self, member: Listed, votes: bool) -> Any:
+    def _member(self, member: ListedMember, votes: bool) -> Any:
         """A member without a name was never started."""
         started, url = bool(member.directory), self._urls.of(member.node)
         return Member(
@@ -56,7 +56,7 @@ class ClusterService:
             isLearner=started and not votes,
         )
 
-    def list(self, call: Call, request: Any) -> None:
+    def list(self, call: EtcdCall, request: Any) -> None:
         """List all members."""
 
         def answer() -> None:
@@ -64,7 +64,7 @@ class ClusterService:
                 MemberListResponse(header=self._backend.cluster_header(), members=self._members())
             )
 
-        def refresh(call: Call, request: Any) -> None:
+        def refresh(call: EtcdCall, request: Any) -> None:
             self._urls.refresh(partial(attempt, call, answer))
 
         if request.linearizable:
@@ -85,7 +85,7 @@ class ClusterService:
             raise Rejected(PEER_URL_EXISTS)
         return address
 
-    def add(self, call: Call, request: Any) -> None:
+    def add(self, call: EtcdCall, request: Any) -> None:
         """Add a member, which then has to be started."""
         address = self._free_address(request)
 
@@ -102,7 +102,7 @@ class ClusterService:
                 return member
         raise Rejected(MEMBER_NOT_FOUND)
 
-    def remove(self, call: Call, request: Any) -> None:
+    def remove(self, call: EtcdCall, request: Any) -> None:
         """Remove a member, unless the others would have no majority."""
         gone = self._find(request)
         try:
@@ -116,7 +116,7 @@ class ClusterService:
 
         self._backend.write(call, RemoveMember(gone.node, False), removed)
 
-    def update(self, call: Call, request: Any) -> None:
+    def update(self, call: EtcdCall, request: Any) -> None:
         """Change the address of a member."""
         node = self._find(request).node
 
@@ -126,7 +126,7 @@ class ClusterService:
 
         self._backend.write(call, UpdateMember(node, self._free_address(request, node)), updated)
 
-    def promote(self, call: Call, request: Any) -> None:
+    def promote(self, call: EtcdCall, request: Any) -> None:
         """Refused: learners become voters by themselves once they have caught up."""
         self._find(request)
         raise Rejected(MEMBER_NOT_LEARNER)

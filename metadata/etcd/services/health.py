@@ -9,12 +9,12 @@ from typing import Any, Final
 
 from metadata.etcd import messages
 from metadata.etcd.alarms import CORRUPT_ALARM, NO_SPACE_ALARM
-from metadata.etcd.call import FAILED, NOT_FOUND, Call, Method, Status
+from metadata.etcd.call import FAILED, NOT_FOUND, EtcdCall, GrpcStatus, Method
 from metadata.etcd.errors import TIMED_OUT, TOO_MANY_REQUESTS
-from metadata.etcd.gateway.connection import Page, Probe, Query
+from metadata.etcd.gateway.connection import HttpPage, Probe, Query
 from metadata.etcd.gateway.responses import PLAIN
 from metadata.etcd.messages import HealthCheckResponse, HealthListResponse
-from metadata.etcd.services.backend import REQUEST_US, Backend
+from metadata.etcd.services.backend import REQUEST_US, EtcdBackend
 from raftlog.core import voters_of
 
 CHECKS: Final = {
@@ -24,10 +24,10 @@ CHECKS: Final = {
 _ALARMS: Final = {NO_SPACE_ALARM: "NOSPACE", CORRUPT_ALARM: "CORRUPT"}
 _PLACE: Final = "request store probe"
 
-Show = Callable[[Page], None]
+Show = Callable[[HttpPage], None]
 
 
-def probes_of(backend: Backend) -> dict[str, Probe]:
+def probes_of(backend: EtcdBackend) -> dict[str, Probe]:
     """The probes by path. Each check has a path of its own too."""
     probes: dict[str, Probe] = {"/health": partial(_health, backend)}
     for path, names in CHECKS.items():
@@ -36,13 +36,13 @@ def probes_of(backend: Backend) -> dict[str, Probe]:
     return probes
 
 
-def _health(backend: Backend, query: Query, show: Show) -> None:
+def _health(backend: EtcdBackend, query: Query, show: Show) -> None:
     def answer(reason: str) -> None:
         fields: dict[str, Any] = {"health": "false" if reason else "true", "reason": reason}
         if faults := backend.member.recent_faults():
             fields["warnings"] = faults
         body = json.dumps(fields, separators=(",", ":")).encode()
-        show(Page(PLAIN, 503, body + b"\n") if reason else Page(PLAIN, 200, body))
+        show(HttpPage(PLAIN, 503, body + b"\n") if reason else HttpPage(PLAIN, 200, body))
 
     raised = [_ALARMS[kind] for _, kind in backend.alarms.present()]
     alarms = [name for name in raised if name not in query.get("exclude", ())]
@@ -57,13 +57,15 @@ def _health(backend: Backend, query: Query, show: Show) -> None:
 
 
 def _all_but_excluded(
-    backend: Backend, path: str, names: Sequence[str], query: Query, show: Show
+    backend: EtcdBackend, path: str, names: Sequence[str], query: Query, show: Show
 ) -> None:
     wanted = [each for each in names if each not in query.get("exclude", ())]
     _checks(backend, path, wanted, query, show)
 
 
-def _checks(backend: Backend, path: str, names: Sequence[str], query: Query, show: Show) -> None:
+def _checks(
+    backend: EtcdBackend, path: str, names: Sequence[str], query: Query, show: Show
+) -> None:
     def answer(read_problem: str) -> None:
         member = backend.member
         corrupt = any(kind == CORRUPT_ALARM for _, kind in backend.alarms.present())
@@ -81,12 +83,12 @@ def _checks(backend: Backend, path: str, names: Sequence[str], query: Query, sho
             for name in names
         )
         if any(problems[name] for name in names):
-            show(Page(PLAIN, 503, f"{lines}\n".encode()))
+            show(HttpPage(PLAIN, 503, f"{lines}\n".encode()))
         else:
-            show(Page(PLAIN, 200, f"{lines if 'verbose' in query else ''}ok\n".encode()))
+            show(HttpPage(PLAIN, 200, f"{lines if 'verbose' in query else ''}ok\n".encode()))
 
     if backend.member.replica.offline_reason:
-        show(Page(PLAIN, 503, f"{backend.member.replica.offline_reason}\n".encode()))
+        show(HttpPage(PLAIN, 503, f"{backend.member.replica.offline_reason}\n".encode()))
         return
     node = backend.member.replica.group.node
     if "linearizable_read" in names:
@@ -95,13 +97,13 @@ def _checks(backend: Backend, path: str, names: Sequence[str], query: Query, sho
         answer("")
 
 
-def _read(backend: Backend, show: Show, answer: Callable[[str], None]) -> None:
+def _read(backend: EtcdBackend, show: Show, answer: Callable[[str], None]) -> None:
     """Have a read confirmed by a majority; `answer` gets the problem, or ""."""
     pending, reads, boundary = backend.member.pending, backend.member.reads, backend.member.boundary
 
     def then(problem: str) -> None:
         if not boundary.run(_PLACE, answer, problem):
-            boundary.run(_PLACE, show, Page(PLAIN, 500, f"{FAILED.text}\n".encode()))
+            boundary.run(_PLACE, show, HttpPage(PLAIN, 500, f"{FAILED.text}\n".encode()))
 
     if backend.overloaded:
         then(TOO_MANY_REQUESTS.text)
@@ -122,16 +124,16 @@ def health_methods() -> list[Method]:
     an empty name, which stands for all."""
     serving = HealthCheckResponse(status="SERVING")
 
-    def check(call: Call, request: Any) -> None:
+    def check(call: EtcdCall, request: Any) -> None:
         if request.service:
-            call.end(Status(NOT_FOUND, "unknown service"))
+            call.end(GrpcStatus(NOT_FOUND, "unknown service"))
         else:
             call.reply(serving)
 
-    def watch(call: Call, request: Any) -> None:
+    def watch(call: EtcdCall, request: Any) -> None:
         call.send(HealthCheckResponse(status="SERVICE_UNKNOWN") if request.service else serving)
 
-    def list_all(call: Call, request: Any) -> None:
+    def list_all(call: EtcdCall, request: Any) -> None:
         call.reply(HealthListResponse(statuses=[{"key": "", "value": serving}]))
 
     path = "/grpc.health.v1.Health/"

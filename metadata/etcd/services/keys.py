@@ -6,10 +6,10 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from metadata.etcd.call import Call
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.messages import CompactionResponse, PutResponse
 from metadata.etcd.pieces import Large
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.requests import (
     delete_of,
     end_of,
@@ -40,17 +40,17 @@ Respond = Callable[[Any, Any, bool], Any]
 class KeyService:
     """Reads are answered from this member's state, once it is confirmed as current."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
 
-    def range(self, call: Call, request: Any) -> None:
+    def range(self, call: EtcdCall, request: Any) -> None:
         """Read keys."""
         if request.serializable and self._backend.member.reads.need_not_ask(None):
             self._range(call, request)
         else:
             self._backend.confirmed(call, self._range, request)
 
-    def _range(self, call: Call, request: Any) -> None:
+    def _range(self, call: EtcdCall, request: Any) -> None:
         keys, key = self._backend.keys, request.key
         if self._backend.auth.enabled and key:
             self._backend.check_read(call, key, end_of(request.range_end))
@@ -74,20 +74,20 @@ class KeyService:
         else:
             reply_in_pieces(self._backend, call, _long_read(steps, header))
 
-    def _reply(self, call: Call, response: Any) -> None:
+    def _reply(self, call: EtcdCall, response: Any) -> None:
         if type(response) is Large:
             reply_in_pieces(self._backend, call, [response])
         else:
             call.reply(response)
 
-    def _answer(self, call: Call, respond: Respond, revision: int, result: Any) -> None:
+    def _answer(self, call: EtcdCall, respond: Respond, revision: int, result: Any) -> None:
         large = result is not None and size([result]) > whole_bytes(call)
         self._reply(call, respond(result, self._backend.header(revision), large))
 
-    def _write(self, call: Call, request: Any, operation: Operation, respond: Respond) -> None:
+    def _write(self, call: EtcdCall, request: Any, operation: Operation, respond: Respond) -> None:
         self._backend.write(call, operation, partial(self._answer, call, respond), size_of(request))
 
-    def put(self, call: Call, request: Any) -> None:
+    def put(self, call: EtcdCall, request: Any) -> None:
         """Write a key."""
         if request.prev_kv:
             self._write(call, request, put_of(request), put_response)
@@ -99,16 +99,16 @@ class KeyService:
                 size_of(request),
             )
 
-    def _written(self, call: Call, revision: int) -> None:
+    def _written(self, call: EtcdCall, revision: int) -> None:
         response = PutResponse()  # this takes half the time of a header for the constructor
         self._backend.fill_header(response.header, revision)
         call.reply(response)
 
-    def delete(self, call: Call, request: Any) -> None:
+    def delete(self, call: EtcdCall, request: Any) -> None:
         """Delete keys."""
         self._write(call, request, delete_of(request), delete_response)
 
-    def txn(self, call: Call, request: Any) -> None:
+    def txn(self, call: EtcdCall, request: Any) -> None:
         """Apply a transaction. One that only reads is not written to the log."""
         operation, respond = txn_of(request), partial(txn_response, request)
         if writes(operation):
@@ -118,12 +118,12 @@ class KeyService:
             self._backend.member.check_ranges(operation)
             self._backend.confirmed(call, partial(self._read_only, respond), operation)
 
-    def _read_only(self, respond: Respond, call: Call, operation: Operation) -> None:
+    def _read_only(self, respond: Respond, call: EtcdCall, operation: Operation) -> None:
         backend = self._backend
         backend.permissions.check_operation(backend.actor(call), operation, backend.keys.leases)
         self._answer(call, respond, 0, perform(backend.keys, operation))
 
-    def compact(self, call: Call, request: Any) -> None:
+    def compact(self, call: EtcdCall, request: Any) -> None:
         """Delete the history before a revision."""
 
         def compacted(revision: int, answer: None) -> None:

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any, Final
 
-from metadata.etcd.call import Call
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.errors import NO_LEADER, TTL_TOO_LARGE
 from metadata.etcd.messages import (
     LeaseGrantResponse,
@@ -17,7 +17,7 @@ from metadata.etcd.messages import (
     LeaseTimeToLiveResponse,
 )
 from metadata.etcd.pieces import Large, Mapped
-from metadata.etcd.services.backend import Backend, Rejected, attempt, guarded
+from metadata.etcd.services.backend import EtcdBackend, Rejected, attempt, guarded
 from metadata.etcd.services.sending import reply_in_pieces
 from metadata.store.lessor import GONE
 from metadata.store.operations import TTL_SECONDS_MAX, Grant, Revoke
@@ -28,7 +28,7 @@ ID_BITS: Final = 63
 LEASE_MAX: Final = 2**ID_BITS - 1
 
 
-def new_id(backend: Backend) -> int:
+def new_id(backend: EtcdBackend) -> int:
     """A random id for a lease, which is unique in practice."""
     return backend.member.reactor.random.getrandbits(ID_BITS) or 1
 
@@ -41,10 +41,10 @@ def _seconds(left_ms: int) -> int:
 class LeaseService:
     """The leader's clock decides, so it is asked for the remaining time."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
 
-    def grant(self, call: Call, request: Any) -> None:
+    def grant(self, call: EtcdCall, request: Any) -> None:
         """Grant a lease, with an id of the client's choice or a random one."""
         if request.TTL > TTL_SECONDS_MAX:
             raise Rejected(TTL_TOO_LARGE)
@@ -57,7 +57,7 @@ class LeaseService:
 
         self._backend.write(call, Grant(lease, ttl), granted)
 
-    def revoke(self, call: Call, request: Any) -> None:
+    def revoke(self, call: EtcdCall, request: Any) -> None:
         """Revoke a lease, and delete its keys."""
 
         def revoked(revision: int, answer: None) -> None:
@@ -65,7 +65,7 @@ class LeaseService:
 
         self._backend.write(call, Revoke(request.ID), revoked)
 
-    def keep_alive(self, call: Call, request: Any) -> None:
+    def keep_alive(self, call: EtcdCall, request: Any) -> None:
         """Renew a lease."""
         backend = self._backend
         backend.permissions.check_renewal(backend.actor(call), request.ID, backend.keys.leases)
@@ -73,14 +73,14 @@ class LeaseService:
             call.state = _KeepAlives(call, self._backend)
         call.state.renew(request.ID)
 
-    def time_to_live(self, call: Call, request: Any) -> None:
+    def time_to_live(self, call: EtcdCall, request: Any) -> None:
         """The remaining time of a lease, and its keys."""
         self._backend.confirmed(call, self._time_to_live, request)
 
-    def _time_to_live(self, call: Call, request: Any) -> None:
+    def _time_to_live(self, call: EtcdCall, request: Any) -> None:
         lease = request.ID
 
-        def told(call: Call, left_ms: int | None) -> None:
+        def told(call: EtcdCall, left_ms: int | None) -> None:
             self._check_listing(call, [lease] if request.keys else [])
             if left_ms is None:
                 call.end(NO_LEADER)
@@ -105,15 +105,15 @@ class LeaseService:
 
         self._backend.member.lessor.left(lease, partial(guarded(told), call))
 
-    def _check_listing(self, call: Call, listed: Iterable[int]) -> None:
+    def _check_listing(self, call: EtcdCall, listed: Iterable[int]) -> None:
         backend = self._backend
         backend.permissions.check_listing(backend.actor(call), listed, backend.keys.leases)
 
-    def list(self, call: Call, request: Any) -> None:
+    def list(self, call: EtcdCall, request: Any) -> None:
         """List the ids of all leases."""
         self._backend.confirmed(call, self._list, request)
 
-    def _list(self, call: Call, request: Any) -> None:
+    def _list(self, call: EtcdCall, request: Any) -> None:
         self._check_listing(call, self._backend.keys.leases)
         leases = Mapped(lambda lease: LeaseStatus(ID=lease), list(self._backend.keys.leases))
         response = Large(LeaseLeasesResponse(header=self._backend.header()), ("leases", leases))
@@ -123,7 +123,7 @@ class LeaseService:
 class _KeepAlives:
     """A client's stream of keep-alives. It ends when all have been answered."""
 
-    def __init__(self, call: Call, backend: Backend) -> None:
+    def __init__(self, call: EtcdCall, backend: EtcdBackend) -> None:
         self._call = call
         self._backend = backend
         self._pending = 0

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from metadata.etcd.call import Call
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.errors import MISSING_LEADER_KEY, NO_ELECTED_LEADER, NOT_ELECTED
 from metadata.etcd.messages import (
     CampaignResponse,
@@ -16,9 +16,9 @@ from metadata.etcd.messages import (
     ResignResponse,
     UnlockResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected, guarded
+from metadata.etcd.services.backend import EtcdBackend, Rejected, guarded
 from metadata.etcd.services.responses import key_value
-from metadata.etcd.services.waiting import Waiting, next_change
+from metadata.etcd.services.waiting import WaitingCall, next_change
 from metadata.store.locks import oldest
 from metadata.store.operations import EQUAL, Compare, Delete, Operation, Put, Txn, prefix_end
 from metadata.store.state.rows import CREATED, MODIFIED, Row
@@ -28,18 +28,18 @@ from metadata.store.state.transactions import read
 class LockService:
     """A lock is held as long as its key exists."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
 
-    def lock(self, call: Call, request: Any) -> None:
+    def lock(self, call: EtcdCall, request: Any) -> None:
         """Acquire a lock, after all earlier calls for it."""
 
-        def held(waiting: Waiting) -> None:
+        def held(waiting: WaitingCall) -> None:
             call.reply(LockResponse(header=self._backend.header(), key=waiting.key))
 
-        Waiting(self._backend, call, request.name, held).begin(request.lease)
+        WaitingCall(self._backend, call, request.name, held).begin(request.lease)
 
-    def unlock(self, call: Call, request: Any) -> None:
+    def unlock(self, call: EtcdCall, request: Any) -> None:
         """Release a lock."""
 
         def deleted(revision: int, answer: Any) -> None:
@@ -51,33 +51,38 @@ class LockService:
 class ElectionService:
     """The leader is the owner of the oldest key, whose value it proclaims."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
 
-    def campaign(self, call: Call, request: Any) -> None:
+    def campaign(self, call: EtcdCall, request: Any) -> None:
         """Wait to become the leader."""
 
-        def elected(waiting: Waiting) -> None:
+        def elected(waiting: WaitingCall) -> None:
             leader = LeaderKey(
                 name=request.name, key=waiting.key, rev=waiting.created, lease=waiting.lease
             )
             header = self._backend.header()
             call.reply(CampaignResponse(header=header, leader=leader))
 
-        Waiting(self._backend, call, request.name, elected).begin(request.lease, request.value)
+        WaitingCall(self._backend, call, request.name, elected).begin(request.lease, request.value)
 
-    def proclaim(self, call: Call, request: Any) -> None:
+    def proclaim(self, call: EtcdCall, request: Any) -> None:
         """Change the leader's value."""
         leader = request.leader
         put = Put(leader.key, request.value, leader.lease)
         self._as_leader(call, request, put, ProclaimResponse, NOT_ELECTED)
 
-    def resign(self, call: Call, request: Any) -> None:
+    def resign(self, call: EtcdCall, request: Any) -> None:
         """Give up the leadership, if it is still held."""
         self._as_leader(call, request, Delete(request.leader.key), ResignResponse)
 
     def _as_leader(
-        self, call: Call, request: Any, operation: Operation, response: Any, otherwise: Any = None
+        self,
+        call: EtcdCall,
+        request: Any,
+        operation: Operation,
+        response: Any,
+        otherwise: Any = None,
     ) -> None:
         """Apply the operation if the client is still the leader; else end with `otherwise`."""
         if not request.HasField("leader"):
@@ -93,17 +98,17 @@ class ElectionService:
 
         self._backend.write(call, txn, applied)
 
-    def leader(self, call: Call, request: Any) -> None:
+    def leader(self, call: EtcdCall, request: Any) -> None:
         """Name the leader."""
         self._backend.confirmed(call, self._leader, request)
 
-    def _leader(self, call: Call, request: Any) -> None:
+    def _leader(self, call: EtcdCall, request: Any) -> None:
         row = self._find(call, request.name)
         if row is None:
             raise Rejected(NO_ELECTED_LEADER)
         call.reply(self._response(row))
 
-    def _find(self, call: Call, name: bytes) -> Row | None:
+    def _find(self, call: EtcdCall, name: bytes) -> Row | None:
         wanted = oldest(name)
         self._backend.check_read(call, wanted.key, wanted.end)
         found: list[Row] = read(self._backend.keys, wanted)[0]
@@ -112,11 +117,11 @@ class ElectionService:
     def _response(self, row: Row) -> Any:
         return LeaderResponse(header=self._backend.header(), kv=key_value(row))
 
-    def observe(self, call: Call, request: Any) -> None:
+    def observe(self, call: EtcdCall, request: Any) -> None:
         """Send the leader, and every change of it or its value."""
         self._backend.confirmed(call, self._observe, request)
 
-    def _observe(self, call: Call, request: Any, told: int = 0) -> None:
+    def _observe(self, call: EtcdCall, request: Any, told: int = 0) -> None:
         if call.ended:
             return
         prefix = request.name + b"/"

@@ -11,7 +11,7 @@ import cbor2
 from crc32c import crc32c
 
 from metadata.etcd.alarms import CORRUPT_ALARM, DEACTIVATE, ID_MAX, Alarm
-from metadata.etcd.call import UNAVAILABLE, Call, Status
+from metadata.etcd.call import UNAVAILABLE, EtcdCall, GrpcStatus
 from metadata.etcd.errors import (
     BAD_TRANSFEREE,
     INVALID_ALARM,
@@ -30,9 +30,9 @@ from metadata.etcd.messages import (
     SnapshotResponse,
     StatusResponse,
 )
-from metadata.etcd.services.backend import Backend, Rejected, attempt
+from metadata.etcd.services.backend import EtcdBackend, Rejected, attempt
 from metadata.etcd.snapshots import saved
-from metadata.store.auth.permissions import Need
+from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.snapshots import IDLE_US, OPEN_MAX
 from metadata.store.stale_snapshots import MAJORITY_US, WARNING, complete_state
 from metadata.store.state.rows import MODIFIED, Row
@@ -54,12 +54,12 @@ HASHES_MAX: Final = 4
 class MaintenanceService:
     """Requests to one member, whose own state it reports."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
         self._hashes = 0
         self._snapshots = 0
 
-    def status(self, call: Call, request: Any) -> None:
+    def status(self, call: EtcdCall, request: Any) -> None:
         """This member's status, also without a majority."""
         member, backend = self._backend.member, self._backend
         status, node = member.status(), member.replica.group.node
@@ -83,7 +83,7 @@ class MaintenanceService:
             )
         )
 
-    def alarm(self, call: Call, request: Any) -> None:
+    def alarm(self, call: EtcdCall, request: Any) -> None:
         """List, raise or disarm alarms."""
 
         def told(found: list[Alarm]) -> None:
@@ -91,7 +91,7 @@ class MaintenanceService:
             call.reply(AlarmResponse(header=self._backend.header(), alarms=alarms))
 
         if request.action:
-            self._backend.permissions.check(self._backend.actor(call), Need.ROOT)
+            self._backend.permissions.check(self._backend.actor(call), RequiredAccess.ROOT)
         known = 0 <= request.action <= DEACTIVATE and 0 <= request.alarm <= CORRUPT_ALARM
         if not known or request.memberID > ID_MAX:
             raise Rejected(INVALID_ALARM)
@@ -99,11 +99,11 @@ class MaintenanceService:
             request.action, (request.memberID, request.alarm), partial(attempt, call, told)
         )
 
-    def defragment(self, call: Call, request: Any) -> None:
+    def defragment(self, call: EtcdCall, request: Any) -> None:
         """Nothing to do: a store has no file that could be fragmented."""
         call.reply(DefragmentResponse(header=self._backend.header()))
 
-    def move_leader(self, call: Call, request: Any) -> None:
+    def move_leader(self, call: EtcdCall, request: Any) -> None:
         """Transfer the leadership from this member to another one."""
         replica = self._backend.member.replica
         node = replica.group.node
@@ -117,7 +117,7 @@ class MaintenanceService:
 
     # --- hashes
 
-    def hash(self, call: Call, request: Any) -> None:
+    def hash(self, call: EtcdCall, request: Any) -> None:
         """The hash of all keys and their history."""
 
         def reply(value: int, compacted: int, revision: int) -> None:
@@ -125,7 +125,7 @@ class MaintenanceService:
 
         self._hash(call, 0, reply)
 
-    def hash_kv(self, call: Call, request: Any) -> None:
+    def hash_kv(self, call: EtcdCall, request: Any) -> None:
         """The hash up to a revision. It is the same on all members that were compacted to the same
         one."""
 
@@ -141,7 +141,7 @@ class MaintenanceService:
 
         self._hash(call, max(0, request.revision), reply)
 
-    def _hash(self, call: Call, revision: int, reply: Any) -> None:
+    def _hash(self, call: EtcdCall, revision: int, reply: Any) -> None:
         if self._backend.member.reads.is_catching_up():
             self._backend.confirmed(call, lambda *_: self._hash(call, revision, reply), None)
             return
@@ -172,7 +172,7 @@ class MaintenanceService:
 
     # --- snapshots
 
-    def snapshot(self, call: Call, request: Any) -> None:
+    def snapshot(self, call: EtcdCall, request: Any) -> None:
         """Send the store as a snapshot file of etcd; without a majority, what this member has."""
         backend, member = self._backend, self._backend.member
 
@@ -188,7 +188,7 @@ class MaintenanceService:
         member.reads.confirm(current)
         number = member.pending.add(call, MAJORITY_US, lambda: member.reads.forget(current), late)
 
-    def _snapshot(self, call: Call, parts: Callable[[], Iterator[tuple[int, bytes]]]) -> None:
+    def _snapshot(self, call: EtcdCall, parts: Callable[[], Iterator[tuple[int, bytes]]]) -> None:
         self._backend.admit(call)  # this member may have caught up
         if call.ended:
             return
@@ -215,8 +215,8 @@ class _Snapshot:
 
     def __init__(
         self,
-        backend: Backend,
-        call: Call,
+        backend: EtcdBackend,
+        call: EtcdCall,
         parts: Iterator[tuple[int, bytes]],
         on_ended: Callable[[], None],
     ) -> None:
@@ -257,7 +257,7 @@ class _Snapshot:
         try:
             left, part = next(self._parts)
         except CannotSave as error:
-            self._call.end(Status(UNAVAILABLE, f"etcdserver: {error}"))
+            self._call.end(GrpcStatus(UNAVAILABLE, f"etcdserver: {error}"))
             return
         if part:
             header = self._backend.header()

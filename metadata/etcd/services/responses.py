@@ -21,7 +21,7 @@ from metadata.etcd.messages import (
 from metadata.etcd.pieces import Large
 from metadata.etcd.services.requests import sorted_after_limit
 from metadata.store.state.packing import VIEW_BYTES, row_of
-from metadata.store.state.results import Rows
+from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import KEY, VALUE, Row
 
 
@@ -63,7 +63,9 @@ class _KeyValues:
         self._rows = rows
 
     def __iter__(self) -> Iterator[Any]:
-        return map(large_key_value, self._rows.views() if type(self._rows) is Rows else self._rows)
+        return map(
+            large_key_value, self._rows.views() if type(self._rows) is RangeRows else self._rows
+        )
 
 
 def _with_rows(message: Any, name: str, rows: Iterable[Row], large: bool) -> Any:

@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from metadata.etcd.call import Call
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.errors import TIMED_OUT
 from metadata.etcd.pieces import Large
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from raftlog.time_slices import slices
 from raftlog.types import Buffer
 
 WHOLE_BYTES: Final = 256 * 1024
 CONGESTED_WHOLE_BYTES: Final = 8 * 1024
-"""So much is queued for a call at once, without and with `Call.congested`."""
+"""So much is queued for a call at once, without and with `EtcdCall.congested`."""
 STEP_PIECES: Final = 400
 """Pieces that are encoded at once, which takes a millisecond or two."""
 STALLED_US: Final = 60_000_000
@@ -25,25 +25,27 @@ STALLED_US: Final = 60_000_000
 keeps versions in memory that no longer count towards the quota."""
 
 
-def whole_bytes(call: Call) -> int:
+def whole_bytes(call: EtcdCall) -> int:
     """The size up to which a response is sent at once."""
     return CONGESTED_WHOLE_BYTES if call.congested else WHOLE_BYTES
 
 
-def reply_in_pieces(backend: Backend, call: Call, responses: Iterable[Large | None]) -> None:
-    """Like `Call.reply`, for the only one of the `responses` that is not None."""
+def reply_in_pieces(
+    backend: EtcdBackend, call: EtcdCall, responses: Iterable[Large | None]
+) -> None:
+    """Like `EtcdCall.reply`, for the only one of the `responses` that is not None."""
     if not call.ended:
-        sender = Sender(backend, call, responses, call.end)
+        sender = ResponseSender(backend, call, responses, call.end)
         call.on_drained, call.on_ended = sender.resume, sender.stop
 
 
-class Sender:
+class ResponseSender:
     """Sends responses to one call. Its owner calls `resume` and `stop` at the call's events."""
 
     def __init__(
         self,
-        backend: Backend,
-        call: Call,
+        backend: EtcdBackend,
+        call: EtcdCall,
         responses: Iterable[Large | None],
         on_sent: Callable[[], None],
     ) -> None:
@@ -90,7 +92,7 @@ class Sender:
             self._call.end(TIMED_OUT)
 
 
-def _steps(call: Call, responses: Iterable[Large | None]) -> Iterator[None]:
+def _steps(call: EtcdCall, responses: Iterable[Large | None]) -> Iterator[None]:
     for response in responses:
         if response is None:
             yield
@@ -103,7 +105,7 @@ def _steps(call: Call, responses: Iterable[Large | None]) -> Iterator[None]:
         yield from _send(call, call.encode(response))
 
 
-def _send(call: Call, pieces: Iterator[Buffer]) -> Iterator[None]:
+def _send(call: EtcdCall, pieces: Iterator[Buffer]) -> Iterator[None]:
     batch, bytes_left = list[Buffer](), whole_bytes(call)
     for piece in pieces:
         while len(piece) > bytes_left or len(batch) == STEP_PIECES:

@@ -8,9 +8,9 @@ from typing import Any
 from metadata.etcd import messages
 from metadata.etcd.call import Method, Serve
 from metadata.etcd.client_urls import ClientUrls
-from metadata.etcd.services.admission import Admission
+from metadata.etcd.services.admission import RequestAdmission
 from metadata.etcd.services.auth import AuthService
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.cluster import ClusterService
 from metadata.etcd.services.health import health_methods
 from metadata.etcd.services.keys import KeyService
@@ -22,7 +22,7 @@ from metadata.store.metrics.calls import CallCounters
 
 
 def methods_of(
-    backend: Backend, urls: ClientUrls, watches: WatchService | None = None
+    backend: EtcdBackend, urls: ClientUrls, watches: WatchService | None = None
 ) -> list[Method]:
     """The methods as served by one member."""
     methods = [
@@ -34,10 +34,10 @@ def methods_of(
         *_auth_methods(backend),
         *health_methods(),
     ]
-    return [_counted(backend, each) for each in map(Admission(backend).checked, methods)]
+    return [_counted(backend, each) for each in map(RequestAdmission(backend).checked, methods)]
 
 
-def _counted(backend: Backend, method: Method) -> Method:
+def _counted(backend: EtcdBackend, method: Method) -> Method:
     new = CallCounters(backend.member.reactor.now_us, method.many_requests, method.many_responses)
     return method._replace(counters=backend.member.calls.setdefault(method.path, new))
 
@@ -54,7 +54,7 @@ def _service(name: str, route: str) -> Callable[..., Method]:
     return method
 
 
-def _key_methods(backend: Backend, watches: WatchService) -> list[Method]:
+def _key_methods(backend: EtcdBackend, watches: WatchService) -> list[Method]:
     keys = KeyService(backend)
     kv, watch = _service("etcdserverpb.KV", "kv/"), _service("etcdserverpb.Watch", "watch")
     return [
@@ -67,7 +67,7 @@ def _key_methods(backend: Backend, watches: WatchService) -> list[Method]:
     ]
 
 
-def _lease_methods(backend: Backend) -> list[Method]:
+def _lease_methods(backend: EtcdBackend) -> list[Method]:
     leases, lease = LeaseService(backend), _service("etcdserverpb.Lease", "lease/")
     old = "/v3/kv/lease/"
     both = {"many_requests": True, "many_responses": True}
@@ -83,7 +83,7 @@ def _lease_methods(backend: Backend) -> list[Method]:
     ]
 
 
-def _lock_methods(backend: Backend) -> list[Method]:
+def _lock_methods(backend: EtcdBackend) -> list[Method]:
     locks, elections = LockService(backend), ElectionService(backend)
     lock, election = (
         _service("v3lockpb.Lock", "lock/"),
@@ -100,7 +100,7 @@ def _lock_methods(backend: Backend) -> list[Method]:
     ]
 
 
-def _cluster_methods(backend: Backend, urls: ClientUrls) -> list[Method]:
+def _cluster_methods(backend: EtcdBackend, urls: ClientUrls) -> list[Method]:
     members = ClusterService(backend, urls)
     cluster = _service("etcdserverpb.Cluster", "cluster/member/")
     return [
@@ -112,7 +112,7 @@ def _cluster_methods(backend: Backend, urls: ClientUrls) -> list[Method]:
     ]
 
 
-def _maintenance_methods(backend: Backend) -> list[Method]:
+def _maintenance_methods(backend: EtcdBackend) -> list[Method]:
     store = MaintenanceService(backend)
     method = _service("etcdserverpb.Maintenance", "maintenance/")
     return [
@@ -126,7 +126,7 @@ def _maintenance_methods(backend: Backend) -> list[Method]:
     ]
 
 
-def _auth_methods(backend: Backend) -> list[Method]:
+def _auth_methods(backend: EtcdBackend) -> list[Method]:
     auth, method = AuthService(backend), _service("etcdserverpb.Auth", "auth/")
     rows = (
         ("AuthEnable", "enable", auth.enable),

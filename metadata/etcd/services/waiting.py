@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from metadata.etcd.call import Call
+from metadata.etcd.call import EtcdCall
 from metadata.etcd.errors import SESSION_EXPIRED
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.leases import LEASE_MAX, new_id
 from metadata.store.locks import before, key_of
 from metadata.store.operations import EQUAL, Compare, Delete, Grant, Put, Txn, prefix_end
@@ -23,7 +23,7 @@ TTL_SECONDS: Final = 60
 
 
 def next_change(
-    backend: Backend, call: Call, key: bytes, end: bytes | None, then: Callable[[], None]
+    backend: EtcdBackend, call: EtcdCall, key: bytes, end: bytes | None, then: Callable[[], None]
 ) -> Callable[[], None]:
     """Call `then` once after the next change in the range; returns a function to cancel that."""
     watchers = backend.member.watchers
@@ -43,11 +43,15 @@ def next_change(
     return cancel
 
 
-class Waiting:
+class WaitingCall:
     """A call that waits until its key is the oldest. If the call ends first, the key is deleted."""
 
     def __init__(
-        self, backend: Backend, call: Call, name: bytes, on_held: Callable[[Waiting], None]
+        self,
+        backend: EtcdBackend,
+        call: EtcdCall,
+        name: bytes,
+        on_held: Callable[[WaitingCall], None],
     ) -> None:
         """`on_held` is called when the wait is over; `key`, `lease` and `created` are then set."""
         self._backend = backend

@@ -8,14 +8,14 @@ from functools import partial
 from itertools import islice
 from typing import Any, Final
 
-from metadata.etcd.call import INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED, Call
+from metadata.etcd.call import INVALID_ARGUMENT, PERMISSION_DENIED, UNAUTHENTICATED, EtcdCall
 from metadata.etcd.errors import COMPACTED, NO_LEADER, TOO_MANY_REQUESTS, status_of
 from metadata.etcd.messages import Event, KeyValue, WatchResponse
 from metadata.etcd.pieces import Large, as_protobuf
-from metadata.etcd.services.backend import Backend, attempt
+from metadata.etcd.services.backend import EtcdBackend, attempt
 from metadata.etcd.services.requests import end_of
 from metadata.etcd.services.responses import key_value, large_key_value
-from metadata.etcd.services.sending import STEP_PIECES, Sender, whole_bytes
+from metadata.etcd.services.sending import STEP_PIECES, ResponseSender, whole_bytes
 from metadata.store.errors import Compacted, Refused
 from metadata.store.state.results import Change, ChangeList
 from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION, Row
@@ -48,13 +48,13 @@ _PUT, _DELETE = range(2)
 class WatchService:
     """All streams of one member."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: EtcdBackend) -> None:
         self.backend = backend
-        self._streams: dict[Call, WatchStream] = {}
-        self._leader_required: dict[Call, None] = {}
+        self._streams: dict[EtcdCall, WatchStream] = {}
+        self._leader_required: dict[EtcdCall, None] = {}
         backend.member.replica.watch_leadership(lambda state: self._leadership())
 
-    def watch(self, call: Call, request: Any) -> None:
+    def watch(self, call: EtcdCall, request: Any) -> None:
         """Start or cancel a watch, or ask for its progress."""
         if call.state is None:
             call.state = self._streams[call] = WatchStream(self, call)
@@ -63,7 +63,7 @@ class WatchService:
                 self._leadership()
         call.state.request(request)
 
-    def ended(self, call: Call) -> None:
+    def ended(self, call: EtcdCall) -> None:
         """Forget a stream."""
         self._leader_required.pop(call, None)
         self._streams.pop(call, None)
@@ -103,7 +103,7 @@ class _Watch:
 class WatchStream:
     """One client's stream of requests and responses."""
 
-    def __init__(self, service: WatchService, call: Call) -> None:
+    def __init__(self, service: WatchService, call: EtcdCall) -> None:
         self._service = service
         self._backend = service.backend
         self._member = service.backend.member
@@ -112,7 +112,7 @@ class WatchStream:
         self._woken = OrderedDict[_Watch, None]()
         self._scheduled = self._progress_wanted = self._notifies = False
         self._next = 0
-        self._sender: Sender | None = None
+        self._sender: ResponseSender | None = None
         """Sends a large response; others are held until its end."""
         self._held: list[Any] = []
         self._early: list[Any] = []
@@ -289,7 +289,7 @@ class WatchStream:
             responses = _large_responses(
                 watch, self._backend.header(), _Events(lists, watch.request)
             )
-            self._sender = Sender(self._backend, self._call, responses, self._sent)
+            self._sender = ResponseSender(self._backend, self._call, responses, self._sent)
             return
         made = [_event(change, watch.request) for each in lists for change in each]
         if events := [event for event in made if event is not None]:

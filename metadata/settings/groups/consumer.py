@@ -6,7 +6,7 @@ from metadata.settings.definition import (
     ConfigDef,
     ConfigType,
     Lenient,
-    OneOf,
+    OneOfWords,
     Scope,
     Whole,
 )
@@ -123,7 +123,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         ConfigType.LIST,
         "uniform,range",
         Scope.BROKER,
-        OneOf(("uniform,range", "range,uniform", "uniform", "range")),
+        OneOfWords(("uniform,range", "range,uniform", "uniform", "range")),
         "The assignors that may divide the partitions among the members of a consumer group. "
         "Members choose one, and the first one is the default.",
         kafka_note="No classes of your own.",
@@ -133,7 +133,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         "bidirectional",
         Scope.BROKER,
-        OneOf(("bidirectional", "upgrade", "downgrade", "disabled")),
+        OneOfWords(("bidirectional", "upgrade", "downgrade", "disabled")),
         "Whether a group with members may change its protocol: from classic to consumer with the "
         "first member of the new one (upgrade), and back when its last one leaves (downgrade).",
     ),

@@ -14,7 +14,7 @@ from metadata.settings.definition import (
     ConfigDef,
     ConfigType,
     Decimal,
-    OneOf,
+    OneOfWords,
     Parsed,
     Pattern,
     Scope,
@@ -31,7 +31,7 @@ def _first_age_ms(text: str) -> float:
     """How old the first record may be."""
     if text.startswith(BY_DURATION):
         return float(iso_duration_ms(text.removeprefix(BY_DURATION)))
-    return {"latest": 0.0, "earliest": inf}[OneOf(("latest", "earliest")).parse(text)]
+    return {"latest": 0.0, "earliest": inf}[OneOfWords(("latest", "earliest")).parse(text)]
 
 
 SHARE_GROUPS: tuple[ConfigDef, ...] = (
@@ -211,7 +211,7 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         ConfigType.STRING,
         "read_uncommitted",
         Scope.GROUP,
-        OneOf(("read_uncommitted", "read_committed")),
+        OneOfWords(("read_uncommitted", "read_committed")),
         "Whether the group only gets records of committed transactions.",
     ),
     *overrides(

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from metadata.settings.addresses import Endpoint, Voter, parse_endpoints, parse_voters
+from metadata.settings.addresses import Endpoint, VoterAddress, parse_endpoints, parse_voters
 from metadata.settings.kafka.result import Translation
 from metadata.settings.security import LISTENER_PREFIX, TLS
 from raftlog.addresses import is_loopback
@@ -95,7 +95,7 @@ def _for_clients(
 
 
 def _peer_address(
-    peer: Endpoint, voter: Voter | None, for_brokers: Endpoint | None, host: str
+    peer: Endpoint, voter: VoterAddress | None, for_brokers: Endpoint | None, host: str
 ) -> Endpoint:
     """Where the others reach this broker."""
     if voter is not None:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final
 
-from metadata.settings.definition import ConfigDef, OneOf
+from metadata.settings.definition import ConfigDef, OneOfWords
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.kafka.listeners import (
     ADVERTISED,
@@ -123,7 +123,7 @@ def _sort(name: str, text: str, result: Translation) -> None:
 def _is_a_missing_feature(definition: ConfigDef, text: str) -> bool:
     """Whether a refused value is right for Kafka, and not a mistake."""
     rule = definition.rule
-    if isinstance(rule, OneOf):
+    if isinstance(rule, OneOfWords):
         return text in dict(rule.refused) or definition.name.endswith(".class")
     return not definition.effect
 

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from hashlib import sha256
 from typing import Final
 
-from metadata.store.auth.changes import AddToken, Reason, User
+from metadata.store.auth.changes import AddToken, AuthErrorReason, RequestUser
 from metadata.store.auth.passwords import PASSWORD_BYTES_MAX, Hashing, is_right
 from metadata.store.auth.table import TOKENS_MAX, Auth
 from metadata.store.errors import LoginFailed, LoginRequired, StoreError, Unavailable
@@ -44,26 +44,28 @@ class StoreAuthenticator:
         name: str,
         password: bytes,
         wanted: Callable[[], bool],
-        done: Callable[[User | StoreError], None],
+        done: Callable[[RequestUser | StoreError], None],
     ) -> None:
         """Call `done` with the user or an error, unless it is not `wanted` any more. Raises
         StoreError."""
         self._auth.check_enabled()
         account = self._auth.users.get(name)
         if account is not None and account.password is None:
-            raise LoginFailed(f"user {name!r} has no password", Reason.HAS_NO_PASSWORD)
+            raise LoginFailed(f"user {name!r} has no password", AuthErrorReason.HAS_NO_PASSWORD)
         known = "" if account is None else name  # an unknown name may be a misplaced password
         hashed, generation = (account.password or b"", account.generation) if account else (b"", 0)
         password = password[:PASSWORD_BYTES_MAX]
 
         def checked(right: bool | None) -> None:
             if right:
-                done(User(known, generation))
+                done(RequestUser(known, generation))
             elif right is None:
                 done(Unavailable("the password could not be checked: retry"))
             else:
                 self._failed(known)
-                done(LoginFailed("the user or the password is wrong", Reason.WRONG_PASSWORD))
+                done(
+                    LoginFailed("the user or the password is wrong", AuthErrorReason.WRONG_PASSWORD)
+                )
 
         self.hashing.add(known, lambda: is_right(password, hashed), wanted, checked)
 
@@ -75,7 +77,7 @@ class StoreAuthenticator:
 
     # --- tokens
 
-    def draw_token(self, user: User) -> tuple[str, AddToken]:
+    def draw_token(self, user: RequestUser) -> tuple[str, AddToken]:
         """The text of a new token up to its number, and the write whose answer is that number."""
         text = self._reactor.random.randbytes(TOKEN_BYTES).hex()
         digest = sha256(text.encode()).digest()
@@ -86,15 +88,15 @@ class StoreAuthenticator:
         number = token.partition(b".")[2]
         return number.isdigit() and int(number[:_DIGITS_MAX]) > self._auth.changes
 
-    def user_of(self, token: bytes) -> User:
+    def user_of(self, token: bytes) -> RequestUser:
         """Raises LoginRequired for a token that is unknown or has expired."""
         digest = sha256(token.partition(b".")[0]).digest()
         found, now_us = self._auth.tokens.get(digest), self._reactor.now_us()
         used_us = self._used_us.pop(digest, None)
         in_use = used_us is not None and now_us - used_us < IDLE_MS * 1000
         if found is None or not (in_use or self._reactor.wall_ms() - found.issued_ms < IDLE_MS):
-            raise LoginRequired("the token is unknown, or has expired", Reason.OUTDATED)
+            raise LoginRequired("the token is unknown, or has expired", AuthErrorReason.OUTDATED)
         if len(self._used_us) >= TOKENS_MAX:
             del self._used_us[next(iter(self._used_us))]
         self._used_us[digest] = now_us
-        return User(found.user, found.generation)
+        return RequestUser(found.user, found.generation)

@@ -25,7 +25,7 @@ ENABLE, DISABLE, ADD_USER, REMOVE_USER, SET_PASSWORD, GRANT_ROLE, REVOKE_ROLE = 
 ADD_ROLE, REMOVE_ROLE, GRANT_PERMISSION, REVOKE_PERMISSION = range(7, 11)
 
 
-class Reason(IntEnum):
+class AuthErrorReason(IntEnum):
     """The `number` of an error of authentication: etcd has a text for each."""
 
     NO_USER = auto()
@@ -69,7 +69,7 @@ class AddToken(NamedTuple):
     issued_ms: int
 
 
-class User(NamedTuple):
+class RequestUser(NamedTuple):
     """Who has sent a request."""
 
     name: str
@@ -79,17 +79,17 @@ class User(NamedTuple):
     """False: the session of the write is the user's own. True: it is a member's."""
 
     @staticmethod
-    def certified(common_name: str, *, relayed: bool = True) -> User | None:
+    def certified(common_name: str, *, relayed: bool = True) -> RequestUser | None:
         """The user of a certificate, if its name can be that of one."""
         valid = 0 < len(common_name) <= NAME_CHARACTERS_MAX
-        return User(common_name, 0, relayed) if valid else None
+        return RequestUser(common_name, 0, relayed) if valid else None
 
 
 MEMBER: Final = True
 """The actor of a member's own writes, and those of its program: they need no permissions."""
-Actor = User | Literal[True] | None
+Actor = RequestUser | Literal[True] | None
 """None: a client that has not authenticated."""
-USER: Final = Struct(User, (("name", NAME), ("generation", Int(0)), ("relayed", BOOL)))
+USER: Final = Struct(RequestUser, (("name", NAME), ("generation", Int(0)), ("relayed", BOOL)))
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from metadata.rpc import Answer, OnAnswer
-from metadata.store.auth.changes import Reason
+from metadata.rpc import OnAnswer, RpcAnswer
+from metadata.store.auth.changes import AuthErrorReason
 from metadata.store.auth.guests import REFUSED
 from metadata.store.errors import LoginRequired
 
@@ -27,7 +27,7 @@ class ClientAuthentication:
         """Send a request; `on_answer` may get the error of the authentication."""
         authenticator = self._authentications
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error != REFUSED or answer.value[0] != LoginRequired.__name__:
                 on_answer(answer)
             elif authenticator != self._authentications:
@@ -39,9 +39,9 @@ class ClientAuthentication:
 
         self._send(operation, arguments, answered)
 
-    def _authenticated(self, answer: Answer) -> None:
+    def _authenticated(self, answer: RpcAnswer) -> None:
         held, self._held = self._held, []
-        needless = answer.error == REFUSED and answer.value[2] == Reason.NOT_ENABLED
+        needless = answer.error == REFUSED and answer.value[2] == AuthErrorReason.NOT_ENABLED
         if answer.error is None or needless:
             self._authentications += 1
             for request in held:

@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from metadata.rpc import Answer, Handler, OnAnswer
+from metadata.rpc import Handler, OnAnswer, RpcAnswer
 from metadata.store import errors
-from metadata.store.auth.changes import User
-from metadata.store.auth.permissions import Need
+from metadata.store.auth.changes import RequestUser
+from metadata.store.auth.permissions import RequiredAccess
 from metadata.store.errors import Refused, StoreError
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from raftlog.errors import PeerFault
 from raftlog.types import ReplicaId
 
@@ -35,35 +35,35 @@ class Guest(NamedTuple):
             raise PeerFault("a client has sent a request that only members may send")
 
 
-def refusal(error: StoreError) -> Answer:
+def refusal(error: StoreError) -> RpcAnswer:
     """The answer to a request that has failed."""
     if isinstance(error, Refused):
-        return Answer(errors.encode(error), REFUSED, str(error))
-    return Answer(error=UNAVAILABLE, message=str(error))
+        return RpcAnswer(errors.encode(error), REFUSED, str(error))
+    return RpcAnswer(error=UNAVAILABLE, message=str(error))
 
 
 class GuestUsers:
     """The users by the number of their connection."""
 
-    def __init__(self, member: Member, close: Callable[[int], None]) -> None:
+    def __init__(self, member: StoreMember, close: Callable[[int], None]) -> None:
         self._close = close
         self._member = member
         self._auth, self._permissions = member.machine.auth, member.machine.permissions
-        self._users: dict[int, User | None] = {}
+        self._users: dict[int, RequestUser | None] = {}
 
     def connected(self, client: int, guest: Guest) -> None:
         """A connection has begun."""
-        self._users[client] = User.certified(guest.user, relayed=False)
+        self._users[client] = RequestUser.certified(guest.user, relayed=False)
 
     def disconnected(self, client: int) -> None:
         """A connection has ended."""
         self._users.pop(client, None)
 
-    def of(self, client: int) -> User | None:
+    def of(self, client: int) -> RequestUser | None:
         """The user of a connection, if it has one."""
         return self._users.get(client)
 
-    def guarded(self, serve: Handler, need: Need) -> Handler:
+    def guarded(self, serve: Handler, need: RequiredAccess) -> Handler:
         """The handler, for those who have what it needs. It is `contained`."""
         auth, check = self._auth, self._permissions.check
 
@@ -109,12 +109,12 @@ class GuestUsers:
     def authenticate(self, client: int, name: str, password: bytes, on_answer: OnAnswer) -> None:
         """Check a name and a password."""
 
-        def checked(result: User | StoreError) -> None:
+        def checked(result: RequestUser | StoreError) -> None:
             if isinstance(result, StoreError):
                 on_answer(refusal(result))
             elif client in self._users:
                 self._users[client] = result._replace(relayed=False)
-                on_answer(Answer())
+                on_answer(RpcAnswer())
 
         try:
             self._member.authenticator.check_password(

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from metadata.store.auth.changes import Reason
+from metadata.store.auth.changes import AuthErrorReason
 from metadata.store.errors import AuthRefused, Unavailable
 from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
@@ -32,7 +32,7 @@ def check_length(password: bytes) -> None:
     """Raises AuthRefused for a new password that is too long."""
     if len(password) > PASSWORD_BYTES_MAX:
         text = f"a password has at most {PASSWORD_BYTES_MAX} bytes"
-        raise AuthRefused(text, Reason.LONG_PASSWORD)
+        raise AuthRefused(text, AuthErrorReason.LONG_PASSWORD)
 
 
 def hash_password(password: bytes) -> bytes:

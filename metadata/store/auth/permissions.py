@@ -15,8 +15,8 @@ from metadata.store.auth.changes import (
     ROOT,
     WRITE,
     Actor,
-    Reason,
-    User,
+    AuthErrorReason,
+    RequestUser,
 )
 from metadata.store.auth.table import Auth
 from metadata.store.errors import LoginRequired, PermissionDenied
@@ -40,7 +40,7 @@ STATUS, USERS, ROLES, ROLES_OF_USER, GRANTS_OF_ROLE = range(5)
 """What `KeyPermissions.describe` tells."""
 
 
-class Need(Enum):
+class RequiredAccess(Enum):
     """What a request needs, beside the permissions on its keys."""
 
     NOTHING = auto()
@@ -85,24 +85,24 @@ class KeyPermissions:
         """For some leases, a user who may write all their keys."""
         auth.on_changed += (self._ranges.clear, self._writers.clear)
 
-    def check(self, actor: Actor, need: Need) -> None:
+    def check(self, actor: Actor, need: RequiredAccess) -> None:
         """Check what does not depend on keys."""
-        user = None if need is Need.NOTHING else self._limited(actor)
-        if user is not None and need is Need.ROOT:
+        user = None if need is RequiredAccess.NOTHING else self._limited(actor)
+        if user is not None and need is RequiredAccess.ROOT:
             known = user.name in self._auth.users
-            reason = Reason.DENIED if known else Reason.USER_NOT_FOUND
+            reason = AuthErrorReason.DENIED if known else AuthErrorReason.USER_NOT_FOUND
             raise PermissionDenied(f"this needs the role root, which {user.name!r} lacks", reason)
 
-    def _limited(self, actor: Actor) -> User | None:
+    def _limited(self, actor: Actor) -> RequestUser | None:
         """The user, unless everything is allowed. Raises LoginRequired."""
         if not self._auth.enabled or actor is MEMBER:
             return None
-        if not isinstance(actor, User):
-            raise LoginRequired("this store needs a user and a password", Reason.NO_USER)
+        if not isinstance(actor, RequestUser):
+            raise LoginRequired("this store needs a user and a password", AuthErrorReason.NO_USER)
         account = self._auth.users.get(actor.name)
         if actor.generation and (account is None or account.generation != actor.generation):
             text = f"user {actor.name!r} was removed, or has another password now"
-            raise LoginRequired(text, Reason.OUTDATED)
+            raise LoginRequired(text, AuthErrorReason.OUTDATED)
         return None if account is not None and ROOT in account.roles else actor
 
     # --- keys
@@ -129,9 +129,9 @@ class KeyPermissions:
             elif type(part) is Revoke:
                 self._check_lease(user, part.lease, leases)
             elif type(part) is not Grant and type(part) is not OpenSession:
-                self.check(user, Need.ROOT)
+                self.check(user, RequiredAccess.ROOT)
 
-    def _check_change(self, user: User, change: Put | Delete, leases: LeaseTable) -> None:
+    def _check_change(self, user: RequestUser, change: Put | Delete, leases: LeaseTable) -> None:
         end = change.end if isinstance(change, Delete) else None
         self._check_range(user, WRITE, change.key, end)
         if change.previous:
@@ -139,13 +139,13 @@ class KeyPermissions:
         if isinstance(change, Put) and change.lease:
             self._check_lease(user, change.lease, leases)
 
-    def _check_range(self, user: User, access: int, key: bytes, end: bytes | None) -> None:
+    def _check_range(self, user: RequestUser, access: int, key: bytes, end: bytes | None) -> None:
         if not self._allowed(user, access).covers(key, end):
             what = "key" if end is None else "all keys of the range from"
             text = f"user {user.name!r} may not {ACCESSES[access]} {what} {shown(key)}"
-            raise PermissionDenied(text, Reason.DENIED)
+            raise PermissionDenied(text, AuthErrorReason.DENIED)
 
-    def _allowed(self, user: User, access: int) -> Ranges:
+    def _allowed(self, user: RequestUser, access: int) -> Ranges:
         account = self._auth.users.get(user.name)
         roles = () if account is None else account.roles
         found = self._ranges.get((roles, access))
@@ -169,16 +169,16 @@ class KeyPermissions:
             for lease in listed:
                 self._check_keys(user, READ, lease, leases)
 
-    def _check_lease(self, user: User, lease: int, leases: LeaseTable) -> None:
+    def _check_lease(self, user: RequestUser, lease: int, leases: LeaseTable) -> None:
         """Who uses a lease can end it, and so delete its keys."""
         if self._writers.get(lease) != user.name:
             self._check_keys(user, WRITE, lease, leases)
             _keep(self._writers, lease, user.name)
 
-    def _check_keys(self, user: User, access: int, lease: int, leases: LeaseTable) -> None:
+    def _check_keys(self, user: RequestUser, access: int, lease: int, leases: LeaseTable) -> None:
         if not all(map(self._allowed(user, access).covers, leases.keys(lease))):
             text = f"a lease has keys that user {user.name!r} may not {ACCESSES[access]}"
-            raise PermissionDenied(text, Reason.DENIED)
+            raise PermissionDenied(text, AuthErrorReason.DENIED)
 
     # --- users and roles
 
@@ -190,7 +190,7 @@ class KeyPermissions:
             roles = auth.users[user.name].roles if user.name in auth.users else ()
             own = {ROLES_OF_USER: (user.name,), GRANTS_OF_ROLE: roles}
             if name not in own.get(what, ()):
-                self.check(user, Need.ROOT)
+                self.check(user, RequiredAccess.ROOT)
         if what == STATUS:
             return auth.enabled, auth.revision
         if what in (USERS, ROLES):

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
 from metadata.store.auth import changes
-from metadata.store.auth.changes import ROOT, AddToken, ChangeAuth, Reason
+from metadata.store.auth.changes import ROOT, AddToken, AuthErrorReason, ChangeAuth
 from metadata.store.errors import AuthRefused, LoginFailed, TooLarge
 
 BYTES_MAX: Final = 4 * 1024 * 1024
@@ -17,7 +17,7 @@ TOKENS_MAX: Final = 20_000
 _HEAD, _USER, _ROLE, _TOKEN = range(4)
 
 
-class Account(NamedTuple):
+class StoreAccount(NamedTuple):
     """A user in the table."""
 
     password: bytes | None
@@ -28,7 +28,7 @@ class Account(NamedTuple):
     """Sorted."""
 
 
-class Grant(NamedTuple):
+class RangeGrant(NamedTuple):
     """A role's permission for a range."""
 
     key: bytes
@@ -58,22 +58,22 @@ class Auth:
         """etcd's revision of users and roles."""
         self.changes = 0
         """The number of all changes, also of tokens."""
-        self.users: dict[str, Account] = {}
-        self.roles: dict[str, tuple[Grant, ...]] = {}
+        self.users: dict[str, StoreAccount] = {}
+        self.roles: dict[str, tuple[RangeGrant, ...]] = {}
         self.tokens: dict[bytes, Token] = {}
         """By their SHA-256, the oldest first."""
         self._bytes = 0
 
-    def account(self, name: str) -> Account:
+    def account(self, name: str) -> StoreAccount:
         """Raises AuthRefused if there is no such user."""
         if name not in self.users:
-            raise AuthRefused(f"there is no user {name!r}", Reason.USER_NOT_FOUND)
+            raise AuthRefused(f"there is no user {name!r}", AuthErrorReason.USER_NOT_FOUND)
         return self.users[name]
 
-    def grants(self, role: str) -> tuple[Grant, ...]:
+    def grants(self, role: str) -> tuple[RangeGrant, ...]:
         """Raises AuthRefused if there is no such role."""
         if role not in self.roles:
-            raise AuthRefused(f"there is no role {role!r}", Reason.ROLE_NOT_FOUND)
+            raise AuthRefused(f"there is no role {role!r}", AuthErrorReason.ROLE_NOT_FOUND)
         return self.roles[role]
 
     def add_token(self, token: AddToken) -> int:
@@ -82,7 +82,7 @@ class Auth:
         account = self.users.get(token.user)
         if account is None or account.generation != token.generation:
             raise LoginFailed(
-                "the password was changed during the authentication", Reason.WRONG_PASSWORD
+                "the password was changed during the authentication", AuthErrorReason.WRONG_PASSWORD
             )
         if len(self.tokens) >= TOKENS_MAX:
             del self.tokens[next(iter(self.tokens))]
@@ -93,7 +93,7 @@ class Auth:
     def check_enabled(self) -> None:
         """Raises AuthRefused unless authentication is enabled."""
         if not self.enabled:
-            raise AuthRefused("authentication is not enabled", Reason.NOT_ENABLED)
+            raise AuthRefused("authentication is not enabled", AuthErrorReason.NOT_ENABLED)
 
     # --- changes: each returns False if etcd's revision stays
 
@@ -112,9 +112,11 @@ class Auth:
 
     def _enable(self, change: ChangeAuth) -> bool:
         if ROOT not in self.users:
-            raise AuthRefused("add the user root first", Reason.NO_ROOT_USER)
+            raise AuthRefused("add the user root first", AuthErrorReason.NO_ROOT_USER)
         if ROOT not in self.users[ROOT].roles:
-            raise AuthRefused("grant the role root to the user root first", Reason.NO_ROOT_ROLE)
+            raise AuthRefused(
+                "grant the role root to the user root first", AuthErrorReason.NO_ROOT_ROLE
+            )
         self.enabled = True
         return False
 
@@ -124,10 +126,12 @@ class Auth:
 
     def _add_user(self, change: ChangeAuth) -> None:
         if not change.user:
-            raise AuthRefused("a user needs a name", Reason.NO_USER)
+            raise AuthRefused("a user needs a name", AuthErrorReason.NO_USER)
         if change.user in self.users:
-            raise AuthRefused(f"there is a user {change.user!r} already", Reason.USER_EXISTS)
-        self.set_user(change.user, Account(change.password, self.changes + 1))
+            raise AuthRefused(
+                f"there is a user {change.user!r} already", AuthErrorReason.USER_EXISTS
+            )
+        self.set_user(change.user, StoreAccount(change.password, self.changes + 1))
 
     def _remove_user(self, change: ChangeAuth) -> None:
         self._keep_root(change.user == ROOT)
@@ -138,7 +142,7 @@ class Auth:
         """A user without a password stays without one, as in etcd."""
         account = self.account(change.user)
         password = None if account.password is None else change.password or b""
-        self.set_user(change.user, Account(password, self.changes + 1, account.roles))
+        self.set_user(change.user, StoreAccount(password, self.changes + 1, account.roles))
 
     def _grant_role(self, change: ChangeAuth) -> bool:
         account = self.account(change.user)
@@ -153,7 +157,7 @@ class Auth:
         self._keep_root(change.user == change.role == ROOT)
         if change.role not in self.account(change.user).roles:
             text = f"user {change.user!r} does not have the role {change.role!r}"
-            raise AuthRefused(text, Reason.ROLE_NOT_GRANTED)
+            raise AuthRefused(text, AuthErrorReason.ROLE_NOT_GRANTED)
         self._take_role(change.user, change.role)
 
     def _take_role(self, user: str, role: str) -> None:
@@ -162,9 +166,11 @@ class Auth:
 
     def _add_role(self, change: ChangeAuth) -> None:
         if not change.role:
-            raise AuthRefused("a role needs a name", Reason.EMPTY_ROLE)
+            raise AuthRefused("a role needs a name", AuthErrorReason.EMPTY_ROLE)
         if change.role in self.roles:
-            raise AuthRefused(f"there is a role {change.role!r} already", Reason.ROLE_EXISTS)
+            raise AuthRefused(
+                f"there is a role {change.role!r} already", AuthErrorReason.ROLE_EXISTS
+            )
         self.set_role(change.role, ())
 
     def _remove_role(self, change: ChangeAuth) -> None:
@@ -176,9 +182,9 @@ class Auth:
 
     def _grant_permission(self, change: ChangeAuth) -> None:
         if not change.key or (change.end and change.end <= change.key):
-            raise AuthRefused("the range of a permission has no keys", Reason.INVALID)
+            raise AuthRefused("the range of a permission has no keys", AuthErrorReason.INVALID)
         grants = {each[:2]: each for each in self.grants(change.role)}
-        grants[change.key, change.end] = Grant(change.key, change.end, change.access)
+        grants[change.key, change.end] = RangeGrant(change.key, change.end, change.access)
         self.set_role(change.role, tuple(sorted(grants.values(), key=lambda each: each.key)))
 
     def _revoke_permission(self, change: ChangeAuth) -> None:
@@ -186,21 +192,21 @@ class Auth:
         others = tuple([each for each in grants if each[:2] != (change.key, change.end)])
         if len(others) == len(grants):
             text = f"role {change.role!r} has no permission for exactly this range"
-            raise AuthRefused(text, Reason.PERMISSION_NOT_GRANTED)
+            raise AuthRefused(text, AuthErrorReason.PERMISSION_NOT_GRANTED)
         self.set_role(change.role, others)
 
     def _keep_root(self, affected: bool) -> None:
         if affected and self.enabled:
             text = "while authentication is enabled, the user root and its role root have to stay"
-            raise AuthRefused(text, Reason.INVALID)
+            raise AuthRefused(text, AuthErrorReason.INVALID)
 
-    def set_user(self, name: str, account: Account) -> None:
+    def set_user(self, name: str, account: StoreAccount) -> None:
         """Add or replace a user. Raises TooLarge."""
         old = self.users.get(name)
         self._grow(_user_bytes(name, account) - (0 if old is None else _user_bytes(name, old)))
         self.users[name] = account
 
-    def set_role(self, name: str, grants: tuple[Grant, ...]) -> None:
+    def set_role(self, name: str, grants: tuple[RangeGrant, ...]) -> None:
         """Add or replace a role. Raises TooLarge."""
         old = self.roles.get(name)
         self._grow(_role_bytes(name, grants) - (0 if old is None else _role_bytes(name, old)))
@@ -232,9 +238,9 @@ class Auth:
                 self.enabled, self.revision, self.changes = fields
             elif kind == _USER:
                 name, (password, generation, roles) = fields
-                self.set_user(name, Account(password, generation, tuple(roles)))
+                self.set_user(name, StoreAccount(password, generation, tuple(roles)))
             elif kind == _ROLE:
-                self.set_role(fields[0], tuple([Grant(*each) for each in fields[1]]))
+                self.set_role(fields[0], tuple([RangeGrant(*each) for each in fields[1]]))
             else:
                 self.tokens[fields[0]] = Token(*fields[1])
         self._changed()
@@ -247,11 +253,11 @@ def row_bytes(row: Sequence[Any]) -> int:
     return _role_bytes(*row[1:]) if row[0] == _ROLE else ITEM_BYTES
 
 
-def _user_bytes(name: str, account: Account) -> int:
+def _user_bytes(name: str, account: StoreAccount) -> int:
     return ITEM_BYTES + sum([ITEM_BYTES + len(each.encode()) for each in (name, *account.roles)])
 
 
-def _role_bytes(name: str, grants: tuple[Grant, ...]) -> int:
+def _role_bytes(name: str, grants: tuple[RangeGrant, ...]) -> int:
     keys = sum([ITEM_BYTES + len(each.key) + len(each.end or b"") for each in grants])
     return ITEM_BYTES + len(name.encode()) + keys
 

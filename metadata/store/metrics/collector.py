@@ -5,45 +5,45 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from metadata.store.member import Member
+from metadata.store.member import StoreMember
 from metadata.store.metrics.calls import CODES
 from metadata.store.metrics.table import FAULTS, SECTIONS
 from metadata.store.state.members import etcd_cluster_id, etcd_member_id
 from raftlog.core import members_of, voters_of
 from raftlog.engine import Engine
 from raftlog.metrics import process
-from raftlog.metrics.exposition import Rows, Table, Value, one, pieces
+from raftlog.metrics.exposition import MetricRows, MetricTable, Value, one, pieces
 from raftlog.types import ReplicaId
 
 WATCH: Final = "/etcdserverpb.Watch/Watch"
-_TABLE: Final = Table(*SECTIONS, FAULTS, process.PROCESS)
+_TABLE: Final = MetricTable(*SECTIONS, FAULTS, process.PROCESS)
 
 
-def page(member: Member, cluster_id: str) -> bytes:
+def page(member: StoreMember, cluster_id: str) -> bytes:
     """The metrics of a member and its process, as text."""
     faults = [((each.place,), each.total) for each in member.boundary.faults()]
     families = [
         *rows(member, cluster_id),
-        Rows("quorate_contained_exceptions_total", lambda: faults),
+        MetricRows("quorate_contained_exceptions_total", lambda: faults),
         *process.rows(cluster_id, member.me.node),
     ]
     return b"".join(pieces(_TABLE, families, openmetrics=False))
 
 
-def rows(member: Member, cluster_id: str) -> Iterator[Rows]:
+def rows(member: StoreMember, cluster_id: str) -> Iterator[MetricRows]:
     """The rows as of this call. Those of Raft are missing while the member has no usable copy."""
     cluster = etcd_cluster_id(cluster_id)
 
     def named(replica: ReplicaId) -> str:
         return f"{etcd_member_id(cluster, replica.node):x}"
 
-    found = [Rows("etcd_server_id", lambda: [((named(member.me),), 1)]), *_plain(member)]
+    found = [MetricRows("etcd_server_id", lambda: [((named(member.me),), 1)]), *_plain(member)]
     if (engine := member.replica.engine) is not None:
         found += _raft(member, engine, named)
     return iter([*found, *_calls(member)])
 
 
-def _plain(member: Member) -> list[Rows]:
+def _plain(member: StoreMember) -> list[MetricRows]:
     status, counts = member.status(), member.machine.keys.operations
     values = {
         "etcd_server_has_leader": status.leader is not None,
@@ -73,14 +73,16 @@ def _plain(member: Member) -> list[Rows]:
     return [one(name, int(value)) for name, value in values.items()]
 
 
-def _raft(member: Member, engine: Engine, named: Callable[[ReplicaId], str]) -> Iterator[Rows]:
+def _raft(
+    member: StoreMember, engine: Engine, named: Callable[[ReplicaId], str]
+) -> Iterator[MetricRows]:
     group, me, traffic = member.replica.group, member.me, engine.links.traffic
     configuration = group.node.configuration
     peers = sorted({*members_of(configuration)} - {me})
 
-    def by_peer(name: str, value: Callable[[ReplicaId], Value], *labels: str) -> Rows:
+    def by_peer(name: str, value: Callable[[ReplicaId], Value], *labels: str) -> MetricRows:
         found = [((*labels, named(peer)), value(peer)) for peer in peers]
-        return Rows(f"etcd_network_{name}", lambda: found)
+        return MetricRows(f"etcd_network_{name}", lambda: found)
 
     yield one("etcd_server_is_learner", int(me not in voters_of(configuration)))
     yield one("etcd_server_proposals_committed_total", group.commit)
@@ -94,7 +96,7 @@ def _raft(member: Member, engine: Engine, named: Callable[[ReplicaId], str]) -> 
     yield by_peer("peer_sent_failures_total", lambda peer: traffic[peer.node].dropped)
 
 
-def _calls(member: Member) -> Iterator[Rows]:
+def _calls(member: StoreMember) -> Iterator[MetricRows]:
     methods = {
         (*reversed(path[1:].split("/")), each.kind): each for path, each in member.calls.items()
     }
@@ -105,9 +107,9 @@ def _calls(member: Member) -> Iterator[Rows]:
         for code, count in zip(CODES, each.handled, strict=True)
     ]
     took = [(labels, each.took_us.statistics()) for labels, each in methods.items() if each.started]
-    yield Rows("grpc_server_started_total", lambda: started)
-    yield Rows("grpc_server_handled_total", lambda: handled)
-    yield Rows("grpc_server_handling_seconds", lambda: took)
+    yield MetricRows("grpc_server_started_total", lambda: started)
+    yield MetricRows("grpc_server_handled_total", lambda: handled)
+    yield MetricRows("grpc_server_handling_seconds", lambda: took)
     name, watches = "etcd_network_client_grpc_{}_bytes_total".format, member.calls.get(WATCH)
     yield one(name("received"), sum(each.received_bytes for each in methods.values()))
     yield one(name("sent"), sum(each.sent_bytes for each in methods.values()))

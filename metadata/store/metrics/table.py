@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from raftlog.metrics.metric import Kind, Metric, Section
+from raftlog.metrics.metric import Metric, MetricKind, Section
 
-_C, _G, _H = Kind.COUNTER, Kind.GAUGE, Kind.HISTOGRAM
+_C, _G, _H = MetricKind.COUNTER, MetricKind.GAUGE, MetricKind.HISTOGRAM
 _METHOD: Final = ("grpc_method", "grpc_service", "grpc_type")
 
 
-def _section(title: str, *rows: tuple[str, Kind, str] | Metric) -> Section:
+def _section(title: str, *rows: tuple[str, MetricKind, str] | Metric) -> Section:
     metrics = [row if isinstance(row, Metric) else Metric(*row[:2], (), row[2]) for row in rows]
     return Section(title, tuple(metrics))
 

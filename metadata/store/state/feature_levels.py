@@ -7,7 +7,7 @@ version raises the level, and a release that does not know the level stops there
 | Level | What may be used from this level on |
 |---|---|
 | 1 | |
-| 2 | the operations after `Call` in `operations.KINDS` |
+| 2 | the operations after `CallObjects` in `operations.KINDS` |
 | | random ids of sessions; a write's actor; users and roles in snapshots |
 | | requests beyond `operations.LEVEL_1_*`, negative ids of leases |
 

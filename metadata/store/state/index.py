@@ -20,7 +20,7 @@ RELEASED_CHUNKS: Final = 8
 Batch = tuple[bytes, ...]
 
 
-class Index:
+class VersionIndex:
     """Versions by name (`packing.name_of`). In a range, None as `high` is no bound."""
 
     __slots__ = ("_bounds", "_chunks", "size")

@@ -22,7 +22,7 @@ from itertools import chain
 from typing import Any, Final
 
 from metadata.store.errors import Compacted, FutureRevision
-from metadata.store.state.index import Batch, Index
+from metadata.store.state.index import Batch, VersionIndex
 from metadata.store.state.leases import LeaseTable
 from metadata.store.state.packing import (
     cost_of,
@@ -34,7 +34,7 @@ from metadata.store.state.packing import (
     row_of,
 )
 from metadata.store.state.past_deletions import PastDeletions
-from metadata.store.state.results import Change, ChangeList, Pair, Rows, Run, live_before
+from metadata.store.state.results import Change, ChangeList, ChangeRun, Pair, RangeRows, live_before
 from metadata.store.state.rows import Row
 from metadata.store.state.versions import Versions
 from raftlog.only_reads import only_reads
@@ -46,7 +46,7 @@ COLLECTED_EVERY: Final = 512
 """The garbage collector scans a new tuple once, and then ignores it. Tuples that replace others do
 not trigger it, so it is called after so many versions: else it would scan all of them at once."""
 RUN_BYTES: Final = 2**30
-"""The size that a `Run` is taken to have: it is not measured."""
+"""The size that a `ChangeRun` is taken to have: it is not measured."""
 
 StoredRows = Iterable[Sequence[Any]]
 """The fields of each `Row`. Those from CBOR are lists."""
@@ -80,8 +80,8 @@ class Keyspace:
         self._bytes = 0
         self._versions = Versions()
         """In the order of the last write, so that snapshots are the same on every member."""
-        self._live = Index()
-        self._gone = Index()
+        self._live = VersionIndex()
+        self._gone = VersionIndex()
         self._firsts = array("Q", [1])
         """The number of each revision's first version, from `compacted` or 1 on."""
         self._uncommitted = 1
@@ -241,7 +241,7 @@ class Keyspace:
             first = self._position_in(run, low)
             stop = run.stop if high is None else self._position_in(run, high)
             if stop - first > STEP_ROWS:
-                parts.append(Run(self._versions, first, stop))
+                parts.append(ChangeRun(self._versions, first, stop))
                 size += RUN_BYTES
             elif first < stop:
                 size += self._add_pairs(parts, revision, range(first, stop), low, high)
@@ -314,10 +314,10 @@ class Keyspace:
         self._gone.remove(chunk, at)
         return numbers_of(deletion)[0]
 
-    def delete(self, key: bytes, end: bytes | None = None) -> Rows:
+    def delete(self, key: bytes, end: bytes | None = None) -> RangeRows:
         """Delete a range as part of the next revision; returns the previous versions."""
         batches = list(self.batches(key, end))
-        previous = Rows(batches)
+        previous = RangeRows(batches)
         self._delete_all(map(name_in, chain.from_iterable(batches)), len(previous))
         return previous
 

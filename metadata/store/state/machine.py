@@ -26,9 +26,9 @@ from metadata.store.auth.changes import (
     Actor,
     AddToken,
     ChangeAuth,
-    User,
+    RequestUser,
 )
-from metadata.store.auth.permissions import KeyPermissions, Need
+from metadata.store.auth.permissions import KeyPermissions, RequiredAccess
 from metadata.store.auth.table import Auth, row_bytes
 from metadata.store.errors import InvalidRequest, LeaseExists, LeaseNotFound, Refused, TooLarge
 from metadata.store.operations import (
@@ -37,7 +37,7 @@ from metadata.store.operations import (
     REQUEST_BYTES_MAX,
     WITHIN_TXN,
     AddMember,
-    Call,
+    CallObjects,
     Compact,
     Expire,
     FoundMembers,
@@ -59,9 +59,9 @@ from metadata.store.operations import (
 )
 from metadata.store.state.feature_levels import LEVEL_MAX, LEVEL_MIN, unknown_level
 from metadata.store.state.keyspace import STEP_ROWS, Keyspace, StoredRows
-from metadata.store.state.members import Members
+from metadata.store.state.members import MemberList
 from metadata.store.state.rows import KEY, VALUE, VERSION, Row
-from metadata.store.state.sessions import RANDOM_IDS, Sessions, size
+from metadata.store.state.sessions import RANDOM_IDS, SessionTable, size
 from metadata.store.state.transactions import perform
 from raftlog.cbor_schema import ANYTHING, Int, SchemaError, tuple_of
 from raftlog.errors import CannotSave, CorruptLog
@@ -192,7 +192,7 @@ def changes_data(entry: Buffer) -> bool:
     )
 
 
-class Objects(Protocol):
+class ReplicatedObjects(Protocol):
     """Further replicated state, whose methods are called by writes: `metadata.syncobj` has some."""
 
     def call(self, calls: Sequence[Sequence[Any]]) -> Any:
@@ -209,15 +209,15 @@ class Objects(Protocol):
 class StoreMachine:
     """Implements `StateMachine`, deterministically: its state is the same on every member."""
 
-    def __init__(self, objects: Objects | None = None) -> None:
+    def __init__(self, objects: ReplicatedObjects | None = None) -> None:
         self.objects = objects
         self.level = LEVEL_MIN
         """The store's feature level."""
         self.term = 0
         """The term of the last applied command. It is not part of a snapshot."""
         self.keys = Keyspace()
-        self.sessions = Sessions()
-        self.members = Members()
+        self.sessions = SessionTable()
+        self.members = MemberList()
         self.auth = Auth()
         self.permissions = KeyPermissions(self.auth)
         self.on_answer: OnAnswer = lambda session, number, answer: None
@@ -323,8 +323,8 @@ class StoreMachine:
         if not session and actor is None:
             actor = MEMBER
         try:
-            self.permissions.check(actor, Need.USER)
-            if session and isinstance(actor, User) and not actor.relayed:
+            self.permissions.check(actor, RequiredAccess.USER)
+            if session and isinstance(actor, RequestUser) and not actor.relayed:
                 self.sessions.check_owner(session, actor.name)
         except Refused as error:
             return (self.keys.revision, errors.encode(error), None)
@@ -336,7 +336,7 @@ class StoreMachine:
             if actor is not None:
                 self.permissions.check_operation(actor, operation, self.keys.leases)
             if type(operation) is OpenSession:
-                owner = actor.name if isinstance(actor, User) else ""
+                owner = actor.name if isinstance(actor, RequestUser) else ""
                 value = self.sessions.open(number if self.level > LEVEL_MIN else None, owner)
             else:
                 value = self._carry_out(operation)
@@ -363,14 +363,14 @@ class StoreMachine:
             return self.auth.change(operation)
         if type(operation) is AddToken:
             return self.auth.add_token(operation)
-        if type(operation) is Call:
+        if type(operation) is CallObjects:
             return self._objects().call(*operation)
         assert isinstance(
             operation, FoundMembers | AddMember | JoinMember | RemoveMember | UpdateMember
         )
         return self._change_members(operation)
 
-    def _objects(self) -> Objects:
+    def _objects(self) -> ReplicatedObjects:
         if self.objects is None:
             raise CorruptLog("this store has replicated objects: `metadata.syncobj` opens it")
         return self.objects
@@ -486,7 +486,7 @@ def _actor(given: list[Any]) -> Actor:
     """From the fields of a write after its operation."""
     if not given:
         return None
-    return MEMBER if given[0] is MEMBER else User(*given[0])
+    return MEMBER if given[0] is MEMBER else RequestUser(*given[0])
 
 
 def _parts(

@@ -12,7 +12,7 @@ MEMBERS_MAX: Final = 64
 NODE_BITS: Final = 32
 
 
-class Listed(NamedTuple):
+class ListedMember(NamedTuple):
     """A member in the replicated list."""
 
     node: int
@@ -21,7 +21,7 @@ class Listed(NamedTuple):
     address: str
 
 
-class Members:
+class MemberList:
     """The list of members, empty until the first leader has written it."""
 
     __slots__ = ("last", "listed")
@@ -29,13 +29,13 @@ class Members:
     def __init__(self) -> None:
         self.last = 0
         """The last assigned node id."""
-        self.listed: tuple[Listed, ...] = ()
+        self.listed: tuple[ListedMember, ...] = ()
         """A new object after each change."""
 
     def bootstrap(self, initial_voters: Iterable[Sequence[Any]]) -> None:
         """Set the initial members, unless the list exists already."""
         if not self.listed:
-            self.listed = tuple([Listed(*initial_voter) for initial_voter in initial_voters])
+            self.listed = tuple([ListedMember(*initial_voter) for initial_voter in initial_voters])
             self.last = max(member.node for member in self.listed)
 
     def add(self, address: str) -> int:
@@ -47,10 +47,10 @@ class Members:
         if len(self.listed) >= MEMBERS_MAX:
             raise InvalidRequest(f"a store has at most {MEMBERS_MAX} members")
         self.last += 1
-        self.listed = (*self.listed, Listed(self.last, b"", address))
+        self.listed = (*self.listed, ListedMember(self.last, b"", address))
         return self.last
 
-    def expected(self, address: str) -> Listed | None:
+    def expected(self, address: str) -> ListedMember | None:
         """The added member at this address that was never started, if any."""
         found = (m for m in self.listed if (m.address, m.directory) == (address, b""))
         return next(found, None)
@@ -90,7 +90,7 @@ class Members:
     def restore(self, captured: Sequence[Any]) -> None:
         """Restore the list from a snapshot."""
         self.last, listed = captured
-        self.listed = tuple([Listed(*member) for member in listed])
+        self.listed = tuple([ListedMember(*member) for member in listed])
 
 
 def etcd_cluster_id(cluster_id: str) -> int:

@@ -10,7 +10,7 @@ from metadata.store.operations import Range
 from metadata.store.state.index import Batch
 from metadata.store.state.keyspace import STEP_ROWS, Keyspace
 from metadata.store.state.packing import numbers_of, view_of
-from metadata.store.state.results import Rows
+from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import KEY, VALUE
 from raftlog.time_slices import slices
 
@@ -32,7 +32,7 @@ def finished(steps: Steps[T]) -> T:
 
 
 def select(keys: Keyspace, wanted: Range, then_by: int = KEY) -> Steps[list[Any]]:
-    """`[Rows, more, count]` of a range whose revision can be read, as of this call.
+    """`[RangeRows, more, count]` of a range whose revision can be read, as of this call.
 
     `then_by` is a field by which only the first keys are sorted, one more than the limit: etcd does
     that for a request without an order.
@@ -63,7 +63,7 @@ def _select(
         first, _ = yield from _collect(batches, wanted.limit + 1)
         batches = yield from _sorted(first, then_by, False)
     found, more = yield from _collect(batches, wanted.limit)
-    return [Rows(found, wanted.keys_only), more, count]
+    return [RangeRows(found, wanted.keys_only), more, count]
 
 
 def _collect(batches: Iterable[Batch], limit: int) -> Steps[tuple[list[Batch], bool]]:

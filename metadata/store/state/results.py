@@ -20,7 +20,7 @@ Pair = tuple[bytes, bytes | None]
 """A change, packed."""
 
 
-class Rows:
+class RangeRows:
     """The rows of a range."""
 
     __slots__ = ("_batches", "_count", "_keys_only")
@@ -83,7 +83,7 @@ class ChangeList:
             yield unpack(packed), None if old is None else unpack(old)
 
 
-class Run:
+class ChangeRun:
     """Changes with consecutive numbers, too many to look at them at once."""
 
     def __init__(self, versions: Versions, start: int, stop: int) -> None:

@@ -16,7 +16,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from metadata.store.errors import InvalidRequest, SessionExpired
-from metadata.store.state.results import Rows
+from metadata.store.state.results import RangeRows
 
 RANDOM_IDS: Final = 1 << 62
 """Random ids are at least this, and below twice as much."""
@@ -31,7 +31,7 @@ Answer = Sequence[Any]
 """The answers of `machine`: plain data, with the large field last."""
 
 
-class Sessions:
+class SessionTable:
     """The table of sessions, as part of the replicated state."""
 
     __slots__ = ("_last", "_open", "_owners", "bytes_kept")
@@ -165,6 +165,6 @@ def size(answer: Answer) -> int:
 def _deep(value: Any) -> int:
     if isinstance(value, list | tuple):
         return ITEM_BYTES + sum(map(_deep, value))
-    if type(value) is Rows:
+    if type(value) is RangeRows:
         return ANSWER_BYTES_MAX  # it is only in answers that are larger
     return ITEM_BYTES + len(value) if isinstance(value, bytes) else ITEM_BYTES

@@ -5,7 +5,7 @@ Answers are plain data:
     Range   [rows, more, count]        Put  the previous row or None
     Delete  [count, previous rows]     Txn  [succeeded, answers]
 
-Rows are a list; or `results.Rows`, if they are too large for a session to keep them.
+Rows are a list; or `results.RangeRows`, if they are too large for a session to keep them.
 
 `perform` refuses before it changes anything.
 """
@@ -33,7 +33,7 @@ from metadata.store.state.index import Batch
 from metadata.store.state.keyspace import Keyspace
 from metadata.store.state.packing import bare_row_of, row_of
 from metadata.store.state.ranges import finished, select
-from metadata.store.state.results import Rows
+from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import FIELDS, LEASE, VALUE, Row, deleted
 from metadata.store.state.sessions import ANSWER_BYTES_MAX, ITEM_BYTES
 
@@ -122,7 +122,7 @@ def _delete(keys: Keyspace, delete: Delete) -> list[Any]:
     return [len(rows), _listed(rows) if delete.previous else []]
 
 
-def _listed(rows: Rows) -> Rows | list[Row]:
+def _listed(rows: RangeRows) -> RangeRows | list[Row]:
     return rows if rows.size(ANSWER_BYTES_MAX, ROW_BYTES) > ANSWER_BYTES_MAX else list(rows)
 
 

@@ -21,7 +21,7 @@ from partitions.api.admin.loggers import Config, alter_loggers, check_this_broke
 from partitions.api.admin.new_delay_topics import require_permissions
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext, guarded
-from partitions.api.framework.controller_calls import Items, fail
+from partitions.api.framework.controller_calls import RequestItems, fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.errors import ErrorCode, KafkaError
 from partitions.pending import Pending
@@ -72,10 +72,10 @@ def _items(
     result: type[_A],
     *,
     replace: bool,
-) -> Items[_A]:
+) -> RequestItems[_A]:
     """One answer per resource, and the controller's items for the valid ones."""
     times = Counter((r.resource_type, r.resource_name) for r in request.resources)
-    items = Items[_A]()
+    items = RequestItems[_A]()
     for resource in request.resources:
         answer = _result(result, resource, ErrorCode.NONE, None)
         kind, name = resource.resource_type, resource.resource_name
@@ -156,7 +156,11 @@ def _operation(config: Config) -> ConfigOperation:
 
 
 def _forward(
-    services: AdminServices, context: RequestContext, request: _Request, items: Items[_A], body: R
+    services: AdminServices,
+    context: RequestContext,
+    request: _Request,
+    items: RequestItems[_A],
+    body: R,
 ) -> Answer[R]:
     extra = {"validate_only": request.validate_only}
     forward = partial(

@@ -14,7 +14,7 @@ from partitions.api.admin.list_config_resources import ResourceKind
 from partitions.api.admin.services import AdminServices
 from partitions.api.admin.tiering import known_topic
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import RequestItems
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource
@@ -39,7 +39,7 @@ def compact(
     body = compact_topic.CompactTopicResponse(request_time=time_ms)
     changes = [[ConfigOperation.SET.value, REQUESTED, str(time_ms)]]
     item = {"type": int(ResourceKind.TOPIC), "name": name, "changes": changes, "replace": False}
-    items = Items[compact_topic.CompactTopicResponse]()
+    items = RequestItems[compact_topic.CompactTopicResponse]()
     items.ask(body, item, f"topic:{name} {REQUESTED}")
     extra = {"validate_only": False}
     return services.calls.forward(context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX)

@@ -19,7 +19,7 @@ from partitions.api.framework.controller_calls import fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX, Gather
 from partitions.api.framework.leader_watch import LeaderWatch
 from partitions.errors import ErrorCode, KafkaError
-from partitions.replicas.leadership_transfers import MOVES_PER_CALL_MAX, Begun, Transfer
+from partitions.replicas.leadership_transfers import MOVES_PER_CALL_MAX, Begun, LeadershipTransfer
 from partitions.security import CLUSTER, Operation
 from partitions.wire import elect_leaders as schema
 
@@ -57,7 +57,7 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
 
     def ask(self, leader: int, elections: list[_Election]) -> None:
         """Have `leader` transfer all of these."""
-        moves = [Transfer(each.group, each.preferred) for each in elections]
+        moves = [LeadershipTransfer(each.group, each.preferred) for each in elections]
         asked = guarded(self._context, lambda begun: self._asked(elections, begun))
         self._services.partitions.hand_over(leader, moves, asked)
 

@@ -11,7 +11,7 @@ from metadata.settings.tiering import REMOTE_STATE
 from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import RequestContext
-from partitions.health_causes import DEGRADATIONS, OF_LAYOUT, OUTAGES, Cause, told
+from partitions.health_causes import DEGRADATIONS, OF_LAYOUT, OUTAGES, HealthCause, told
 from partitions.security import CLUSTER, Operation
 from partitions.wire import describe_health as schema
 from raftlog.boundary import boundary_of
@@ -54,7 +54,7 @@ def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealt
     faults = [each for each in boundary_of(services.reactor).faults() if each.is_recent]
     warnings = list(told(services.node_id, services.configs.warnings(), shown.allows))
 
-    def among(causes: Set[Cause]) -> list[schema.HealthFinding]:
+    def among(causes: Set[HealthCause]) -> list[schema.HealthFinding]:
         found = [(cause, text) for cause, text in warnings if cause in causes]
         return [schema.HealthFinding(cause=cause.value, message=text) for cause, text in found]
 
@@ -67,18 +67,19 @@ def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealt
         )
     return schema.DescribeHealthResponse(
         node_id=services.node_id,
-        stores_nothing=bool(among({Cause.DISK})) or not services.partitions.has_space_to_follow,
+        stores_nothing=bool(among({HealthCause.DISK}))
+        or not services.partitions.has_space_to_follow,
         outages=among(OUTAGES),
         degradations=among(DEGRADATIONS),
         faults=[schema.HealthFinding(cause=each.place, message=each.sentence()) for each in faults],
-        warnings=among(set(Cause) - OUTAGES - DEGRADATIONS),
+        warnings=among(set(HealthCause) - OUTAGES - DEGRADATIONS),
         tiering_problem=tiering_problem,
     )
 
 
 def _remove_details(health: schema.DescribeHealthResponse) -> None:
     more = "details take the permission DESCRIBE_CONFIGS on the cluster"
-    health.warnings = [each for each in health.warnings if Cause(each.cause) in OF_LAYOUT]
+    health.warnings = [each for each in health.warnings if HealthCause(each.cause) in OF_LAYOUT]
     if health.faults:
         text = f"an unexpected exception was contained; {more}"
         health.faults = [schema.HealthFinding(cause="", message=text)]

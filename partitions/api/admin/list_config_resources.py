@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from enum import IntEnum
 
-from metadata.cluster.records import ResourceType
+from metadata.cluster.records import ConfigResourceType
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.errors import ErrorCode, KafkaError
@@ -54,5 +54,7 @@ def _names(services: AdminServices, kind: ResourceKind) -> Iterable[str]:
     if kind in (ResourceKind.BROKER, ResourceKind.BROKER_LOGGER):
         return [str(node) for node in sorted(image.brokers)]
     if kind is ResourceKind.GROUP:
-        return sorted([each.name for each in image.configs if each.type is ResourceType.GROUP])
+        return sorted(
+            [each.name for each in image.configs if each.type is ConfigResourceType.GROUP]
+        )
     return ()

@@ -7,7 +7,7 @@ from metadata.quorum.controller_operations import ADD_VOTER, REMOVE_BROKER, REMO
 from partitions import wire
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import A, Items, fail
+from partitions.api.framework.controller_calls import A, RequestItems, fail
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import add_raft_voter, remove_raft_voter, unregister_broker
@@ -53,7 +53,7 @@ def unregister(
     """The controller decides."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     body = unregister_broker.UnregisterBrokerResponse()
-    items = Items[unregister_broker.UnregisterBrokerResponse]()
+    items = RequestItems[unregister_broker.UnregisterBrokerResponse]()
     items.ask(body, {"node": request.broker_id}, f"broker:{request.broker_id}")
     return services.calls.forward(context, REMOVE_BROKER, {}, items, body, REMOVE_TIMEOUT_MS)
 
@@ -82,7 +82,7 @@ def _forward(
         text = f"this is cluster {services.cluster_id}, not {request.cluster_id}"
         fail(body, ErrorCode.INCONSISTENT_CLUSTER_ID, text)
         return body
-    items = Items[A]()
+    items = RequestItems[A]()
     item = {"node": request.voter_id, "directory": request.voter_directory_id}
     items.ask(body, item, f"voter:{request.voter_id}")
     return services.calls.forward(context, operation, {}, items, body, timeout_ms)

@@ -23,7 +23,7 @@ from partitions.api.framework.leader_calls import (
     LeaderOperation,
     Reply,
 )
-from partitions.api.framework.leadership import Leadership, asked_topic
+from partitions.api.framework.leadership import PartitionLeadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource
@@ -53,7 +53,9 @@ def require_permissions(
 class NewDelayTopics:
     """One per broker."""
 
-    def __init__(self, *, services: BaseServices, leadership: Leadership, rpc: Rpc) -> None:
+    def __init__(
+        self, *, services: BaseServices, leadership: PartitionLeadership, rpc: Rpc
+    ) -> None:
         self._services = services
         self._leadership = leadership
         self._operation = LeaderOperation(

@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
-from metadata.cluster.reconciling.listing import STOP, Listed, decode_rows
+from metadata.cluster.reconciling.listing import STOP, ListedOperation, decode_rows
 from metadata.cluster.reconciling.problems import Problem
 from metadata.cluster.records import OperationKind
 from metadata.quorum.controller_operations import ALTER_WISHES, LIST_WISHES, RECREATE_LOST
 from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import RequestItems
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import alter_wishes, list_wishes
@@ -47,7 +47,10 @@ def alter(
     subject = f"broker:{request.broker_id}"
     if request.topic:
         subject = f"topic:{request.topic}-{request.partition}"
-    body, items = alter_wishes.AlterWishesResponse(), Items[alter_wishes.AlterWishesResponse]()
+    body, items = (
+        alter_wishes.AlterWishesResponse(),
+        RequestItems[alter_wishes.AlterWishesResponse](),
+    )
     items.ask(body, item, f"{subject} {request.action}")
     operation = RECREATE_LOST if request.action == "recreate" else ALTER_WISHES
     return services.calls.forward(context, operation, {}, items, body, TIMEOUT_MS)
@@ -58,7 +61,7 @@ def show(
 ) -> Answer[list_wishes.ListWishesResponse]:
     """Only the controller knows the problems, so it is asked."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
-    body, items = list_wishes.ListWishesResponse(), Items[list_wishes.ListWishesResponse]()
+    body, items = list_wishes.ListWishesResponse(), RequestItems[list_wishes.ListWishesResponse]()
     items.ask(body, {}, "")
     unaudited = {"validate_only": True}
     fill = partial(_fill, services, TopicFilter(services, context))
@@ -71,7 +74,7 @@ def _fill(
     body: list_wishes.ListWishesResponse,
     values: Mapping[str, Any],
 ) -> None:
-    rows = [Listed(STOP, each.node) for each in services.image().stop_reservation.holders]
+    rows = [ListedOperation(STOP, each.node) for each in services.image().stop_reservation.holders]
     rows += [_without_hidden_names(row, shown) for row in decode_rows(values)]
     body.pending_operations = [
         list_wishes.PendingOperation(
@@ -81,7 +84,7 @@ def _fill(
     ]
 
 
-def _without_hidden_names(row: Listed, shown: TopicFilter) -> Listed:
+def _without_hidden_names(row: ListedOperation, shown: TopicFilter) -> ListedOperation:
     topic = row.named_topic()
     if not topic or shown.allows(topic):
         return row

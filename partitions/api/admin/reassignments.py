@@ -14,7 +14,7 @@ from metadata.cluster.image import Partition, Topic
 from metadata.quorum.controller_operations import ITEMS_MAX, REASSIGN
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import RequestItems
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import alter_partition_reassignments as altering
@@ -33,7 +33,7 @@ def alter(
     )
     if times.total() > ITEMS_MAX:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"at most {ITEMS_MAX} partitions at once")
-    items, topics = Items[altering.ReassignablePartitionResponse](), []
+    items, topics = RequestItems[altering.ReassignablePartitionResponse](), []
     for topic in request.topics:
         answers = []
         for part in topic.partitions:

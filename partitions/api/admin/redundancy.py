@@ -22,17 +22,17 @@ from partitions.api.admin.hidden_topics import TopicFilter
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import CancellablePending, RequestContext
 from partitions.errors import ErrorCode
-from partitions.replicas.redundancy import QUORUMS, Cause, Risk
+from partitions.replicas.redundancy import QUORUMS, RiskCause, StopRisk
 from partitions.wire import describe_quorum as schema
 from raftlog.types import ReplicaId
 
 LAGGING: Final = "__lagging"
 NEEDING: Final = "__needing"
 CODES: Final = {
-    Cause.OTHERS_BEHIND: ErrorCode.NOT_ENOUGH_REPLICAS,
-    Cause.TOO_FEW_REPLICAS: ErrorCode.INVALID_REPLICATION_FACTOR,
-    Cause.NO_LEADER: ErrorCode.LEADER_NOT_AVAILABLE,
-    Cause.EARLIER_RELEASE: ErrorCode.UNSUPPORTED_VERSION,
+    RiskCause.OTHERS_BEHIND: ErrorCode.NOT_ENOUGH_REPLICAS,
+    RiskCause.TOO_FEW_REPLICAS: ErrorCode.INVALID_REPLICATION_FACTOR,
+    RiskCause.NO_LEADER: ErrorCode.LEADER_NOT_AVAILABLE,
+    RiskCause.EARLIER_RELEASE: ErrorCode.UNSUPPORTED_VERSION,
 }
 _UNKNOWN: Final = -1
 
@@ -50,7 +50,7 @@ def needing(
     """The answer for `__needing`, once all brokers have been asked."""
     pending: CancellablePending[schema.DescribeQuorumResponse] = CancellablePending()
 
-    def found(risks: list[Risk]) -> None:
+    def found(risks: list[StopRisk]) -> None:
         if not pending.done:
             shown = TopicFilter(services, context)
             pending.resolve_with(lambda: _response(shown, [(r.topic, _at_risk(r)) for r in risks]))
@@ -59,13 +59,13 @@ def needing(
     return pending
 
 
-def _at_risk(risk: Risk) -> schema.ResponsePartitionData:
+def _at_risk(risk: StopRisk) -> schema.ResponsePartitionData:
     missed = [ReplicaId(node, bytes(16)) for node in risk.brokers]
     return _partition(risk.partition, missed, risk)
 
 
 def _partition(
-    number: int, behind: Iterable[ReplicaId], risk: Risk | None = None
+    number: int, behind: Iterable[ReplicaId], risk: StopRisk | None = None
 ) -> schema.ResponsePartitionData:
     return schema.ResponsePartitionData(
         partition_index=number,

@@ -6,10 +6,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from partitions.api.admin.new_delay_topics import NewDelayTopics
-from partitions.api.admin.store_quorum import StoreView
+from partitions.api.admin.store_quorum import StoreQuorumView
 from partitions.api.framework.controller_calls import ControllerCalls
-from partitions.api.framework.leadership import Leadership
-from partitions.api.framework.services import BaseServices, Configs, Controller, Partitions
+from partitions.api.framework.leadership import PartitionLeadership
+from partitions.api.framework.services import BaseServices, Configs, ControllerRequests, Partitions
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -19,11 +19,11 @@ class AdminServices(BaseServices):
     node_id: int
     cluster_id: str
     partitions: Partitions
-    leadership: Leadership
-    controller: Controller
+    leadership: PartitionLeadership
+    controller: ControllerRequests
     calls: ControllerCalls
     configs: Configs
     new_delay_topics: NewDelayTopics
     log_directory: str
     """An absolute path."""
-    store_view: Callable[[], StoreView | None]
+    store_view: Callable[[], StoreQuorumView | None]

@@ -16,7 +16,7 @@ TOPIC: Final = "__store"
 UNKNOWN: Final = -1
 
 
-class StoreView(NamedTuple):
+class StoreQuorumView(NamedTuple):
     """The group as one broker knows it; empty if it has no copy yet."""
 
     leader: int | None = None
@@ -30,7 +30,7 @@ class StoreView(NamedTuple):
     """Why this broker's copy is out of service."""
 
 
-def response(view: StoreView, now_ms: int) -> schema.DescribeQuorumResponse:
+def response(view: StoreQuorumView, now_ms: int) -> schema.DescribeQuorumResponse:
     """The whole response."""
 
     def state(member: ReplicaId) -> schema.ReplicaState:

@@ -27,7 +27,12 @@ from partitions.object_stores.seam import (
 from partitions.replicas.tier_state import PartitionTiers, TakeOver
 from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.storage.remote.folders import OWNER_FOLDER
-from partitions.storage.remote.manifest import BadManifest, Manifest, Page, newest_head
+from partitions.storage.remote.manifest import (
+    BadManifest,
+    ManifestPage,
+    RemoteManifest,
+    newest_head,
+)
 from partitions.wire import (
     describe_stored_topic,
     describe_tiers,
@@ -133,7 +138,7 @@ def _summed_up(
     body: _Stored,
     number: int,
     unread: set[int],
-    head: tuple[Manifest, Page] | ObjectStoreError,
+    head: tuple[RemoteManifest, ManifestPage] | ObjectStoreError,
 ) -> None:
     if isinstance(head, ObjectStoreError) and not isinstance(head, ObjectMissing | BadManifest):
         fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(head))
@@ -149,7 +154,9 @@ def _summed_up(
     gather.arrived()
 
 
-def _summary(number: int, manifest: Manifest, page: Page) -> describe_stored_topic.StoredPartition:
+def _summary(
+    number: int, manifest: RemoteManifest, page: ManifestPage
+) -> describe_stored_topic.StoredPartition:
     last = page.segments[-1] if page.segments else page.previous
     return describe_stored_topic.StoredPartition(
         partition=number,

@@ -22,8 +22,8 @@ from partitions.api.admin.new_delay_topics import require_permissions
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.framework.controller_calls import (
-    Items,
     Mutations,
+    RequestItems,
 )
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import check_not_internal, check_registry_can_go
@@ -39,7 +39,7 @@ def create(
 ) -> Answer[create_topics.CreateTopicsResponse]:
     """Create topics, or with `validate_only` only check the request."""
     times = Counter(topic.name for topic in request.topics)
-    items = Items[create_topics.CreatableTopicResult]()
+    items = RequestItems[create_topics.CreatableTopicResult]()
     for topic in {each.name: each for each in request.topics}.values():
         answer = create_topics.CreatableTopicResult(
             name=topic.name, error_code=0, error_message=None
@@ -149,7 +149,7 @@ def delete(
         text = "delete.topic.enable is false: no topic is deleted"
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, text)
     times = Counter(_deletions(request))
-    image, items = services.image(), Items[delete_topics.DeletableTopicResult]()
+    image, items = services.image(), RequestItems[delete_topics.DeletableTopicResult]()
     for name, topic_id in times:
         named = image.topics.get(topic_id) if name is None else None
         if named is not None and times[named.name, NO_ID] == times[name, topic_id] == 1:
@@ -215,7 +215,7 @@ def grow(
 ) -> Answer[create_partitions.CreatePartitionsResponse]:
     """Increase the number of partitions of topics."""
     times = Counter(topic.name for topic in request.topics)
-    items = Items[create_partitions.CreatePartitionsTopicResult]()
+    items = RequestItems[create_partitions.CreatePartitionsTopicResult]()
     for topic in {each.name: each for each in request.topics}.values():
         answer = create_partitions.CreatePartitionsTopicResult(name=topic.name, error_code=0)
         try:

@@ -13,7 +13,7 @@ from metadata.quorum.controller_operations import UPDATE_FEATURES
 from partitions.api.admin.services import AdminServices
 from partitions.api.discovery.api_versions import kafka_features
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import RequestItems
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation
 from partitions.wire import update_features as schema
@@ -34,7 +34,7 @@ def handle(
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"at most {FEATURES_MAX} features are allowed")
     if len({each.feature for each in updates}) < len(updates):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "a feature is given twice")
-    items = Items[schema.UpdateFeaturesResponse]()
+    items = RequestItems[schema.UpdateFeaturesResponse]()
     body = schema.UpdateFeaturesResponse(
         results=[schema.UpdatableFeatureResult(feature=each.feature) for each in updates]
     )

@@ -11,8 +11,8 @@ from partitions.api.consumer_groups.offset_commit import TIMEOUT_US
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
-from partitions.coordinators.groups.classic.messages import GroupState
-from partitions.coordinators.groups.kinds import Classic, Share
+from partitions.coordinators.groups.classic.messages import ClassicGroupState
+from partitions.coordinators.groups.kinds import Classic, ShareGroupKind
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import CLUSTER, Operation, group_resource
 from partitions.wire import delete_groups, describe_groups
@@ -78,7 +78,9 @@ def _described(
     if found is None:
         if context.api_version >= UNKNOWN_GROUP_VERSION:
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")
-        return describe_groups.DescribedGroup(group_id=group_id, group_state=GroupState.DEAD.value)
+        return describe_groups.DescribedGroup(
+            group_id=group_id, group_state=ClassicGroupState.DEAD.value
+        )
     group = found.machine.describe()
     return describe_groups.DescribedGroup(
         group_id=group_id,
@@ -105,7 +107,7 @@ def _not_described(group_id: str, error: KafkaError) -> describe_groups.Describe
         error_code=error.code.value,
         error_message=error.message,
         group_id=group_id,
-        group_state=GroupState.DEAD.value if dead else "",
+        group_state=ClassicGroupState.DEAD.value if dead else "",
     )
 
 
@@ -162,7 +164,7 @@ def _delete(
     def caught_up(sure: bool) -> None:
         """The states first: otherwise a new group with this name would continue there. An outdated
         image may not have their topic."""
-        group = coordinator.get(group_id, Share)
+        group = coordinator.get(group_id, ShareGroupKind)
         if not sure:
             done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
         elif group is None or group.machine.members:
@@ -170,7 +172,7 @@ def _delete(
         else:
             services.share_groups.states.delete_all(group_id, guarded(context, delete))
 
-    group = coordinator.get(group_id, Share)
+    group = coordinator.get(group_id, ShareGroupKind)
     if group is None or group.machine.members:
         delete()
     else:

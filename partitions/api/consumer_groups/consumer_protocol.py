@@ -22,8 +22,8 @@ from partitions.api.consumer_groups.membership import (
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext
 from partitions.coordinators.groups.assigned.members import Assignment, by_topic
-from partitions.coordinators.groups.assigned.requests import JOINS, Heartbeat, HeartbeatAnswer
-from partitions.coordinators.groups.kinds import Consumer
+from partitions.coordinators.groups.assigned.requests import JOINS, HeartbeatAnswer, MemberHeartbeat
+from partitions.coordinators.groups.kinds import ConsumerGroupKind
 from partitions.errors import ErrorCode, KafkaError
 from partitions.wire import consumer_group_describe as described
 from partitions.wire import consumer_group_heartbeat as beats
@@ -41,7 +41,7 @@ def heartbeat(
     require_access(services, context, request.group_id, names or ())
     coordinator = services.groups.find(request.group_id)
     _check(context, request, services.groups.assignors)
-    said = Heartbeat(
+    said = MemberHeartbeat(
         request.member_id or unique_id(services),
         request.member_epoch,
         request.instance_id,
@@ -101,7 +101,7 @@ def _assignment(image: MetadataImage, assignment: Assignment) -> described.Assig
     )
 
 
-def _described(image: MetadataImage, group: Consumer) -> described.DescribedGroup:
+def _described(image: MetadataImage, group: ConsumerGroupKind) -> described.DescribedGroup:
     members = [
         described.Member(
             member_id=member.member_id,
@@ -121,9 +121,9 @@ def _described(image: MetadataImage, group: Consumer) -> described.DescribedGrou
     return described.DescribedGroup(assignor_name=group.machine.assignor, members=members)
 
 
-HEARTBEATS = Heartbeats(Consumer, beats.ConsumerGroupHeartbeatResponse)
+HEARTBEATS = Heartbeats(ConsumerGroupKind, beats.ConsumerGroupHeartbeatResponse)
 DESCRIPTIONS = Descriptions(
-    Consumer,
+    ConsumerGroupKind,
     described.DescribedGroup,
     _described,
     lambda groups: described.ConsumerGroupDescribeResponse(groups=groups),

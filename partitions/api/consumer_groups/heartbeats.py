@@ -13,7 +13,7 @@ from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, CancellablePending, RequestContext
 from partitions.coordinators.groups.assigned.group import A, R
 from partitions.coordinators.groups.assigned.requests import JOINS, LEAVES_FOR_NOW
-from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import Assigned
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
@@ -80,7 +80,7 @@ class Heartbeats(Generic[R, A, H]):
 
     def answer(
         self,
-        coordinator: Coordinator,
+        coordinator: GroupCoordinator,
         group_id: str,
         request: R,
         topics: VisibleTopics,

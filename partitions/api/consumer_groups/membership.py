@@ -21,7 +21,7 @@ from partitions.coordinators.groups.classic.messages import (
     SyncAnswer,
     SyncRequest,
 )
-from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 from partitions.wire import heartbeat as heartbeats
@@ -69,7 +69,9 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
 
     __slots__ = ("_coordinator", "_group_id", "_respond")
 
-    def __init__(self, coordinator: Coordinator, group_id: str, respond: Callable[[A], R]) -> None:
+    def __init__(
+        self, coordinator: GroupCoordinator, group_id: str, respond: Callable[[A], R]
+    ) -> None:
         super().__init__()
         self._coordinator = coordinator
         self._group_id = group_id
@@ -90,7 +92,7 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
 
 def find_coordinator(
     services: GroupServices, context: RequestContext, group_id: str, operation: Operation
-) -> Coordinator:
+) -> GroupCoordinator:
     """Raises KafkaError, also if the client may not do this with the group."""
     services.access.require(context, operation, group_resource(group_id))
     if not group_id:

@@ -16,9 +16,9 @@ from partitions.api.framework.context import Answer, R, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.framework.leadership import asked_topic
 from partitions.api.transactions.errors import shown
-from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.kinds import Classic
-from partitions.coordinators.groups.offsets import Committer, TopicPartition
+from partitions.coordinators.groups.offsets import OffsetCommitter, TopicPartition
 from partitions.coordinators.groups.records import CommittedOffset
 from partitions.coordinators.runtime.open_changes import Producer
 from partitions.coordinators.runtime.state import Done
@@ -185,7 +185,7 @@ def commit(
                 name=asked.name, topic_id=asked.topic_id, partitions=parts
             )
         )
-    member = Committer(
+    member = OffsetCommitter(
         request.member_id, request.group_instance_id, request.generation_id_or_member_epoch
     )
 
@@ -251,7 +251,7 @@ def commit_in_transaction(
         )
     adds = context.api_version >= ADDS_OFFSETS_VERSION
     producer = Producer(request.producer_id, request.producer_epoch)
-    member = Committer(request.member_id, request.group_instance_id, request.generation_id)
+    member = OffsetCommitter(request.member_id, request.group_instance_id, request.generation_id)
 
     def begin(settled: Done) -> None:
         """Ask the transaction's coordinator, then write the offsets."""
@@ -285,7 +285,7 @@ def commit_in_transaction(
 
 
 def _in_detail(
-    coordinator: Coordinator, request: txn.TxnOffsetCommitRequest, error: ErrorCode
+    coordinator: GroupCoordinator, request: txn.TxnOffsetCommitRequest, error: ErrorCode
 ) -> ErrorCode:
     """The errors for which earlier versions have ILLEGAL_GENERATION."""
     if error is not ErrorCode.ILLEGAL_GENERATION:

@@ -22,10 +22,10 @@ from partitions.api.consumer_groups.offset_commit import (
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.gather import Gather
-from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.offsets import TopicPartition
 from partitions.coordinators.groups.records import CommittedOffset
-from partitions.coordinators.runtime.coordinator import State
+from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
@@ -88,7 +88,7 @@ class _GroupFetch(NamedTuple):
                 rewinds.learn(positions, guarded(self.context, learned), coordinator.epoch)
 
         def learned(is_known: bool) -> None:
-            if coordinator.state is not State.ACTIVE:
+            if coordinator.state is not CoordinatorState.ACTIVE:
                 finish(ErrorCode.NOT_COORDINATOR)
             else:
                 finish(ErrorCode.NONE if is_known else ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
@@ -106,7 +106,7 @@ class _GroupFetch(NamedTuple):
         gather.expect()
         coordinator.confirm(guarded(self.context, confirmed))
 
-    def _fault(self, coordinator: Coordinator) -> ErrorCode:
+    def _fault(self, coordinator: GroupCoordinator) -> ErrorCode:
         """Members of consumer groups may say who they are; operators do not."""
         asked, group = self.asked, coordinator.groups.get(self.asked.group_id)
         if group is None or isinstance(asked, fetching.OffsetFetchRequest):
@@ -117,7 +117,7 @@ class _GroupFetch(NamedTuple):
             return ErrorCode.NONE
         return group.check_fetch(asked.member_id or "", asked.member_epoch)
 
-    def _positions(self, coordinator: Coordinator) -> Iterator[tuple[int, int | None]]:
+    def _positions(self, coordinator: GroupCoordinator) -> Iterator[tuple[int, int | None]]:
         """The partition's Raft group and the epoch of each requested offset."""
         rewinds, offsets = self.services.groups.rewinds, coordinator.offsets(self.asked.group_id)
         partitions: Iterable[TopicPartition] = offsets
@@ -148,7 +148,7 @@ class _GroupFetch(NamedTuple):
         offset = rewinds.corrected(group, epoch, stored.offset)
         return stored._replace(offset=offset, leader_epoch=-1) if rewinds.knows(group) else stored
 
-    def _fill(self, coordinator: Coordinator) -> None:
+    def _fill(self, coordinator: GroupCoordinator) -> None:
         """The requested offsets, or all."""
         group_id, result = self.asked.group_id, self.result
         offsets = coordinator.offsets(group_id)
@@ -311,7 +311,7 @@ def delete(
     return when_written(services, context, begin, answers, response)
 
 
-def _topics_in_use(coordinator: Coordinator, group_id: str) -> frozenset[str]:
+def _topics_in_use(coordinator: GroupCoordinator, group_id: str) -> frozenset[str]:
     """Raises KafkaError if no offset of the group may be deleted."""
     group = coordinator.find(group_id)
     if group is None:

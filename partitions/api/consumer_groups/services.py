@@ -8,7 +8,7 @@ from partitions.api.framework.services import BaseServices
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.share.leader import ShareLeader
 from partitions.coordinators.runtime.coordinators import CatchUp
-from partitions.coordinators.transactions.admission import Admission
+from partitions.coordinators.transactions.admission import TransactionAdmission
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -18,5 +18,5 @@ class GroupServices(BaseServices):
     groups: GroupCoordinators
     catch_up: CatchUp
     """Comes before every decision on the image whose result is stored for good."""
-    admission: Admission
+    admission: TransactionAdmission
     share_groups: ShareLeader

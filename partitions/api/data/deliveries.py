@@ -16,7 +16,7 @@ from typing import Final
 from metadata.cluster.image import MetadataImage, Topic
 from metadata.rpc import Rpc
 from metadata.settings import TopicConfig
-from metadata.settings.kinds import DELAY_TOPIC, Writer
+from metadata.settings.kinds import DELAY_TOPIC, PartitionWriter
 from partitions.api.data.delay_topic_rules import DelayTopicRules
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import NO_KEY, RecordChecks, RecordsRefused
@@ -28,10 +28,10 @@ from partitions.api.framework.leader_calls import (
     Reply,
     appended,
 )
-from partitions.api.framework.leadership import Leadership, asked_topic
+from partitions.api.framework.leadership import PartitionLeadership, asked_topic
 from partitions.delays.batches import check_times, delivery_batch, stamp_delivery
-from partitions.delays.index import Waiting
-from partitions.delays.targets import NotAppended, Target
+from partitions.delays.index import WaitingRecord
+from partitions.delays.targets import DeliveryTarget, NotAppended
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES, parse_header, split_batches, validate_batch
 from partitions.replicas.admission import check_writer
@@ -56,7 +56,7 @@ _BEFORE_APPEND: Final = (
 """A leader only has these errors before it has appended anything of a call."""
 
 
-class Deliveries:
+class DelayedDeliveries:
     """One per broker. Implements `partitions.delays.targets.Targets`."""
 
     def __init__(
@@ -66,7 +66,7 @@ class Deliveries:
         rpc: Rpc,
         image: Callable[[], MetadataImage],
         rules: DelayTopicRules,
-        leadership: Leadership,
+        leadership: PartitionLeadership,
         schemas: SchemaChecks,
     ) -> None:
         self._reactor = reactor
@@ -90,7 +90,7 @@ class Deliveries:
     def rules(self, delay_topic: PartitionReplica) -> TopicConfig:
         return self._rules.for_producers(delay_topic.config)
 
-    def find(self, delay_topic: PartitionReplica) -> Target:
+    def find(self, delay_topic: PartitionReplica) -> DeliveryTarget:
         name, image = delay_topic.config.delay_target_topic, self._image()
         topic = image.topics.get(bytes.fromhex(delay_topic.config.delay_target_id))
         if not delay_topic.config.delay_target_id:
@@ -107,9 +107,11 @@ class Deliveries:
             text = f"its target {name} was deleted: {cure} set delay.target.topic again"
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, text)
         config = self._config(topic)
-        check_writer(f"its target {name}", config.kind, config.state, Writer.DELIVERY)
+        check_writer(f"its target {name}", config.kind, config.state, PartitionWriter.DELIVERY)
         more = len(topic.partitions) - len(image.topics.get(delay_topic.topic_id, topic).partitions)
-        return Target(topic.partitions[delay_topic.partition].group, _bytes_max(config), more)
+        return DeliveryTarget(
+            topic.partitions[delay_topic.partition].group, _bytes_max(config), more
+        )
 
     def bytes_max(self, group: int) -> int:
         return _bytes_max(self._config(self._partition(group)[0]))
@@ -129,7 +131,7 @@ class Deliveries:
 
     # --- the target's rules
 
-    async def screen(self, group: int, records: list[Waiting]) -> dict[int, str]:
+    async def screen(self, group: int, records: list[WaitingRecord]) -> dict[int, str]:
         topic, _ = self._partition(group)
         config, now_ms = self._config(topic), self._reactor.wall_ms()
         reasons = {}
@@ -142,7 +144,7 @@ class Deliveries:
         return reasons
 
     async def _screen_schemas(
-        self, group: int, records: list[Waiting], refused: dict[int, str]
+        self, group: int, records: list[WaitingRecord], refused: dict[int, str]
     ) -> dict[int, str]:
         topic, _ = self._partition(group)
         config, now_ms = self._config(topic), self._reactor.wall_ms()
@@ -247,5 +249,5 @@ def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
     return ""
 
 
-def _by_offset(records: list[Waiting], refusal: RecordsRefused) -> dict[int, str]:
+def _by_offset(records: list[WaitingRecord], refusal: RecordsRefused) -> dict[int, str]:
     return {records[at].offset: f"{_RECORD} {reason}" for at, reason in refusal.reasons}

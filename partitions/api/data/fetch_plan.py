@@ -24,7 +24,7 @@ from partitions.api.data.fetch_target import (
     NO_NODE,
     READ_COMMITTED,
     TOPIC_ID_VERSION,
-    Target,
+    FetchTarget,
     readable_end,
 )
 from partitions.api.data.fetch_wait import Result
@@ -118,18 +118,18 @@ class FetchPlan:
         self.max_bytes = max(0, min(request.max_bytes, services.settings.fetch_max_bytes))
         self._min_bytes = request.min_bytes
         self._read_bytes_max = max(READ_BYTES_MAX, request.min_bytes)
-        self.targets: list[Target] = []
+        self.targets: list[FetchTarget] = []
         self._shape: list[tuple[str, bytes, int]] = []
         """(name, topic id, number of targets) per topic of the response, in request order."""
         self._session = session
         if session is None:
             for wanted in request.topics:
-                self._resolve(wanted.topic, wanted.topic_id, map(Target, wanted.partitions))
+                self._resolve(wanted.topic, wanted.topic_id, map(FetchTarget, wanted.partitions))
         else:
             for key, targets in session.topics.items():
                 self._resolve(*key, targets.values())
 
-    def _resolve(self, name: str, topic_id: bytes, targets: Iterable[Target]) -> None:
+    def _resolve(self, name: str, topic_id: bytes, targets: Iterable[FetchTarget]) -> None:
         topic, error = self._topic(self._services.image(), name, topic_id)
         before = len(self.targets)
         self.targets += targets
@@ -153,7 +153,7 @@ class FetchPlan:
             return None, error.with_traceback(None)
         return topic, None
 
-    def _find_replica(self, target: Target) -> None:
+    def _find_replica(self, target: FetchTarget) -> None:
         services, replica = self._services, target.replica
         target.elsewhere = None
         if replica is not None and replica.is_leader and target.topic and not self._rack:
@@ -188,7 +188,7 @@ class FetchPlan:
                 allowed = target.topic
                 self._find_replica(target)
 
-    def _authorize(self, target: Target) -> None:
+    def _authorize(self, target: FetchTarget) -> None:
         assert target.topic is not None
         resource = topic_resource(target.topic.name)
         try:
@@ -345,7 +345,7 @@ class FetchPlan:
         return services.quotas.fetch_bytes(context.principal.name, context.client_id, now_us)
 
     def _read_target(
-        self, target: Target, bytes_left: int, first: bool, until: int | None = None
+        self, target: FetchTarget, bytes_left: int, first: bool, until: int | None = None
     ) -> _Part:
         """Raises _NoTurn if the turn is over, unless there is an offset `until` which to read."""
         replica = target.replica
@@ -363,7 +363,7 @@ class FetchPlan:
         except KafkaError as error:
             return self.failed(target, error)
 
-    def _ahead(self, target: Target, replica: Replica) -> _Part:
+    def _ahead(self, target: FetchTarget, replica: Replica) -> _Part:
         """The answer if the consumer's offset is above this follower's high watermark."""
         if target.offset <= replica.end_offset:
             return self._found(target, replica, _NO_BYTES)
@@ -373,7 +373,7 @@ class FetchPlan:
         )
 
     def _records(
-        self, target: Target, replica: Replica, bytes_left: int, first: bool, until: int | None
+        self, target: FetchTarget, replica: Replica, bytes_left: int, first: bool, until: int | None
     ) -> _Part:
         limit = min(target.max_bytes, bytes_left, self._read_bytes_max)
         end = readable_end(replica, self.isolation)
@@ -393,7 +393,7 @@ class FetchPlan:
                 raise _NoTurn
             return self._found(target, replica, records)
 
-    def _found(self, target: Target, replica: Replica, records: Buffer) -> _Part:
+    def _found(self, target: FetchTarget, replica: Replica, records: Buffer) -> _Part:
         answer: _Part = _new(_Part)  # The constructor is never compiled, and has 11 keywords.
         answer.partition_index = target.index
         answer.error_code = 0
@@ -412,7 +412,7 @@ class FetchPlan:
         return answer
 
     def _aborted(
-        self, target: Target, replica: Replica, records: Buffer
+        self, target: FetchTarget, replica: Replica, records: Buffer
     ) -> Sequence[schema.AbortedTransaction]:
         """The aborted transactions that the consumer has to skip in `records`."""
         aborted = replica.aborted_transactions(target.offset, records)
@@ -423,7 +423,7 @@ class FetchPlan:
             for each in aborted
         ]
 
-    def _diverged(self, target: Target, replica: Replica) -> _Part | None:
+    def _diverged(self, target: FetchTarget, replica: Replica) -> _Part | None:
         """KIP-595: the answer if the consumer's last batch is from a diverging epoch."""
         if replica.is_leader and target.last_epoch > replica.leader_epoch:
             text = f"last_fetched_epoch {target.last_epoch} has not begun"
@@ -436,7 +436,7 @@ class FetchPlan:
         answer.diverging_epoch = schema.EpochEndOffset(epoch=end.epoch, end_offset=end.end_offset)
         return answer
 
-    def failed(self, target: Target, error: KafkaError) -> _Part:
+    def failed(self, target: FetchTarget, error: KafkaError) -> _Part:
         """The answer with an error."""
         code = error.code
         if code is ErrorCode.KAFKA_STORAGE_ERROR:

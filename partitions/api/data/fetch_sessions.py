@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from metadata.cluster.decisions.topics import NAME_CHARACTERS_MAX
-from partitions.api.data.fetch_target import TOPIC_ID_VERSION, Target
+from partitions.api.data.fetch_target import TOPIC_ID_VERSION, FetchTarget
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.services import ApiSettings
 from partitions.errors import ErrorCode, KafkaError
@@ -42,7 +42,7 @@ class FetchSession:
         self.used_us = context.received_us
         self.size = 0
         """The number of partitions."""
-        self.topics: dict[_Key, dict[int, Target]] = {}
+        self.topics: dict[_Key, dict[int, FetchTarget]] = {}
 
     def update(self, request: schema.FetchRequest) -> None:
         """Add, change and remove partitions."""
@@ -52,7 +52,7 @@ class FetchSession:
             targets = self.topics.setdefault((topic.topic, topic.topic_id), {})
             before = len(targets)
             for part in topic.partitions:
-                old, target = targets.get(part.partition), Target(part)
+                old, target = targets.get(part.partition), FetchTarget(part)
                 target.sent = None if old is None else old.sent
                 targets[part.partition] = target
             self.size += len(targets) - before

@@ -19,7 +19,7 @@ def readable_end(replica: Replica, isolation: int) -> int:
     return replica.last_stable_offset if isolation == READ_COMMITTED else replica.high_watermark
 
 
-class Target:
+class FetchTarget:
     """One requested partition: where to read, or the error."""
 
     __slots__ = (

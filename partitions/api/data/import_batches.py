@@ -11,7 +11,7 @@ from typing import Final
 
 from metadata.cluster.feature_levels import IMPORTS
 from metadata.cluster.image import Topic
-from metadata.settings.kinds import Writer
+from metadata.settings.kinds import PartitionWriter
 from partitions.api.data.services import DataServices
 from partitions.api.framework.context import Answer, RequestContext, guarded
 from partitions.api.framework.controller_calls import fail
@@ -67,7 +67,9 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         try:
             replica = self._services.leadership.leading_replica(topic, part.partition)
             # An open topic is refused as such, and not for its offsets.
-            check_writer("the topic", replica.config.kind, replica.config.state, Writer.COPIER)
+            check_writer(
+                "the topic", replica.config.kind, replica.config.state, PartitionWriter.COPIER
+            )
             batches = []
             if self._entries < ENTRIES_MAX:
                 records = part.records or b""

@@ -10,9 +10,9 @@ from partitions.api.data.refused_batches import RefusedBatches
 from partitions.api.data.schema_checks import SchemaChecks
 from partitions.api.data.transactional_batches import WaitingBatches
 from partitions.api.framework.byte_budget import ByteBudget
-from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.services import BaseServices, Partitions
-from partitions.coordinators.transactions.admission import Admission
+from partitions.coordinators.transactions.admission import TransactionAdmission
 from partitions.security.quotas import ClientQuotas
 from partitions.storage.readers.pool import ReadPool
 
@@ -23,14 +23,14 @@ class DataServices(BaseServices):
 
     node_id: int
     partitions: Partitions
-    leadership: Leadership
+    leadership: PartitionLeadership
     readers: ReadPool
     response_budget: ByteBudget
     """Bytes of unsent responses, over all connections."""
     poll_budget: ByteBudget
     """Memory of waiting Fetches."""
     quotas: ClientQuotas
-    admission: Admission
+    admission: TransactionAdmission
     fetch_sessions: FetchSessions
     schemas: SchemaChecks
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from partitions.api.transactions.errors import shown
 from partitions.coordinators.runtime.open_changes import Producer
-from partitions.coordinators.transactions.admission import Admission
+from partitions.coordinators.transactions.admission import TransactionAdmission
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import BatchHeader
 from partitions.replicas.interface import Replica
@@ -100,7 +100,11 @@ class TransactionalBatches:
     __slots__ = ("_admission", "_all", "_producer", "_transactional_id", "_version", "_waiting")
 
     def __init__(
-        self, admission: Admission, all_waiting: WaitingBatches, transactional_id: str, version: int
+        self,
+        admission: TransactionAdmission,
+        all_waiting: WaitingBatches,
+        transactional_id: str,
+        version: int,
     ) -> None:
         self._admission = admission
         self._all = all_waiting

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 
-from metadata.cluster.image import Broker, Topic
+from metadata.cluster.image import BrokerImage, Topic
 from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.discovery.services import DiscoveryServices
 from partitions.api.framework.context import Answer, CancellablePending, RequestContext
@@ -121,7 +121,7 @@ def _found(
     )
 
 
-def _leader(services: DiscoveryServices, topic: Topic | None, number: int) -> Broker | None:
+def _leader(services: DiscoveryServices, topic: Topic | None, number: int) -> BrokerImage | None:
     brokers = services.image().brokers
     leader = services.leadership.current_leader(topic, number)
     broker = None if leader is None else brokers.get(leader.node)

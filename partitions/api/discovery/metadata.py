@@ -19,7 +19,7 @@ from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, TypeAlias
 
 from metadata.cluster.decisions.topics import name_fault
-from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
+from metadata.cluster.image import BrokerImage, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
 from partitions.api.discovery.leader_guesses import LeaderGuesses
 from partitions.api.discovery.metadata_cache import encode
@@ -58,7 +58,7 @@ def broker_list(image: MetadataImage, listener: str) -> dict[int, _Broker]:
     return reachable_brokers(image.unfenced(), listener)
 
 
-def reachable_brokers(candidates: Iterable[Broker], listener: str) -> dict[int, _Broker]:
+def reachable_brokers(candidates: Iterable[BrokerImage], listener: str) -> dict[int, _Broker]:
     """The brokers of `candidates` with an address on `listener`, by node id."""
     brokers = {}
     for broker in candidates:

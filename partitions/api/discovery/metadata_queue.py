@@ -12,7 +12,7 @@ from collections.abc import Generator, Hashable
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
-from partitions.api.framework.context import CancellablePending, EncodedBody, Failed
+from partitions.api.framework.context import CancellablePending, EncodedBody, FailedResponse
 from raftlog.seams import Reactor
 
 PAUSE_US = 1_000
@@ -63,13 +63,13 @@ def _advance(job: _Job) -> bool:
     """Take one step. Returns True if the job has ended, or all its clients have left."""
     if all(answer.done for answer in job.answers):
         return True
-    body: EncodedBody | Failed
+    body: EncodedBody | FailedResponse
     try:
         next(job.steps)
     except StopIteration as end:
         body = end.value
     except Exception as error:
-        body = Failed(error)
+        body = FailedResponse(error)
     else:
         return False
     for answer in job.answers:

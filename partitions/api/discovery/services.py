@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from partitions.api.discovery.metadata_cache import MetadataCache
 from partitions.api.discovery.metadata_queue import MetadataQueue
 from partitions.api.framework.coordinator_topic import CoordinatorTopics
-from partitions.api.framework.leadership import Leadership
-from partitions.api.framework.services import BaseServices, Controller, Partitions
+from partitions.api.framework.leadership import PartitionLeadership
+from partitions.api.framework.services import BaseServices, ControllerRequests, Partitions
 from partitions.api.framework.topic_creation import TopicCreation
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
@@ -22,8 +22,8 @@ class DiscoveryServices(BaseServices):
     node_id: int
     cluster_id: str
     partitions: Partitions
-    leadership: Leadership
-    controller: Controller
+    leadership: PartitionLeadership
+    controller: ControllerRequests
     groups: GroupCoordinators
     transactions: TransactionCoordinators
     share_states: ShareStateCoordinators

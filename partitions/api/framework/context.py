@@ -71,7 +71,7 @@ class EncodedBody(NamedTuple):
         return self._replace(tail=b"".join((self.tail[:at], told, self.tail[at + 4 :])))
 
 
-class Failed:
+class FailedResponse:
     """The result of a Pending whose answer failed: a bug or a broken disk."""
 
     __slots__ = ("error",)
@@ -80,18 +80,19 @@ class Failed:
         self.error = error
 
 
-class CancellablePending(Pending[R | Failed]):
+class CancellablePending(Pending[R | FailedResponse]):
     """A Pending with resources (timers, watches) to release when the client has left."""
 
     __slots__ = ()
 
     def resolve_with(self, make: Callable[[], R]) -> None:
-        """Resolve with `make()`, or with Failed if it raises: the caller gets no exception."""
-        body: R | Failed
+        """Resolve with `make()`, or with FailedResponse if it raises: the caller gets no
+        exception."""
+        body: R | FailedResponse
         try:
             body = make()
         except Exception as error:
-            body = Failed(error)
+            body = FailedResponse(error)
         self.resolve(body)
 
     def cancel(self) -> None:

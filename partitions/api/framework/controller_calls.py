@@ -12,7 +12,7 @@ from typing import Any, Generic, NamedTuple, Protocol, TypeVar
 
 from partitions.api.framework.context import Answer, CancellablePending, R, RequestContext, guarded
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
-from partitions.api.framework.services import Configs, Controller, ControllerReply
+from partitions.api.framework.services import Configs, ControllerReply, ControllerRequests
 from partitions.errors import ErrorCode
 from partitions.security import AuditLog
 from partitions.security.quotas import Allowance, ClientQuotas
@@ -37,7 +37,7 @@ Show = Callable[[A, Mapping[str, Any]], None]
 """Writes the values of a successful outcome into its answer."""
 
 
-class Items(Generic[A]):
+class RequestItems(Generic[A]):
     """The answers of a request, in order, and the items among them for the controller."""
 
     __slots__ = ("answers", "asked", "open", "subjects")
@@ -92,7 +92,7 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
     def __init__(
         self,
         body: R,
-        items: Items[A],
+        items: RequestItems[A],
         show: Show[A] | None,
         record: Callable[[ControllerReply], None],
         timeouts: Timeouts,
@@ -155,7 +155,7 @@ class ControllerCalls:
 
     reactor: Reactor
     timeouts: Timeouts
-    controller: Controller
+    controller: ControllerRequests
     configs: Configs
     quotas: ClientQuotas
     audit: AuditLog
@@ -165,7 +165,7 @@ class ControllerCalls:
         context: RequestContext,
         operation: str,
         extra: Mapping[str, Any],
-        items: Items[A],
+        items: RequestItems[A],
         body: R,
         timeout_ms: int,
         show: Show[A] | None = None,

@@ -10,11 +10,11 @@ from functools import partial
 from typing import Any, Final
 
 from metadata.cluster.image import Topic
-from metadata.rpc import FRAME_BYTES_MAX, Answer, OnAnswer, Rpc
-from partitions.api.framework.leadership import Leadership
+from metadata.rpc import FRAME_BYTES_MAX, OnAnswer, Rpc, RpcAnswer
+from partitions.api.framework.leadership import PartitionLeadership
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import AppendOutcome
-from raftlog.cbor_schema import Bytes, Id, Int, Kind, OneOf, Text, tuple_of
+from raftlog.cbor_schema import Bytes, CborSchema, Id, Int, OneOf, Text, tuple_of
 from raftlog.types import ReplicaId
 
 BATCH_BYTES_MAX: Final = FRAME_BYTES_MAX - 1024
@@ -33,8 +33,8 @@ class LeaderOperation:
         name: str,
         *,
         rpc: Rpc,
-        leadership: Leadership,
-        arguments: Kind,
+        leadership: PartitionLeadership,
+        arguments: CborSchema,
         results: Sequence[str] = (),
         timeout_us: int,
         serve: Callable[..., None],
@@ -63,7 +63,7 @@ class LeaderOperation:
         """`done` is called once, at once or within the time limit. After an error, the operation
         may still take effect."""
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             failure = (ErrorCode.LEADER_NOT_AVAILABLE, answer.message)
             code, message, *results = answer.value if answer.error is None else failure
             done(results if code is ErrorCode.NONE else KafkaError(code, message))
@@ -86,9 +86,9 @@ class LeaderOperation:
 
     def _reply(self, on_answer: OnAnswer, result: Sequence[int] | KafkaError) -> None:
         if isinstance(result, KafkaError):
-            on_answer(Answer([int(result.code), result.message, *[0 for _ in self._results]]))
+            on_answer(RpcAnswer([int(result.code), result.message, *[0 for _ in self._results]]))
         else:
-            on_answer(Answer([int(ErrorCode.NONE), "", *result]))
+            on_answer(RpcAnswer([int(ErrorCode.NONE), "", *result]))
 
 
 def appended(outcome: AppendOutcome, *results: int) -> Sequence[int] | KafkaError:

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol, TypeVar
 
-from metadata.cluster.image import Broker, MetadataImage, Partition, Topic
+from metadata.cluster.image import BrokerImage, MetadataImage, Partition, Topic
 from metadata.cluster.leaders import Leader
-from metadata.cluster.records import Listener
+from metadata.cluster.records import AdvertisedListener
 from partitions.api.framework.services import Partitions
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
@@ -54,7 +54,7 @@ class PartitionState(NamedTuple):
     """Kafka's `isr`. A replica that a reassignment adds enters when that is complete."""
 
 
-def endpoint(broker: Broker, listener: str) -> Listener | None:
+def endpoint(broker: BrokerImage, listener: str) -> AdvertisedListener | None:
     """The broker's advertised address on the named listener."""
     for candidate in broker.registration.listeners:
         if candidate.name == listener:
@@ -63,7 +63,7 @@ def endpoint(broker: Broker, listener: str) -> Listener | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Leadership:
+class PartitionLeadership:
     """The leaders and replicas of partitions, as clients are told about them."""
 
     _node_id: int
@@ -136,7 +136,7 @@ class Leadership:
             return Leader(replica.leader_epoch, self._node_id)
         return self._partitions.leader(topic.partitions[number].group)
 
-    def is_live(self, broker: Broker) -> bool:
+    def is_live(self, broker: BrokerImage) -> bool:
         """Is the broker connected to the controller, or to this broker? Followers and clients may
         reach a broker that the controller does not reach."""
         return not broker.fenced or self._partitions.is_connected(broker.replica)
@@ -170,7 +170,9 @@ class Leadership:
         in_sync = [node for node in nodes if node not in offline and node not in behind]
         return PartitionState(nodes, offline, leader, in_sync)
 
-    def reachable(self, node: int, listener: str) -> tuple[Broker, Listener] | tuple[None, None]:
+    def reachable(
+        self, node: int, listener: str
+    ) -> tuple[BrokerImage, AdvertisedListener] | tuple[None, None]:
         """The live broker `node` and its address for clients of `listener`."""
         broker = self._image().brokers.get(node)
         if broker is None or not self.is_live(broker):

@@ -12,19 +12,19 @@ from metadata.cluster.live_settings import LiveSettings
 from metadata.quorum.description import QuorumView
 from metadata.settings import ConfigEntry
 from partitions.api.framework.authorization import Access
-from partitions.coordinators.groups.share.share_partition import Limits
+from partitions.coordinators.groups.share.share_partition import ShareLimits
 from partitions.errors import ErrorCode
 from partitions.health_causes import HealthWarning
 from partitions.loggers import Loggers
 from partitions.object_stores.seam import ObjectStore, ObjectStoreError
 from partitions.replicas.compaction import CompactedPartition
 from partitions.replicas.interface import DiskUsage, Replica
-from partitions.replicas.leadership_transfers import Begun, Transfer
+from partitions.replicas.leadership_transfers import Begun, LeadershipTransfer
 from partitions.replicas.redundancy import Redundancy
 from partitions.replicas.tier_state import PartitionTiers, TakeOver
-from partitions.replicas.watchers import Watchers
+from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage.readers.pool import ReadPool
-from raftlog.engine.pacing.write_back import Backlog
+from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeouts
 from raftlog.types import ReplicaId
@@ -55,7 +55,7 @@ class ApiSettings:
         self.dead_letters_prefix = live.text("errors.deadletterqueue.topic.name.prefix")
         self.create_dead_letters = live.switch("errors.deadletterqueue.auto.create.topics.enable")
         self.share_sessions_max = live.integer("group.share.max.share.sessions")
-        self.share_limits = Limits(
+        self.share_limits = ShareLimits(
             live.integer("group.share.partition.max.record.locks"),
             live.integer("group.share.delivery.count.limit"),
             live.integer("group.share.record.lock.duration.ms") * 1000,
@@ -112,7 +112,7 @@ class QuorumReply(NamedTuple):
 OnAllowed = Callable[[int], None]
 
 
-class Controller(Protocol):
+class ControllerRequests(Protocol):
     """Requests to the controller, on whichever broker it runs."""
 
     def node(self) -> int | None:
@@ -164,7 +164,7 @@ class Partitions(Protocol):
         """The nodes that the group's leader has found to be behind."""
 
     @property
-    def leader_changes(self) -> Watchers:
+    def leader_changes(self) -> ReplicaWatchers:
         """Notified when results of `leader` have changed."""
 
     @property
@@ -184,7 +184,7 @@ class Partitions(Protocol):
         """Does the disk take the records of other leaders?"""
 
     @property
-    def disk_backlog(self) -> Backlog:
+    def disk_backlog(self) -> WriteBacklog:
         """Tells whether the disk is behind with writes."""
 
     def replica(self, topic_id: bytes, partition: int) -> Replica | None:
@@ -204,7 +204,7 @@ class Partitions(Protocol):
         a majority for nearly an election time-out."""
 
     def hand_over(
-        self, leader: int, moves: Sequence[Transfer], on_done: Callable[[Begun], None]
+        self, leader: int, moves: Sequence[LeadershipTransfer], on_done: Callable[[Begun], None]
     ) -> None:
         """Ask node `leader` to transfer leaderships, MOVES_PER_CALL_MAX at most.
 

@@ -13,7 +13,7 @@ from metadata.cluster.acls import AclFilter, acl_text
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS, DELETE_ACLS
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items, fail
+from partitions.api.framework.controller_calls import RequestItems, fail
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
@@ -36,7 +36,7 @@ def create(
     """Add ACLs; those that exist already are no error."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     _require_acls(services)
-    items = Items[create_acls.AclCreationResult]()
+    items = RequestItems[create_acls.AclCreationResult]()
     answers: dict[Acl, create_acls.AclCreationResult] = {}
     results = []
     for each in request.creations:
@@ -116,7 +116,7 @@ def delete(
     """Remove the ACLs that match each filter, and return them."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     _require_acls(services)
-    items = Items[delete_acls.DeleteAclsFilterResult]()
+    items = RequestItems[delete_acls.DeleteAclsFilterResult]()
     answers: dict[AclFilter, delete_acls.DeleteAclsFilterResult] = {}
     results = []
     for each in request.filters:

@@ -20,7 +20,7 @@ from partitions.api.framework.context import (
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
 from partitions.pending import Pending
-from partitions.security.sasl.authentication import Authentication, Step
+from partitions.security.sasl.authentication import Authentication, SaslStep
 from partitions.security.sasl.authentications import Outcome
 from partitions.security.sasl.exchange import NotReady, SaslFailed
 from partitions.wire import sasl_authenticate, sasl_handshake
@@ -97,7 +97,7 @@ class _Check(CancellablePending[_Reply]):
     def _answer(self, outcome: Outcome) -> None:
         if self.done:
             return
-        if isinstance(outcome, Step):
+        if isinstance(outcome, SaslStep):
             self.resolve(_success(self._context, outcome))
         elif isinstance(outcome, NotReady):
             number = self._context.connection_id
@@ -148,7 +148,9 @@ def authenticate(
         raise CloseConnection(str(error)) from error
     except SaslFailed as error:
         return _refuse(services, context, error)
-    return _success(context, step) if isinstance(step, Step) else _Check(services, context, step)
+    return (
+        _success(context, step) if isinstance(step, SaslStep) else _Check(services, context, step)
+    )
 
 
 def _refuse(
@@ -161,7 +163,7 @@ def _refuse(
     return _Refusal(services, context, authentication, body, str(error))
 
 
-def _success(context: RequestContext, step: Step) -> _Reply:
+def _success(context: RequestContext, step: SaslStep) -> _Reply:
     if context.api_version == BARE:
         return BareToken(step.answer)
     return sasl_authenticate.SaslAuthenticateResponse(

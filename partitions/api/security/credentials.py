@@ -12,13 +12,13 @@ from metadata.cluster.records import ScramCredential
 from metadata.cluster.scram_credentials import (
     NUMBERS,
     SALT_BYTES_MAX,
-    Mechanism,
+    ScramMechanism,
     credential,
     digest_bytes,
 )
 from metadata.quorum.controller_operations import ALTER_CREDENTIALS
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import RequestItems
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
@@ -38,7 +38,7 @@ def alter(
 ) -> Answer[altering.AlterUserScramCredentialsResponse]:
     """Set and delete credentials; all changes of a user are made, or none."""
     services.access.require(context, Operation.ALTER, CLUSTER)
-    items = Items[altering.AlterUserScramCredentialsResult]()
+    items = RequestItems[altering.AlterUserScramCredentialsResult]()
     changes: dict[str, list[_Change]] = {}
     for change in _changes(request):
         changes.setdefault(change.name, []).append(change)
@@ -67,10 +67,10 @@ def _credential(change: _Change) -> list[object] | None:
     return list(credential(mechanism, change.salted_password, change.salt, change.iterations))
 
 
-def _checked(number: int, salt: bytes, *keys: bytes) -> Mechanism:
+def _checked(number: int, salt: bytes, *keys: bytes) -> ScramMechanism:
     if number not in NUMBERS:
         raise KafkaError(ErrorCode.UNSUPPORTED_SASL_MECHANISM, f"mechanism {number} is unknown")
-    mechanism = Mechanism(number)
+    mechanism = ScramMechanism(number)
     if any(len(key) != digest_bytes(mechanism) for key in keys):
         raise KafkaError(
             ErrorCode.UNACCEPTABLE_CREDENTIAL, "the salted password or a key has the wrong length"
@@ -111,7 +111,7 @@ def import_keys(
 ) -> Answer[importing.ImportScramCredentialsResponse]:
     """ImportScramCredentials; all credentials of a user are set, or none."""
     services.access.require(context, Operation.ALTER, CLUSTER)
-    items = Items[importing.ImportedUser]()
+    items = RequestItems[importing.ImportedUser]()
     users: dict[str, dict[int, importing.ImportedCredential]] = {}
     for each in request.credentials:
         users.setdefault(each.user, {})[each.mechanism] = each

@@ -9,7 +9,7 @@ from typing import Final
 from metadata.cluster.records import QuotaEntity
 from metadata.quorum.controller_operations import ALTER_QUOTAS
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.api.framework.controller_calls import Items
+from partitions.api.framework.controller_calls import RequestItems
 from partitions.api.framework.gather import TIMEOUT_MS_MAX
 from partitions.api.security.services import SecurityServices
 from partitions.errors import ErrorCode, KafkaError
@@ -29,7 +29,7 @@ def alter(
     """Change the quotas of each entity, completely or not at all."""
     services.access.require(context, Operation.ALTER_CONFIGS, CLUSTER)
     times = Counter(map(_listed, request.entries))
-    items = Items[altering.ResponseEntryData]()
+    items = RequestItems[altering.ResponseEntryData]()
     for entry in request.entries:
         answer = altering.ResponseEntryData(error_code=0, error_message=None, entity=entry.entity)
         try:

@@ -16,7 +16,7 @@ from functools import partial
 from metadata.cluster.decisions.delays import target_of
 from metadata.rpc import Rpc
 from metadata.settings.delays import DELAY_MAX, DELAY_TARGET
-from metadata.settings.kinds import Writer
+from metadata.settings.kinds import PartitionWriter
 from partitions.api.data.produce import ALL
 from partitions.api.data.recompression import recompressed
 from partitions.api.data.record_checks import RecordChecks
@@ -28,12 +28,12 @@ from partitions.api.framework.leader_calls import (
     Reply,
     appended,
 )
-from partitions.api.framework.leadership import Leadership, asked_topic
+from partitions.api.framework.leadership import PartitionLeadership, asked_topic
 from partitions.api.framework.services import BaseServices
 from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.api.share_groups.batch_parts import BatchParts
 from partitions.coordinators.groups.share.dead_letter_batch import DEAD_LETTER_BYTES_MAX, Demands
-from partitions.coordinators.groups.share.dead_letters import Destination, OnWritten
+from partitions.coordinators.groups.share.dead_letters import DeadLetterDestination, OnWritten
 from partitions.delays.times import DELIVER_AFTER, DELIVER_AT, due_ms
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import parse_header, validate_batch
@@ -59,7 +59,11 @@ class DeadLetterAccess:
     DeadLetterTopics."""
 
     def __init__(
-        self, services: BaseServices, leadership: Leadership, calls: ControllerCalls, rpc: Rpc
+        self,
+        services: BaseServices,
+        leadership: PartitionLeadership,
+        calls: ControllerCalls,
+        rpc: Rpc,
     ) -> None:
         self._services = services
         self._leadership = leadership
@@ -83,7 +87,7 @@ class DeadLetterAccess:
             serve=self._serve_part,
         )
 
-    def find(self, topic: str, source: Replica) -> Destination:
+    def find(self, topic: str, source: Replica) -> DeadLetterDestination:
         """The partition with the number of the source's, modulo their number, as in Kafka."""
         self._check_name(topic, source)
         found = self._services.image().topic(topic)
@@ -93,7 +97,9 @@ class DeadLetterAccess:
         if not configs[ENABLED].value:
             text = f"topic {topic} does not accept dead letters: set its {ENABLED}=true"
             raise KafkaError(ErrorCode.INVALID_CONFIG, text)
-        return Destination(found, source.partition % len(found.partitions), self._demands(topic))
+        return DeadLetterDestination(
+            found, source.partition % len(found.partitions), self._demands(topic)
+        )
 
     def _demands(self, topic: str) -> Demands:
         """A delay topic also demands what the topics behind it do. It keeps a dead letter that is
@@ -136,7 +142,7 @@ class DeadLetterAccess:
 
     # --- writing
 
-    def write(self, destination: Destination, batch: bytes, done: OnWritten) -> None:
+    def write(self, destination: DeadLetterDestination, batch: bytes, done: OnWritten) -> None:
         """Ask the leader to write it."""
 
         def answered(result: Sequence[int] | KafkaError) -> None:
@@ -182,7 +188,7 @@ class DeadLetterAccess:
             header,
             acks=ALL,
             on_done=lambda outcome: reply(appended(outcome)),
-            writer=Writer.DELIVERY,
+            writer=PartitionWriter.DELIVERY,
         )
 
 

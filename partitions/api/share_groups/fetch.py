@@ -14,7 +14,7 @@ from partitions.api.data.fetch_wait import FetchWait
 from partitions.api.framework.context import (
     Answer,
     CancellablePending,
-    Failed,
+    FailedResponse,
     RequestContext,
     guarded,
 )
@@ -36,7 +36,7 @@ from partitions.api.share_groups.sessions import (
 )
 from partitions.coordinators.groups.share import isolation
 from partitions.coordinators.groups.share.leader import LedSharePartition
-from partitions.coordinators.groups.share.reading import Wanted
+from partitions.coordinators.groups.share.reading import ShareDemand
 from partitions.coordinators.groups.share.share_partition import IfIsolated, SharePartition
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
@@ -173,8 +173,8 @@ class _Acknowledging(CancellablePending[_Response]):
         else:
             self._end(fetched)
 
-    def _end(self, body: _Response | Failed) -> None:
-        if isinstance(body, Failed):
+    def _end(self, body: _Response | FailedResponse) -> None:
+        if isinstance(body, FailedResponse):
             self.resolve(body)
         else:
             self.resolve_with(lambda: self._with_results(body))
@@ -338,7 +338,7 @@ class SharePlan:
             return self._failed(target, error), 0
         if how is None or records <= 0 or not (first or bytes_left > 0) or target.led is None:
             return None, 0
-        wanted = Wanted(max(0, bytes_left), records, self._exactly, first, how)
+        wanted = ShareDemand(max(0, bytes_left), records, self._exactly, first, how)
         try:
             data, acquired = target.led.deliver(self._member_id, wanted)
         except KafkaError as broken:

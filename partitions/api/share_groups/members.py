@@ -13,10 +13,10 @@ from partitions.coordinators.groups.assigned.members import NOTHING, Assignment,
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
-    Heartbeat,
     HeartbeatAnswer,
+    MemberHeartbeat,
 )
-from partitions.coordinators.groups.kinds import Share
+from partitions.coordinators.groups.kinds import ShareGroupKind
 from partitions.wire import share_group_describe as described
 from partitions.wire import share_group_heartbeat as beats
 
@@ -38,7 +38,7 @@ def heartbeat(
     )
     check_names(request.member_id, request.rack_id)
     client_id, client_host = client_of(context)
-    said = Heartbeat(
+    said = MemberHeartbeat(
         request.member_id,
         epoch,
         rack_id=request.rack_id,
@@ -68,7 +68,7 @@ def _assignment(image: MetadataImage, assignment: Assignment) -> described.Assig
     )
 
 
-def _described(image: MetadataImage, group: Share) -> described.DescribedGroup:
+def _described(image: MetadataImage, group: ShareGroupKind) -> described.DescribedGroup:
     members = [
         described.Member(
             member_id=member.member_id,
@@ -84,9 +84,9 @@ def _described(image: MetadataImage, group: Share) -> described.DescribedGroup:
     return described.DescribedGroup(assignor_name=group.machine.assignor, members=members)
 
 
-HEARTBEATS = Heartbeats(Share, beats.ShareGroupHeartbeatResponse)
+HEARTBEATS = Heartbeats(ShareGroupKind, beats.ShareGroupHeartbeatResponse)
 DESCRIPTIONS = Descriptions(
-    Share,
+    ShareGroupKind,
     described.DescribedGroup,
     _described,
     lambda groups: described.ShareGroupDescribeResponse(groups=groups),

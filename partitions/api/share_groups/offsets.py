@@ -18,10 +18,10 @@ from partitions.api.consumer_groups.offset_commit import topic_fault
 from partitions.api.framework.context import Answer, R, RequestContext, guarded
 from partitions.api.framework.gather import Gather
 from partitions.api.share_groups.services import ShareServices
-from partitions.coordinators.groups.coordinator import Coordinator
-from partitions.coordinators.groups.kinds import Share
+from partitions.coordinators.groups.coordinator import GroupCoordinator
+from partitions.coordinators.groups.kinds import ShareGroupKind
 from partitions.coordinators.groups.share.leader import AGAIN_US, NOT_READY
-from partitions.coordinators.groups.share.state_coordinators import Progress
+from partitions.coordinators.groups.share.state_coordinators import ShareProgress
 from partitions.coordinators.groups.share.state_records import NO_EPOCH, NO_OFFSET, ShareKey
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
@@ -43,7 +43,7 @@ _Wanted = describing.DescribeShareGroupOffsetsRequestGroup
 _Result = (
     altering.AlterShareGroupOffsetsResponsePartition | deleting.DeleteShareGroupOffsetsResponseTopic
 )
-States = dict[ShareKey, Progress]
+States = dict[ShareKey, ShareProgress]
 Ends = dict[int, int]
 """Leaders have told these high watermarks, by Raft group."""
 
@@ -163,7 +163,7 @@ def _topic(
 ) -> _Topic:
     parts = []
     for number in numbers:
-        unknown = Progress(NO_OFFSET, 0, NO_EPOCH)
+        unknown = ShareProgress(NO_OFFSET, 0, NO_EPOCH)
         start, done, epoch = states.get(ShareKey(group_id, topic.topic_id, number), unknown)
         replica = services.partitions.replica(topic.topic_id, number)
         end = UNKNOWN if replica is None else replica.high_watermark
@@ -287,7 +287,7 @@ def alter(
                 change.write(partial(begin_at, key, each.start_offset), done)
 
     prepare = guarded(context, partial(change.prepare, begin))
-    coordinator.create(Share, group_id, VisibleTopics(services, context), prepare)
+    coordinator.create(ShareGroupKind, group_id, VisibleTopics(services, context), prepare)
     return change.answer(altering.AlterShareGroupOffsetsResponse(responses=answers))
 
 
@@ -311,8 +311,8 @@ def _fault(topic: Topic, wanted: altering.AlterShareGroupOffsetsRequestPartition
     return ErrorCode.INVALID_REQUEST if wanted.start_offset < 0 else ErrorCode.NONE
 
 
-def _check_empty(coordinator: Coordinator, group_id: str) -> None:
-    group = coordinator.get(group_id, Share)
+def _check_empty(coordinator: GroupCoordinator, group_id: str) -> None:
+    group = coordinator.get(group_id, ShareGroupKind)
     if group is not None and group.machine.members:
         raise KafkaError(ErrorCode.NON_EMPTY_GROUP, "the group has members: stop them first")
 
@@ -333,8 +333,8 @@ def delete(
 ) -> Answer[deleting.DeleteShareGroupOffsetsResponse]:
     """The group forgets these topics: if it reads them again, it begins as a new one."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.DELETE)
-    if coordinator.get(request.group_id, Share) is None:
-        raise Share.missing(request.group_id)
+    if coordinator.get(request.group_id, ShareGroupKind) is None:
+        raise ShareGroupKind.missing(request.group_id)
     _check_empty(coordinator, request.group_id)
     answers = [
         deleting.DeleteShareGroupOffsetsResponseTopic(

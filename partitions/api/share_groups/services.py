@@ -8,7 +8,7 @@ from metadata.rpc import Rpc
 from partitions.api.consumer_groups.services import GroupServices
 from partitions.api.framework.byte_budget import ByteBudget
 from partitions.api.framework.coordinator_topic import CoordinatorTopic
-from partitions.api.framework.leadership import Leadership
+from partitions.api.framework.leadership import PartitionLeadership
 from partitions.api.framework.services import Partitions
 from partitions.api.share_groups.sessions import ShareSessions
 from partitions.storage.readers.pool import ReadPool
@@ -19,7 +19,7 @@ class ShareServices(GroupServices):
     """Members also read from the partitions that this broker leads."""
 
     partitions: Partitions
-    leadership: Leadership
+    leadership: PartitionLeadership
     rpc: Rpc
     readers: ReadPool
     response_budget: ByteBudget

@@ -9,10 +9,10 @@ from metadata.cluster.image import MetadataImage
 from partitions.api.consumer_groups.descriptions import Descriptions
 from partitions.api.framework.context import RequestContext
 from partitions.api.streams_groups.services import StreamsServices
-from partitions.coordinators.groups.assigned.members import Member
-from partitions.coordinators.groups.kinds import Streams
+from partitions.coordinators.groups.assigned.members import AssignedMember
+from partitions.coordinators.groups.kinds import StreamsGroupKind
 from partitions.coordinators.groups.streams.requests import Instance
-from partitions.coordinators.groups.streams.tasks import Role, Tasks, by_subtopology
+from partitions.coordinators.groups.streams.tasks import TaskRole, Tasks, by_subtopology
 from partitions.coordinators.groups.streams.topology import InternalTopic, Topology
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource
@@ -47,7 +47,7 @@ def update(
     raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, "descriptions of topologies are not stored")
 
 
-def _described(image: MetadataImage, group: Streams) -> described.DescribedGroup:
+def _described(image: MetadataImage, group: StreamsGroupKind) -> described.DescribedGroup:
     machine = group.machine
     members = [_member(member, machine.target(member)) for member in machine.members.values()]
     return described.DescribedGroup(
@@ -93,7 +93,7 @@ def _pairs(values: Iterable[tuple[str, str]]) -> list[described.KeyValue]:
     return [described.KeyValue(key=key, value=value) for key, value in values]
 
 
-def _member(member: Member[Instance], target: Tasks) -> described.Member:
+def _member(member: AssignedMember[Instance], target: Tasks) -> described.Member:
     instance, position = member.subscription, member.position
     endpoint = instance.endpoint
     return described.Member(
@@ -113,19 +113,19 @@ def _member(member: Member[Instance], target: Tasks) -> described.Member:
 
 
 def _assignment(tasks: Tasks) -> described.Assignment:
-    def ids(role: Role) -> list[described.TaskIds]:
+    def ids(role: TaskRole) -> list[described.TaskIds]:
         found = by_subtopology(tasks, role).items()
         return [described.TaskIds(subtopology_id=name, partitions=some) for name, some in found]
 
     return described.Assignment(
-        active_tasks=ids(Role.ACTIVE),
-        standby_tasks=ids(Role.STANDBY),
-        warmup_tasks=ids(Role.WARMUP),
+        active_tasks=ids(TaskRole.ACTIVE),
+        standby_tasks=ids(TaskRole.STANDBY),
+        warmup_tasks=ids(TaskRole.WARMUP),
     )
 
 
 DESCRIPTIONS = Descriptions(
-    Streams,
+    StreamsGroupKind,
     described.DescribedGroup,
     _described,
     lambda groups: described.StreamsGroupDescribeResponse(groups=groups),

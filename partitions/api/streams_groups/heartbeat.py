@@ -19,14 +19,19 @@ from partitions.api.framework.context import Answer, RequestContext
 from partitions.api.streams_groups.services import StreamsServices
 from partitions.coordinators.groups.assigned.members import NOTHING
 from partitions.coordinators.groups.assigned.requests import JOINS
-from partitions.coordinators.groups.kinds import Streams
+from partitions.coordinators.groups.kinds import StreamsGroupKind
 from partitions.coordinators.groups.streams.internal_topics import invalid
 from partitions.coordinators.groups.streams.requests import (
     StatusCode,
     StreamsAnswer,
     StreamsHeartbeat,
 )
-from partitions.coordinators.groups.streams.tasks import Role, Tasks, Work, by_subtopology
+from partitions.coordinators.groups.streams.tasks import (
+    SubtopologyRole,
+    TaskRole,
+    Tasks,
+    by_subtopology,
+)
 from partitions.coordinators.groups.streams.topology import (
     Copartitioned,
     InternalTopic,
@@ -160,13 +165,13 @@ def _tasks(request: beats.StreamsGroupHeartbeatRequest) -> Tasks | None:
     if request.active_tasks is None:
         return NOTHING if request.member_epoch == JOINS else None
     by_role = {
-        Role.ACTIVE: request.active_tasks,
-        Role.STANDBY: request.standby_tasks,
-        Role.WARMUP: request.warmup_tasks,
+        TaskRole.ACTIVE: request.active_tasks,
+        TaskRole.STANDBY: request.standby_tasks,
+        TaskRole.WARMUP: request.warmup_tasks,
     }
     return frozenset(
         [
-            (Work(role, part.subtopology_id), number)
+            (SubtopologyRole(role, part.subtopology_id), number)
             for role, parts in by_role.items()
             for part in parts or ()
             for number in part.partitions
@@ -174,7 +179,7 @@ def _tasks(request: beats.StreamsGroupHeartbeatRequest) -> Tasks | None:
     )
 
 
-def _task_ids(tasks: Tasks, role: Role) -> list[beats.TaskIds]:
+def _task_ids(tasks: Tasks, role: TaskRole) -> list[beats.TaskIds]:
     found = by_subtopology(tasks, role).items()
     return [beats.TaskIds(subtopology_id=name, partitions=numbers) for name, numbers in found]
 
@@ -202,9 +207,9 @@ def _fill(
         for code, text in answer.statuses
     ]
     if answer.assigned is not None:
-        response.active_tasks = _task_ids(answer.assigned, Role.ACTIVE)
-        response.standby_tasks = _task_ids(answer.assigned, Role.STANDBY)
-        response.warmup_tasks = _task_ids(answer.assigned, Role.WARMUP)
+        response.active_tasks = _task_ids(answer.assigned, TaskRole.ACTIVE)
+        response.standby_tasks = _task_ids(answer.assigned, TaskRole.STANDBY)
+        response.warmup_tasks = _task_ids(answer.assigned, TaskRole.WARMUP)
     response.endpoint_information_epoch = answer.endpoints_epoch
     if answer.endpoints is not None:
         response.partitions_by_user_endpoint = [
@@ -227,4 +232,4 @@ def _empty() -> beats.StreamsGroupHeartbeatResponse:
     )
 
 
-HEARTBEATS = Heartbeats(Streams, _empty)
+HEARTBEATS = Heartbeats(StreamsGroupKind, _empty)

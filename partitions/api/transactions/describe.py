@@ -8,8 +8,8 @@ from partitions import wire
 from partitions.api.framework.context import RequestContext
 from partitions.api.framework.topic_patterns import matching_ids
 from partitions.api.transactions.services import TransactionServices
-from partitions.coordinators.runtime.coordinator import State
-from partitions.coordinators.transactions.transaction import Status, Transaction
+from partitions.coordinators.runtime.coordinator import CoordinatorState
+from partitions.coordinators.transactions.transaction import Transaction, TransactionStatus
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource, transaction_resource
 
@@ -89,7 +89,7 @@ def list_transactions(
     request: wire.list_transactions.ListTransactionsRequest,
 ) -> wire.list_transactions.ListTransactionsResponse:
     """The ids that match every filter."""
-    by_label = {status.label: status for status in Status}
+    by_label = {status.label: status for status in TransactionStatus}
     states = {by_label[label] for label in request.state_filters if label in by_label}
     found = [
         wire.list_transactions.TransactionState(
@@ -117,7 +117,7 @@ def _matching(
     services: TransactionServices, request: wire.list_transactions.ListTransactionsRequest
 ) -> Iterator[tuple[str, Transaction]]:
     producers, open_ms = set(request.producer_id_filters), request.duration_filter
-    if producers and services.transactions.by_state()[State.FAILED]:
+    if producers and services.transactions.by_state()[CoordinatorState.FAILED]:
         # The transactions of a producer that is left out would look as if nobody ended them.
         raise KafkaError(
             ErrorCode.COORDINATOR_NOT_AVAILABLE, "a coordinator could not load its log"

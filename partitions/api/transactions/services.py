@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from partitions.api.framework.coordinator_topic import CoordinatorTopic
-from partitions.api.framework.services import BaseServices, Controller
+from partitions.api.framework.services import BaseServices, ControllerRequests
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.transactions.coordinators import TransactionCoordinators
 from partitions.coordinators.transactions.markers import MarkerWriter
@@ -15,7 +15,7 @@ from partitions.coordinators.transactions.markers import MarkerWriter
 class TransactionServices(BaseServices):
     """The coordinators, and the markers of the partitions that this broker leads."""
 
-    controller: Controller
+    controller: ControllerRequests
     transactions: TransactionCoordinators
     groups: GroupCoordinators
     markers: MarkerWriter

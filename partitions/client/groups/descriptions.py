@@ -9,14 +9,14 @@ from typing import Final, NamedTuple
 from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import UNDECIDED, ClientError
-from partitions.client.routing import Coordinator, TopicPartition
+from partitions.client.routing import CoordinatorDestination, TopicPartition
 from partitions.errors import ErrorCode
 from raftlog.addresses import Address
 
 _OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSION)
 
 
-class Kind(StrEnum):
+class GroupProtocol(StrEnum):
     """The protocol of a group's members, in the order in which `describe` tries them."""
 
     CONSUMER = "Consumer"
@@ -25,18 +25,18 @@ class Kind(StrEnum):
     STREAMS = "Streams"
 
 
-class Listed(NamedTuple):
+class ListedGroupSummary(NamedTuple):
     """A group as its coordinator lists it."""
 
     group: str
     state: str
     type: str
-    """A `Kind`, or one of a later release."""
+    """A `GroupProtocol`, or one of a later release."""
     simple: bool
     """It has offsets, and never had members."""
 
 
-class Member(NamedTuple):
+class DescribedMember(NamedTuple):
     """A member, and the partitions that it reads."""
 
     id: str
@@ -49,14 +49,14 @@ class Member(NamedTuple):
     pattern: str = ""
 
 
-class Group(NamedTuple):
+class DescribedGroup(NamedTuple):
     """A group as its coordinator describes it."""
 
     name: str
-    kind: Kind
+    kind: GroupProtocol
     state: str
     assignor: str
-    members: list[Member]
+    members: list[DescribedMember]
     streams: wire.streams_group_describe.DescribedGroup | None = None
     """The topology and the tasks of a streams group."""
     coordinator: int = -1
@@ -75,11 +75,11 @@ class Group(NamedTuple):
         return {topic for part in self.subtopologies for topic in part.source_topics}
 
 
-async def list_groups(client: Client) -> tuple[list[Listed], dict[int, ClientError]]:
+async def list_groups(client: Client) -> tuple[list[ListedGroupSummary], dict[int, ClientError]]:
     """All groups that the client may see, by name, and the brokers whose groups are missing. Each
     broker is asked once."""
 
-    async def ask(broker: Address) -> list[Listed]:
+    async def ask(broker: Address) -> list[ListedGroupSummary]:
         request = wire.list_groups.ListGroupsRequest()
         response = await client.send(broker, request, version=range(4, 6))
         if response.error_code:
@@ -87,7 +87,7 @@ async def list_groups(client: Client) -> tuple[list[Listed], dict[int, ClientErr
         return [_listed(each) for each in response.groups]
 
     brokers = sorted((await client.brokers()).items())
-    found, failures = dict[str, Listed](), {}
+    found, failures = dict[str, ListedGroupSummary](), {}
     for node, listed in (await client.gather({n: ask(address) for n, address in brokers})).items():
         if isinstance(listed, ClientError):
             failures[node] = listed
@@ -96,16 +96,18 @@ async def list_groups(client: Client) -> tuple[list[Listed], dict[int, ClientErr
     return sorted(found.values()), failures
 
 
-def _listed(group: wire.list_groups.ListedGroup) -> Listed:
-    kind = group.group_type.capitalize() or Kind.CLASSIC.value
-    simple = kind == Kind.CLASSIC and not group.protocol_type
-    return Listed(group.group_id, group.group_state, kind, simple)
+def _listed(group: wire.list_groups.ListedGroup) -> ListedGroupSummary:
+    kind = group.group_type.capitalize() or GroupProtocol.CLASSIC.value
+    simple = kind == GroupProtocol.CLASSIC and not group.protocol_type
+    return ListedGroupSummary(group.group_id, group.group_state, kind, simple)
 
 
-async def describe(client: Client, name: str, kinds: Iterable[Kind] = Kind) -> Group | None:
+async def describe(
+    client: Client, name: str, kinds: Iterable[GroupProtocol] = GroupProtocol
+) -> DescribedGroup | None:
     """None if there is no such group of one of these kinds. Each kind has its own request."""
     for kind in kinds:
-        if not name and kind is not Kind.CLASSIC:  # only that may have an empty name
+        if not name and kind is not GroupProtocol.CLASSIC:  # only that may have an empty name
             continue
         try:
             found = await _DESCRIBE[kind](client, name)
@@ -114,29 +116,31 @@ async def describe(client: Client, name: str, kinds: Iterable[Kind] = Kind) -> G
                 raise
         else:
             if found.state != "Dead":  # how old versions say that there is none
-                return found._replace(coordinator=await client.coordinator(Coordinator(name)))
+                return found._replace(
+                    coordinator=await client.coordinator(CoordinatorDestination(name))
+                )
     return None
 
 
 async def describe_listed(
-    client: Client, listed: Iterable[Listed]
-) -> dict[str, Group | ClientError]:
+    client: Client, listed: Iterable[ListedGroupSummary]
+) -> dict[str, DescribedGroup | ClientError]:
     """Describe these groups as far as their lag needs it. Those without members cost no request."""
-    kinds = {kind.value: kind for kind in Kind}
+    kinds = {kind.value: kind for kind in GroupProtocol}
 
-    async def one(each: Listed) -> Group:
-        kind = kinds.get(each.type, Kind.CLASSIC)
+    async def one(each: ListedGroupSummary) -> DescribedGroup:
+        kind = kinds.get(each.type, GroupProtocol.CLASSIC)
         found = None if each.state == "Empty" else await describe(client, each.group, [kind])
-        return found or Group(each.group, kind, each.state, "", [], simple=each.simple)
+        return found or DescribedGroup(each.group, kind, each.state, "", [], simple=each.simple)
 
     return await client.gather({each.group: one(each) for each in listed})
 
 
-async def _consumer(client: Client, name: str) -> Group:
+async def _consumer(client: Client, name: str) -> DescribedGroup:
     request = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=[name])
-    (found,) = (await client.request(Coordinator(name), request)).groups
+    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
     members = [
-        Member(
+        DescribedMember(
             m.member_id,
             m.instance_id,
             m.client_id,
@@ -147,14 +151,16 @@ async def _consumer(client: Client, name: str) -> Group:
         )
         for m in found.members
     ]
-    return Group(name, Kind.CONSUMER, found.group_state, found.assignor_name, members)
+    return DescribedGroup(
+        name, GroupProtocol.CONSUMER, found.group_state, found.assignor_name, members
+    )
 
 
-async def _share(client: Client, name: str) -> Group:
+async def _share(client: Client, name: str) -> DescribedGroup:
     request = wire.share_group_describe.ShareGroupDescribeRequest(group_ids=[name])
-    (found,) = (await client.request(Coordinator(name), request)).groups
+    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
     members = [
-        Member(
+        DescribedMember(
             m.member_id,
             None,
             m.client_id,
@@ -164,7 +170,9 @@ async def _share(client: Client, name: str) -> Group:
         )
         for m in found.members
     ]
-    return Group(name, Kind.SHARE, found.group_state, found.assignor_name, members)
+    return DescribedGroup(
+        name, GroupProtocol.SHARE, found.group_state, found.assignor_name, members
+    )
 
 
 def _assigned(
@@ -174,19 +182,23 @@ def _assigned(
     return [TopicPartition(each.topic_name, n) for each in topics for n in each.partitions]
 
 
-async def _classic(client: Client, name: str) -> Group:
+async def _classic(client: Client, name: str) -> DescribedGroup:
     request = wire.describe_groups.DescribeGroupsRequest(groups=[name])
-    (found,) = (await client.request(Coordinator(name), request)).groups
+    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
     members = []
     for m in found.members:
         is_consumer = found.protocol_type == "consumer"
         assigned = _decoded(m.member_assignment) if is_consumer else []
         topics = _subscribed(m.member_metadata) if is_consumer else ()
         members.append(
-            Member(m.member_id, m.group_instance_id, m.client_id, m.client_host, assigned, topics)
+            DescribedMember(
+                m.member_id, m.group_instance_id, m.client_id, m.client_host, assigned, topics
+            )
         )
     state, is_simple = found.group_state, not found.protocol_type
-    return Group(name, Kind.CLASSIC, state, found.protocol_data, members, simple=is_simple)
+    return DescribedGroup(
+        name, GroupProtocol.CLASSIC, state, found.protocol_data, members, simple=is_simple
+    )
 
 
 def _decoded(assignment: bytes) -> list[TopicPartition]:
@@ -209,10 +221,10 @@ def _subscribed(metadata: bytes) -> Sequence[str]:
         return ()
 
 
-async def _streams(client: Client, name: str) -> Group:
+async def _streams(client: Client, name: str) -> DescribedGroup:
     request = wire.streams_group_describe.StreamsGroupDescribeRequest(group_ids=[name])
-    (found,) = (await client.request(Coordinator(name), request)).groups
-    group = Group(name, Kind.STREAMS, found.group_state, "", [], found)
+    (found,) = (await client.request(CoordinatorDestination(name), request)).groups
+    group = DescribedGroup(name, GroupProtocol.STREAMS, found.group_state, "", [], found)
     sources = {part.subtopology_id: sources_of(part) for part in group.subtopologies}
     for m in found.members:
         assigned = [
@@ -222,7 +234,7 @@ async def _streams(client: Client, name: str) -> Group:
             for number in tasks.partitions
         ]
         group.members.append(
-            Member(m.member_id, m.instance_id, m.client_id, m.client_host, assigned)
+            DescribedMember(m.member_id, m.instance_id, m.client_id, m.client_host, assigned)
         )
     return group
 
@@ -233,10 +245,10 @@ def sources_of(part: wire.streams_group_describe.Subtopology) -> list[str]:
 
 
 _DESCRIBE: Final = {
-    Kind.CONSUMER: _consumer,
-    Kind.CLASSIC: _classic,
-    Kind.SHARE: _share,
-    Kind.STREAMS: _streams,
+    GroupProtocol.CONSUMER: _consumer,
+    GroupProtocol.CLASSIC: _classic,
+    GroupProtocol.SHARE: _share,
+    GroupProtocol.STREAMS: _streams,
 }
 
 

@@ -10,13 +10,18 @@ from partitions import wire
 from partitions.client import offsets
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
-from partitions.client.groups.descriptions import Group, Kind, Listed, describe_listed
-from partitions.client.routing import Coordinator, TopicPartition
+from partitions.client.groups.descriptions import (
+    DescribedGroup,
+    GroupProtocol,
+    ListedGroupSummary,
+    describe_listed,
+)
+from partitions.client.routing import CoordinatorDestination, TopicPartition
 from partitions.errors import ErrorCode
 from partitions.lag import lag, uncommitted
 
 
-class Position(NamedTuple):
+class GroupPosition(NamedTuple):
     """Where a group continues. For a share group, that is the first record that is not done."""
 
     offset: int
@@ -38,7 +43,7 @@ class PartitionProgress(NamedTuple):
     metadata: str | None
 
 
-class Progress(NamedTuple):
+class GroupProgress(NamedTuple):
     """The offsets and the lag of a group."""
 
     partitions: dict[TopicPartition, PartitionProgress]
@@ -54,11 +59,11 @@ class Progress(NamedTuple):
         lags = [each.lag for each in self.partitions.values() if each.lag is not None]
         return sum(lags) if lags and not self.failures else None
 
-    def by_topic(self) -> dict[str, Progress]:
+    def by_topic(self) -> dict[str, GroupProgress]:
         """Split it into the progress in each topic."""
-        found: dict[str, Progress] = {}
+        found: dict[str, GroupProgress] = {}
         for partition, each in self.partitions.items():
-            own = found.setdefault(partition.topic, Progress({}, {}))
+            own = found.setdefault(partition.topic, GroupProgress({}, {}))
             own.partitions[partition] = each
             if partition in self.failures:
                 own.failures[partition] = self.failures[partition]
@@ -66,17 +71,17 @@ class Progress(NamedTuple):
 
 
 async def positions(
-    client: Client, group: str, kind: Kind = Kind.CLASSIC
-) -> dict[TopicPartition, Position]:
+    client: Client, group: str, kind: GroupProtocol = GroupProtocol.CLASSIC
+) -> dict[TopicPartition, GroupPosition]:
     """Of every partition that the group has read. A group that does not exist has none."""
-    if kind is not Kind.SHARE:
+    if kind is not GroupProtocol.SHARE:
         return _positions(await offsets.committed(client, group))
     schema = wire.describe_share_group_offsets
     wanted = schema.DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=None)
     request = schema.DescribeShareGroupOffsetsRequest(groups=[wanted])
-    (found,) = (await client.request(Coordinator(group), request)).groups
+    (found,) = (await client.request(CoordinatorDestination(group), request)).groups
     return {
-        TopicPartition(topic.topic_name, part.partition_index): Position(
+        TopicPartition(topic.topic_name, part.partition_index): GroupPosition(
             part.start_offset, lag=part.lag if part.lag >= 0 else None
         )
         for topic in found.topics
@@ -86,14 +91,18 @@ async def positions(
 
 
 def _positions(
-    committed: Mapping[TopicPartition, offsets.Committed],
-) -> dict[TopicPartition, Position]:
+    committed: Mapping[TopicPartition, offsets.CommittedPosition],
+) -> dict[TopicPartition, GroupPosition]:
     return {
-        p: Position(c.offset, c.metadata or None) for p, c in committed.items() if c.offset >= 0
+        p: GroupPosition(c.offset, c.metadata or None)
+        for p, c in committed.items()
+        if c.offset >= 0
     }
 
 
-async def progress(client: Client, group: Group, also: Iterable[TopicPartition] = ()) -> Progress:
+async def progress(
+    client: Client, group: DescribedGroup, also: Iterable[TopicPartition] = ()
+) -> GroupProgress:
     """In the partitions that count for its lag (`partitions.lag`), those of its members, and `also`
     in these."""
     known = await positions(client, group.name, group.kind)
@@ -102,20 +111,22 @@ async def progress(client: Client, group: Group, also: Iterable[TopicPartition] 
 
 async def progress_of_all(
     client: Client,
-    groups: Mapping[str, Kind],
-    described: Mapping[str, Group | ClientError] | None = None,
-) -> dict[str, Progress | ClientError]:
+    groups: Mapping[str, GroupProtocol],
+    described: Mapping[str, DescribedGroup | ClientError] | None = None,
+) -> dict[str, GroupProgress | ClientError]:
     """The same for many groups; each leader is asked once for all of them. The groups are described
     first, unless the caller has done that."""
     if described is None:
-        listed = [Listed(name, "", kind.value, False) for name, kind in groups.items()]
+        listed = [ListedGroupSummary(name, "", kind.value, False) for name, kind in groups.items()]
         described = await describe_listed(client, listed)
-    shared = [name for name, kind in groups.items() if kind is Kind.SHARE]
-    known = await client.gather({name: positions(client, name, Kind.SHARE) for name in shared})
+    shared = [name for name, kind in groups.items() if kind is GroupProtocol.SHARE]
+    known = await client.gather(
+        {name: positions(client, name, GroupProtocol.SHARE) for name in shared}
+    )
     others = [name for name in groups if name not in known]
     for name, said in (await offsets.committed_of_all(client, others)).items():
         known[name] = said if isinstance(said, ClientError) else _positions(said)
-    found: dict[str, Progress | ClientError] = {}
+    found: dict[str, GroupProgress | ClientError] = {}
     answered = []
     for name in groups:
         group, own = described[name], known[name]
@@ -131,9 +142,9 @@ async def progress_of_all(
 
 async def _compare(
     client: Client,
-    groups: Sequence[tuple[Group, Mapping[TopicPartition, Position]]],
+    groups: Sequence[tuple[DescribedGroup, Mapping[TopicPartition, GroupPosition]]],
     also: Iterable[TopicPartition] = (),
-) -> dict[str, Progress]:
+) -> dict[str, GroupProgress]:
     """Ask for the ends of the groups' partitions, and for the starts of those without a commit."""
     unread, more = await _uncommitted(client, groups), set(also)
     wanted = {
@@ -148,7 +159,9 @@ async def _compare(
     # Brokers leave the commits in hidden topics out, but not a classic member's assignment.
     denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
     hidden = {p for p, end in ends.items() if isinstance(end, ClientError) and end.code == denied}
-    found = {name: Progress({}, {}, len(hidden.intersection(own))) for name, own in wanted.items()}
+    found = {
+        name: GroupProgress({}, {}, len(hidden.intersection(own))) for name, own in wanted.items()
+    }
     for group, known in groups:
         for partition in [each for each in wanted[group.name] if each not in hidden]:
             start = starts.get(partition) if partition in unread[group.name] else None
@@ -157,12 +170,14 @@ async def _compare(
 
 
 async def _uncommitted(
-    client: Client, groups: Sequence[tuple[Group, Mapping[TopicPartition, Position]]]
+    client: Client, groups: Sequence[tuple[DescribedGroup, Mapping[TopicPartition, GroupPosition]]]
 ) -> dict[str, set[TopicPartition]]:
     """Find the partitions without a commit that count for each group's lag. A share group has none:
     it gets its start with its first fetch, often at the end."""
     found: dict[str, set[TopicPartition]] = {group.name: set() for group, _ in groups}
-    counted = [(g, known) for g, known in groups if g.kind is not Kind.SHARE and not g.simple]
+    counted = [
+        (g, known) for g, known in groups if g.kind is not GroupProtocol.SHARE and not g.simple
+    ]
     topics = {each.topic for group, known in counted for each in (*known, *_assigned(group))}
     # An assignment may have any text as a topic, and brokers refuse requests with too many names.
     listed = (await client.metadata()).topics if topics else ()
@@ -174,14 +189,14 @@ async def _uncommitted(
     return found
 
 
-def _assigned(group: Group) -> list[TopicPartition]:
+def _assigned(group: DescribedGroup) -> list[TopicPartition]:
     return [each for member in group.members for each in member.assignment]
 
 
 def _add(
-    found: Progress,
+    found: GroupProgress,
     partition: TopicPartition,
-    at: Position | None,
+    at: GroupPosition | None,
     start: offsets.Offset | ClientError | None,
     end: offsets.Offset | ClientError,
 ) -> None:

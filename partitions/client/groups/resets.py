@@ -9,9 +9,9 @@ from typing import Literal, NamedTuple
 from partitions import wire
 from partitions.client.client import ALL_ERRORS, Client
 from partitions.client.errors import ClientError
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.offsets import EARLIEST, LATEST, commit_request, list_offsets
-from partitions.client.routing import Coordinator, TopicPartition, by_topic
+from partitions.client.routing import CoordinatorDestination, TopicPartition, by_topic
 
 
 class Goal(NamedTuple):
@@ -77,11 +77,11 @@ def _within(old: int | None, new: int, begin: int, end: int) -> Move:
 
 
 async def set_offsets(
-    client: Client, group: str, kind: Kind, offsets: Mapping[TopicPartition, int]
+    client: Client, group: str, kind: GroupProtocol, offsets: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, int]:
     """The group continues at these offsets. Returns the error code of each partition, or 0."""
-    to = Coordinator(group)
-    if kind is not Kind.SHARE:
+    to = CoordinatorDestination(group)
+    if kind is not GroupProtocol.SHARE:
         commit = commit_request(group, offsets)
         committed = await client.request(
             to, commit, version=range(2, 10), accept=ALL_ERRORS, idempotent=True
@@ -128,7 +128,9 @@ async def delete_offsets(
         for name, numbers in by_topic(partitions).items()
     ]
     request = schema.OffsetDeleteRequest(group_id=group, topics=topics)
-    response = await client.request(Coordinator(group), request, accept=ALL_ERRORS, idempotent=True)
+    response = await client.request(
+        CoordinatorDestination(group), request, accept=ALL_ERRORS, idempotent=True
+    )
     if response.error_code:
         raise ClientError.of(response.error_code)
     return {
@@ -143,7 +145,9 @@ async def forget_topics(client: Client, group: str, topics: Iterable[str]) -> di
     schema = wire.delete_share_group_offsets
     wanted = [schema.DeleteShareGroupOffsetsRequestTopic(topic_name=name) for name in topics]
     request = schema.DeleteShareGroupOffsetsRequest(group_id=group, topics=wanted)
-    response = await client.request(Coordinator(group), request, accept=ALL_ERRORS, idempotent=True)
+    response = await client.request(
+        CoordinatorDestination(group), request, accept=ALL_ERRORS, idempotent=True
+    )
     if response.error_code:
         raise ClientError.of(response.error_code, response.error_message)
     return {topic.topic_name: topic.error_code for topic in response.responses}

@@ -1,8 +1,8 @@
 """A member of a share group, which locks single records and can renew its locks.
 
-librdkafka's ShareConsumer (2.16) can do neither. A `ShareSession` is the part with one leader, and
-repeats no request. A `ShareConsumer` has a session with each leader of its partitions, and goes on
-when brokers fail.
+librdkafka's ShareConsumer (2.16) can do neither. A `ClientShareSession` is the part with one
+leader, and repeats no request. A `ShareConsumer` has a session with each leader of its partitions,
+and goes on when brokers fail.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from partitions import wire
 from partitions.client.client import Client
 from partitions.client.errors import ClientError
 from partitions.client.retry import NO_RETRY
-from partitions.client.routing import Coordinator
+from partitions.client.routing import CoordinatorDestination
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, split_batches
 from raftlog.addresses import Address
@@ -62,14 +62,14 @@ class PartitionId(NamedTuple):
     partition: int
 
 
-class Message(NamedTuple):
+class AcquiredRecord(NamedTuple):
     """A record that a member has locked."""
 
     source: PartitionId
     record: Record
     deliveries: int
     """The number of times that it was delivered, with this one."""
-    session: ShareSession
+    session: ClientShareSession
     is_isolated: bool = False
     """It may be what kills workers, so the member should work on nothing else meanwhile. A broker
     can only see to that for its own partitions."""
@@ -78,7 +78,7 @@ class Message(NamedTuple):
 class Fetched(NamedTuple):
     """The response to a fetch."""
 
-    messages: list[Message]
+    messages: list[AcquiredRecord]
     acquired: int
     """The number of locked offsets, with or without a record."""
     failures: list[ClientError]
@@ -97,10 +97,10 @@ async def heartbeat(
         member_epoch=epoch,
         subscribed_topic_names=topics if epoch == JOINS else None,
     )
-    return await client.request(Coordinator(group), request, wait_s=wait_s)
+    return await client.request(CoordinatorDestination(group), request, wait_s=wait_s)
 
 
-class ShareSession:
+class ClientShareSession:
     """A member's session with one leader. The locks end with the connection."""
 
     def __init__(
@@ -212,13 +212,15 @@ class ShareSession:
         return response
 
     def _fetched(self, response: wire.share_fetch.ShareFetchResponse) -> Fetched:
-        messages, acquired, failures, unacknowledged = list[Message](), 0, [], []
+        messages, acquired, failures, unacknowledged = list[AcquiredRecord](), 0, [], []
         for topic in response.responses:
             for part in topic.partitions:
                 source = PartitionId(topic.topic_id, part.partition_index)
                 acquired += sum(e.last_offset + 1 - e.first_offset for e in part.acquired_records)
                 records = acquired_records(part)
-                messages += [Message(source, *each, self, part.is_isolated) for each in records]
+                messages += [
+                    AcquiredRecord(source, *each, self, part.is_isolated) for each in records
+                ]
                 if part.error_code:
                     failures.append(ClientError.of(part.error_code, part.error_message))
                 if code := part.acknowledge_error_code:
@@ -269,7 +271,7 @@ class ShareConsumer:
         self._epoch = JOINS
         self._assigned: set[PartitionId] = set()
         self._leaders: dict[Address, set[PartitionId]] = {}
-        self._sessions: dict[Address, ShareSession] = {}
+        self._sessions: dict[Address, ClientShareSession] = {}
         self._heartbeat_due_s = self._leaders_due_s = 0.0
         self._turn = 0
 
@@ -309,7 +311,7 @@ class ShareConsumer:
 
     async def _find_leaders(self) -> None:
         """The coordinator is asked: it leads a partition, so it is not cut off."""
-        metadata = await self._client.metadata([self._topic], Coordinator(self._group))
+        metadata = await self._client.metadata([self._topic], CoordinatorDestination(self._group))
         brokers = self._client.routes.brokers
         self._leaders = {}
         for topic in metadata.topics:
@@ -320,13 +322,13 @@ class ShareConsumer:
         is_complete = 0 < sum(map(len, self._leaders.values())) == len(self._assigned)
         self._leaders_due_s = self._client.network.now_s() + (LEADERS_S if is_complete else PAUSE_S)
 
-    async def fetch(self, count: int, wait_s: float) -> list[Message]:
+    async def fetch(self, count: int, wait_s: float) -> list[AcquiredRecord]:
         """Lock up to `count` records; waits if there are none."""
         await self.keep()
         leaders = sorted(self._leaders)
         self._turn += 1
         first = self._turn % max(1, len(leaders))
-        found: list[Message] = []
+        found: list[AcquiredRecord] = []
         for leader in leaders[first:] + leaders[:first]:
             if len(found) < count:
                 found += await self._fetch(leader, count - len(found), 0)
@@ -340,10 +342,12 @@ class ShareConsumer:
             found = await self._fetch(leaders[first], count, wait_s)
         return found
 
-    async def _fetch(self, leader: Address, count: int, wait_s: float) -> list[Message]:
+    async def _fetch(self, leader: Address, count: int, wait_s: float) -> list[AcquiredRecord]:
         session = self._sessions.get(leader)
         if session is None or session.is_closed:
-            session = ShareSession(self._new_client(), leader, self._group, self._member, HELD_S)
+            session = ClientShareSession(
+                self._new_client(), leader, self._group, self._member, HELD_S
+            )
             self._sessions[leader] = session
         try:
             fetched = await session.fetch(self._leaders[leader], count, int(wait_s * 1000))
@@ -362,7 +366,7 @@ class ShareConsumer:
         self._on_failure(error)
         await self._client.network.sleep(PAUSE_S)
 
-    async def acknowledge(self, message: Message, kind: int) -> ClientError | None:
+    async def acknowledge(self, message: AcquiredRecord, kind: int) -> ClientError | None:
         """None when it is durable, or why the lock is lost: then the record is delivered again."""
         try:
             await message.session.acknowledge(message.source, [(message.record.offset, kind)])

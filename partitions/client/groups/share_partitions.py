@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from partitions.client.client import Client
-from partitions.client.routing import Leader, TopicPartition
+from partitions.client.routing import LeaderDestination, TopicPartition
 from partitions.wire import describe_share_partition as schema
 
 
@@ -14,4 +14,4 @@ async def describe(
     request = schema.DescribeSharePartitionRequest(
         group_id=group, topic=topic_partition.topic, partition=topic_partition.partition
     )
-    return await client.request(Leader(*topic_partition), request)
+    return await client.request(LeaderDestination(*topic_partition), request)

@@ -7,8 +7,8 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from partitions import wire
-from partitions.client import ClientError, Connection, Failure
-from partitions.client.security.protection import Authenticator, Blocking, Exchange
+from partitions.client import ClientConnection, ClientError, FailureStage
+from partitions.client.security.protection import Authenticator, BlockingCaller, Exchange
 from partitions.errors import ErrorCode
 
 VERSION: Final = 1
@@ -17,11 +17,11 @@ MESSAGES_MAX: Final = 16
 
 
 async def authenticate(
-    connection: Connection,
+    connection: ClientConnection,
     authenticator: Authenticator,
     host: str,
     left_s: Callable[[], float],
-    blocking: Blocking,
+    blocking: BlockingCaller,
 ) -> int:
     """Authenticate within `left_s()`; returns for how many milliseconds that lasts, or 0 for ever.
 
@@ -60,11 +60,11 @@ def _reply(exchange: Exchange, message: bytes) -> bytes | None:
 
 def refused(reason: str) -> ClientError:
     """The error for an authentication that cannot succeed with these settings."""
-    return ClientError(reason, Failure.SETTINGS)
+    return ClientError(reason, FailureStage.SETTINGS)
 
 
 def _rejected(authenticator: Authenticator) -> ClientError:
-    return ClientError(authenticator.refusal, Failure.SETTINGS, is_credential_rejected=True)
+    return ClientError(authenticator.refusal, FailureStage.SETTINGS, is_credential_rejected=True)
 
 
 class Password(NamedTuple):

@@ -13,7 +13,7 @@ Exchange = Generator[bytes, bytes, None]
 """Yields the client's messages of one authentication, and is sent the broker's."""
 
 
-class Blocking(Protocol):
+class BlockingCaller(Protocol):
     """Makes calls that may block: at once, or in a thread."""
 
     def __call__(self, call: Callable[[], T], /) -> Awaitable[T]:

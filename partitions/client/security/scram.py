@@ -7,7 +7,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Generator
 from typing import Final
 
-from metadata.cluster.scram_credentials import Mechanism, credential, salted
+from metadata.cluster.scram_credentials import ScramMechanism, credential, salted
 
 ITERATIONS_MAX: Final = 1_000_000
 """Half a second of work; a false server could ask for any number."""
@@ -18,7 +18,7 @@ class FalseServer(Exception):
 
 
 def authenticate(
-    mechanism: Mechanism, user: str, password: str, nonce: str
+    mechanism: ScramMechanism, user: str, password: str, nonce: str
 ) -> Generator[bytes, bytes, None]:
     """Yields the client's messages, and is sent the answers. Raises FalseServer.
 

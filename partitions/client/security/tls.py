@@ -25,18 +25,18 @@ _ADVICE: Final = {
 }
 
 
-class Refused(OSError):
+class TlsRefused(OSError):
     """No TLS with these settings. The text says why, and which one to change."""
 
 
 def encrypted(plain: socket.socket, host: str, context: ssl.SSLContext) -> ssl.SSLSocket:
-    """The socket with TLS, which replaces it. Raises OSError, as Refused with advice."""
+    """The socket with TLS, which replaces it. Raises OSError, as TlsRefused with advice."""
     try:
         return context.wrap_socket(plain, server_hostname=host)
     except CLOSED as error:
-        raise Refused(_NO_TLS) from error
+        raise TlsRefused(_NO_TLS) from error
     except ssl.SSLError as error:
-        raise Refused(_NO_TLS if error.reason in _NOT_TLS else advice(error)) from error
+        raise TlsRefused(_NO_TLS if error.reason in _NOT_TLS else advice(error)) from error
 
 
 def advice(error: ssl.SSLError, prefix: str = "", server: str = "cluster") -> str:

@@ -16,11 +16,11 @@ from partitions.coordinators.groups.assigned.group import A, R
 from partitions.coordinators.groups.assigned.requests import JOINS, Topics
 from partitions.coordinators.groups.classic.messages import JoinAnswer, JoinRequest, Requester
 from partitions.coordinators.groups.consumer.classic_members import TopicName
-from partitions.coordinators.groups.kinds import Assigned, Classic, G, Group, restore
+from partitions.coordinators.groups.kinds import Assigned, Classic, CoordinatedGroup, G, restore
 from partitions.coordinators.groups.offsets import (
     CommittedGroup,
     CommittedGroups,
-    Committer,
+    OffsetCommitter,
     TopicPartition,
     expired,
 )
@@ -32,9 +32,9 @@ from partitions.coordinators.groups.records import (
     decode_group,
 )
 from partitions.coordinators.groups.settings import CoordinatorSettings
-from partitions.coordinators.runtime.coordinator import PartitionCoordinator, State
+from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
-from partitions.coordinators.runtime.state import Change, Done
+from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records.dead_letters import REPLAY_GROUP
 from partitions.replicas.interface import Replica
@@ -69,7 +69,7 @@ class MemberMemory:
         self.used = 0
 
 
-class Coordinator(PartitionCoordinator):
+class GroupCoordinator(PartitionCoordinator):
     """The groups of one partition, and their `Host`."""
 
     def __init__(
@@ -88,20 +88,22 @@ class Coordinator(PartitionCoordinator):
         """Has `know_topics` been called?"""
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
         self.rebalance_log = RebalanceLog(reactor)
-        self.groups: dict[str, Group] = {}
+        self.groups: dict[str, CoordinatedGroup] = {}
         """The table, which only `changed` changes."""
         self._unrecorded: set[str] = set()
         """Its classic groups without committed records: only they can stay so."""
-        self._restored: list[Group] = []
+        self._restored: list[CoordinatedGroup] = []
         """They enter the table when all are loaded."""
         self._is_being_filled = is_being_filled
         self._memory = memory
-        self._held: dict[Group, int] = {}
+        self._held: dict[CoordinatedGroup, int] = {}
         """The part of each group in `_memory`."""
         self._emptied: dict[str, None] = {}
         """Groups whose last offset was deleted by a client, or with its topic. They exist until the
         next `expire`, so that clients can still delete them."""
-        self._timers = Deadlines[Group](reactor, lambda group, us: group.tick(us), PAUSED_US)
+        self._timers = Deadlines[CoordinatedGroup](
+            reactor, lambda group, us: group.tick(us), PAUSED_US
+        )
         self._full = False
         self._start()
 
@@ -139,7 +141,7 @@ class Coordinator(PartitionCoordinator):
         return dict.fromkeys(chain(self.groups, self._committed.groups, self._emptied))
 
     @only_reads
-    def find(self, group_id: str) -> Group | None:
+    def find(self, group_id: str) -> CoordinatedGroup | None:
         """The group, of any kind."""
         group = self.groups.get(group_id)
         if group is None and (group_id in self._committed.groups or group_id in self._emptied):
@@ -153,12 +155,12 @@ class Coordinator(PartitionCoordinator):
         return group if isinstance(group, kind) else None
 
     @only_reads
-    def or_empty(self, group_id: str) -> Group:
+    def or_empty(self, group_id: str) -> CoordinatedGroup:
         """The group; if there is none, an empty one, which knows no member."""
         return self.groups.get(group_id) or Classic(self, group_id)
 
-    def changed(self, group: Group, retry_us: int | None = None) -> None:
-        if self.state is State.CLOSED:
+    def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
+        if self.state is CoordinatorState.CLOSED:
             return
         machine = group.machine
         group_id = machine.group_id
@@ -179,7 +181,7 @@ class Coordinator(PartitionCoordinator):
                 self._unrecorded.discard(group_id)
         self._timers.set(group, retry_us)
 
-    def submit(self, changes: list[Change], done: Done = lambda error: None) -> None:
+    def submit(self, changes: list[StateChange], done: Done = lambda error: None) -> None:
         self._submit(changes, done)
 
     def may_write(self, size: int) -> bool:
@@ -193,7 +195,7 @@ class Coordinator(PartitionCoordinator):
     def may_hold(self, size: int) -> bool:
         return self._memory.used + size <= self._memory.limit
 
-    def _obtain(self, group_id: str) -> Group | None:
+    def _obtain(self, group_id: str) -> CoordinatedGroup | None:
         """The group, or a new classic one; None if there are too many groups."""
         group = self.find(group_id)
         if group is None and not self._has_too_many_groups():
@@ -254,7 +256,7 @@ class Coordinator(PartitionCoordinator):
     def join(
         self, group_id: str, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
     ) -> ErrorCode:
-        """See `Group.join`. A classic group begins with its first member."""
+        """See `CoordinatedGroup.join`. A classic group begins with its first member."""
         if not self.settings().groups.allows_session(request.session_timeout_ms):
             return ErrorCode.INVALID_SESSION_TIMEOUT
         group = self.find(group_id)
@@ -271,7 +273,7 @@ class Coordinator(PartitionCoordinator):
     def commit(
         self,
         group_id: str,
-        sender: Committer,
+        sender: OffsetCommitter,
         offsets: Mapping[TopicPartition, CommittedOffset],
         done: Done,
         producer: Producer = NO_PRODUCER,
@@ -290,7 +292,7 @@ class Coordinator(PartitionCoordinator):
                 return ErrorCode.POLICY_VIOLATION
         if error is ErrorCode.NONE:
             changes = [
-                Change(OffsetKey(group_id, *partition), v) for partition, v in offsets.items()
+                StateChange(OffsetKey(group_id, *partition), v) for partition, v in offsets.items()
             ]
             self._submit(changes, done, producer)
         return error
@@ -364,7 +366,7 @@ class Coordinator(PartitionCoordinator):
         self._forget(offset_deletion.among(deleted, by_name=self.knows_topics))
 
     def _forget(self, gone: offset_deletion.Gone) -> None:
-        if self.state is State.ACTIVE:
+        if self.state is CoordinatorState.ACTIVE:
             keys = sorted(self._committed.offsets_in(gone))
             late = offset_deletion.offsets_in(self._appender.unsettled(), gone)
             if keys or late:
@@ -400,7 +402,7 @@ class Coordinator(PartitionCoordinator):
             return
         if committed.members is not None and group and group.key != GroupKey(group_id):
             # refused when the group changed its kind
-            self.submit([Change(GroupKey(group_id), None)])
+            self.submit([StateChange(GroupKey(group_id), None)])
         now_ms, retention_ms = self._reactor.wall_ms(), self.settings().retention_ms
         left_ms = -1
         if committed.members is not None and not (group and group.machine.size):

@@ -7,13 +7,13 @@ from functools import partial
 from typing import Any
 
 from metadata.cluster.image import ImageDelta, MetadataImage
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from metadata.settings.kinds import FILLING, state_of
-from partitions.coordinators.groups.coordinator import Coordinator, MemberMemory
-from partitions.coordinators.groups.kinds import Share
+from partitions.coordinators.groups.coordinator import GroupCoordinator, MemberMemory
+from partitions.coordinators.groups.kinds import ShareGroupKind
 from partitions.coordinators.groups.rewinds import Rewinds
 from partitions.coordinators.groups.settings import CoordinatorSettings
-from partitions.coordinators.runtime.coordinator import State
+from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
 from partitions.coordinators.runtime.coordinators import (
     ID_BYTES_MAX,
@@ -35,7 +35,7 @@ of deleted topics are kept, and could be taken for those of a new topic with the
 SHARE_GROUP_EXISTS = "share_group_exists"
 
 
-class GroupCoordinators(Coordinators[Coordinator]):
+class GroupCoordinators(Coordinators[GroupCoordinator]):
     """One per broker."""
 
     invalid_id = ErrorCode.INVALID_GROUP_ID
@@ -61,8 +61,8 @@ class GroupCoordinators(Coordinators[Coordinator]):
         """group.consumer.assignors."""
         return self._settings().consumer_groups.assignors
 
-    def _make(self, replica: Replica) -> Coordinator:
-        coordinator = Coordinator(
+    def _make(self, replica: Replica) -> GroupCoordinator:
+        coordinator = GroupCoordinator(
             replica,
             self._reactor,
             self._settings,
@@ -81,7 +81,7 @@ class GroupCoordinators(Coordinators[Coordinator]):
     def _is_being_filled(self, topic: str) -> bool:
         return state_of(self._image().topic_config(topic)) is FILLING
 
-    def _loaded(self, coordinator: Coordinator) -> None:
+    def _loaded(self, coordinator: GroupCoordinator) -> None:
         """Loaded offsets may belong to topics that were deleted while there was no coordinator.
         They may also belong to new topics that were known to the former coordinator but are not in
         the image here yet: so the image must catch up first.
@@ -98,7 +98,7 @@ class GroupCoordinators(Coordinators[Coordinator]):
                 again_us = self._reactor.now_us() + CATCH_UP_AGAIN_US
                 self._reactor.call_at(again_us, partial(self._loaded, coordinator))
 
-        if coordinator.state is State.ACTIVE:
+        if coordinator.state is CoordinatorState.ACTIVE:
             self._catch_up(caught_up)
 
     def image_changed(self, delta: ImageDelta) -> None:
@@ -130,8 +130,8 @@ class ShareGroupExistence:
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         (group_id,) = arguments
         try:
-            exists = self._coordinators.find(group_id).get(group_id, Share) is not None
+            exists = self._coordinators.find(group_id).get(group_id, ShareGroupKind) is not None
             error = ErrorCode.NONE if exists else ErrorCode.GROUP_ID_NOT_FOUND
         except KafkaError as refused:
             error = refused.code
-        on_answer(Answer(int(error)))
+        on_answer(RpcAnswer(int(error)))

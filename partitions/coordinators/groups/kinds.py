@@ -1,8 +1,8 @@
 """The kinds of groups, behind one interface for their coordinator.
 
-A `Group` drives one state machine: it gives it the time, writes its records, and delivers its
-answers. An empty group of one kind gives way to another when such a member joins, and classic and
-consumer groups turn into each other with their members.
+A `CoordinatedGroup` drives one state machine: it gives it the time, writes its records, and
+delivers its answers. An empty group of one kind gives way to another when such a member joins, and
+classic and consumer groups turn into each other with their members.
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ from functools import partial
 from typing import Any, ClassVar, Generic, Protocol, Self, TypeVar
 
 from partitions.coordinators.groups.assigned.group import MEMBER_BYTES, A, AssignedGroup, R
-from partitions.coordinators.groups.assigned.records import ConsumerKey, Kind
+from partitions.coordinators.groups.assigned.records import ConsumerKey, KeyKind
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
     LEAVES_FOR_NOW,
-    Heartbeat,
     HeartbeatAnswer,
+    MemberHeartbeat,
     Topics,
 )
 from partitions.coordinators.groups.classic.consumer_metadata import CONSUMER
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.classic.members import size_of
 from partitions.coordinators.groups.classic.messages import (
+    ClassicGroupState,
     GroupSnapshot,
-    GroupState,
     HeartbeatRequest,
     JoinAnswer,
     JoinRequest,
@@ -40,8 +40,8 @@ from partitions.coordinators.groups.classic.messages import (
 )
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.offsets import CommittedGroup, Committer, TopicPartition
-from partitions.coordinators.groups.rebalances import Cause, Rebalance, RebalanceLog
+from partitions.coordinators.groups.offsets import CommittedGroup, OffsetCommitter, TopicPartition
+from partitions.coordinators.groups.rebalances import Rebalance, RebalanceCause, RebalanceLog
 from partitions.coordinators.groups.records import (
     GroupKey,
     GroupValue,
@@ -55,7 +55,7 @@ from partitions.coordinators.groups.share.records import SHARE_KINDS
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.records import STREAMS_KINDS
 from partitions.coordinators.groups.streams.requests import StreamsAnswer, StreamsHeartbeat
-from partitions.coordinators.runtime.state import Change, Done
+from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
@@ -63,7 +63,7 @@ from raftlog.seams import Reactor
 RETRY_US = 1_000_000
 """Records that were refused are written again after this time."""
 
-G = TypeVar("G", bound="Group")
+G = TypeVar("G", bound="CoordinatedGroup")
 
 
 class Host(Protocol):
@@ -77,11 +77,11 @@ class Host(Protocol):
     def get(self, group_id: str, kind: type[G]) -> G | None:
         """The group, if there is one of this kind."""
 
-    def changed(self, group: Group, retry_us: int | None = None) -> None:
+    def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
         """The group takes its place in the table, or leaves it if it is gone. It gets a `tick` at
         its deadline, and at `retry_us`."""
 
-    def submit(self, changes: list[Change], done: Done = ...) -> None:
+    def submit(self, changes: list[StateChange], done: Done = ...) -> None:
         """Write records; `done` is called later."""
 
     def may_write(self, size: int) -> bool:
@@ -119,7 +119,7 @@ class Machine(Protocol):
         """The rebalance that has begun since the last call."""
 
 
-class Group(ABC):
+class CoordinatedGroup(ABC):
     """A group of any kind. Unless the kind says otherwise, it has no members of the classic
     protocol."""
 
@@ -186,7 +186,7 @@ class Group(ABC):
 
     @abstractmethod
     def check_commit(
-        self, sender: Committer, partitions: Iterable[TopicPartition], *, transactional: bool
+        self, sender: OffsetCommitter, partitions: Iterable[TopicPartition], *, transactional: bool
     ) -> ErrorCode:
         """May the sender commit offsets in these partitions?"""
 
@@ -219,7 +219,7 @@ class Group(ABC):
         return [ErrorCode.UNKNOWN_MEMBER_ID] * len(requests)
 
 
-class Classic(Group):
+class Classic(CoordinatedGroup):
     """Its members are only partly in the log."""
 
     name = "classic"
@@ -271,10 +271,10 @@ class Classic(Group):
         else:
             self._host.reactor.call_soon(partial(done, ErrorCode.MESSAGE_TOO_LARGE))
 
-    def record(self, snapshot: GroupSnapshot | None) -> Change:
+    def record(self, snapshot: GroupSnapshot | None) -> StateChange:
         """The group's record, or its tombstone."""
         now_ms = self._host.reactor.wall_ms()
-        return Change(self.key, snapshot and encode_group(GroupValue(snapshot, now_ms)))
+        return StateChange(self.key, snapshot and encode_group(GroupValue(snapshot, now_ms)))
 
     def drop(self, error: ErrorCode) -> None:
         self.machine.drop(error)
@@ -290,7 +290,7 @@ class Classic(Group):
             self.delete()
 
     def check_commit(
-        self, sender: Committer, partitions: Iterable[TopicPartition], *, transactional: bool
+        self, sender: OffsetCommitter, partitions: Iterable[TopicPartition], *, transactional: bool
     ) -> ErrorCode:
         error = self.machine.check_commit(self._now_us(), *sender, transactional=transactional)
         self.settle()
@@ -327,7 +327,7 @@ class Classic(Group):
         return errors
 
 
-class Assigned(Group, Generic[R, A]):
+class Assigned(CoordinatedGroup, Generic[R, A]):
     """The broker assigns its partitions. A deleted group leaves the table at once, and goes on
     until its tombstones are committed."""
 
@@ -346,7 +346,7 @@ class Assigned(Group, Generic[R, A]):
     def new_machine(self, group_id: str, settings: CoordinatorSettings) -> AssignedGroup[Any, R, A]:
         """Without members."""
 
-    def succeed(self, former: Group, topics: Topics) -> None:
+    def succeed(self, former: CoordinatedGroup, topics: Topics) -> None:
         """Prepare to take the place of another group. Raises KafkaError."""
         if not isinstance(former, Classic):
             raise self.missing(former.machine.group_id)
@@ -419,7 +419,7 @@ class Assigned(Group, Generic[R, A]):
         if former is not None:
             former.drop(ErrorCode.REBALANCE_IN_PROGRESS)
 
-    def _write_again(self, changes: list[Change]) -> Self:
+    def _write_again(self, changes: list[StateChange]) -> Self:
         """Returns the group that has to. If a new one of this name has begun, the records are its
         own now: this one's tombstones would delete it."""
         group = self._host.get(self.machine.group_id, type(self)) or self
@@ -448,11 +448,11 @@ class Assigned(Group, Generic[R, A]):
             self.delete()
 
     def check_commit(
-        self, sender: Committer, partitions: Iterable[TopicPartition], *, transactional: bool
+        self, sender: OffsetCommitter, partitions: Iterable[TopicPartition], *, transactional: bool
     ) -> ErrorCode:
         if not self.has_offsets:
             return ErrorCode.GROUP_ID_NOT_FOUND
-        if transactional and sender == Committer():
+        if transactional and sender == OffsetCommitter():
             return ErrorCode.NONE  # producers need not say for which member they commit
         error = self.machine.check_commit(sender.member_id, sender.generation, partitions)
         is_stale = transactional and error is ErrorCode.STALE_MEMBER_EPOCH
@@ -466,7 +466,7 @@ class Assigned(Group, Generic[R, A]):
         return self.has_offsets and member is not None and member.subscription.classic is None
 
 
-class Consumer(Assigned[Heartbeat, HeartbeatAnswer]):
+class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
     """It serves members of the classic protocol too."""
 
     name = CONSUMER
@@ -481,7 +481,7 @@ class Consumer(Assigned[Heartbeat, HeartbeatAnswer]):
         if not (settings.may_upgrade and fits):
             text = f"{group_id} is a classic group, and cannot become one of the other kind"
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
-        if former.state is not GroupState.STABLE or generation is None:
+        if former.state is not ClassicGroupState.STABLE or generation is None:
             text = f"{group_id} is a classic group that is rebalancing"
             raise KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, text)
         now_us = self._now_us()
@@ -492,7 +492,7 @@ class Consumer(Assigned[Heartbeat, HeartbeatAnswer]):
         generation = None
         if self.machine.has_lost_members and self.machine.settings.may_downgrade:
             generation = classic_members.downgrade(self.machine, self._host.name_of)
-        why = Rebalance(Cause.CONVERTED)
+        why = Rebalance(RebalanceCause.CONVERTED)
         if generation is not None:
             why = self.machine.take_rebalance() or why
             self.machine.erase()
@@ -538,7 +538,7 @@ class Consumer(Assigned[Heartbeat, HeartbeatAnswer]):
         return errors
 
 
-class Share(Assigned[Heartbeat, HeartbeatAnswer]):
+class ShareGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
     name = "share"
     has_offsets = False
     machine: ShareGroup
@@ -546,14 +546,14 @@ class Share(Assigned[Heartbeat, HeartbeatAnswer]):
     def new_machine(self, group_id: str, settings: CoordinatorSettings) -> ShareGroup:
         return ShareGroup(group_id, settings.share_groups)
 
-    def succeed(self, former: Group, topics: Topics) -> None:
+    def succeed(self, former: CoordinatedGroup, topics: Topics) -> None:
         """Other groups do not become share groups, even if they are empty: they have offsets."""
         text = f"{former.machine.group_id} is not a share group"
         text += f": a {former.name} group has this name until it is deleted"
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
 
 
-class Streams(Assigned[StreamsHeartbeat, StreamsAnswer]):
+class StreamsGroupKind(Assigned[StreamsHeartbeat, StreamsAnswer]):
     name = "streams"
     machine: StreamsGroup
 
@@ -561,15 +561,15 @@ class Streams(Assigned[StreamsHeartbeat, StreamsAnswer]):
         return StreamsGroup(group_id, settings.streams_groups)
 
 
-ASSIGNED_KINDS = (Consumer, Share, Streams)
-_KIND_OF: dict[Kind, type[Assigned[Any, Any]]] = {
-    **dict.fromkeys(Kind, Consumer),
-    **dict.fromkeys(SHARE_KINDS, Share),
-    **dict.fromkeys(STREAMS_KINDS, Streams),
+ASSIGNED_KINDS = (ConsumerGroupKind, ShareGroupKind, StreamsGroupKind)
+_KIND_OF: dict[KeyKind, type[Assigned[Any, Any]]] = {
+    **dict.fromkeys(KeyKind, ConsumerGroupKind),
+    **dict.fromkeys(SHARE_KINDS, ShareGroupKind),
+    **dict.fromkeys(STREAMS_KINDS, StreamsGroupKind),
 }
 
 
-def restore(host: Host, group_id: str, committed: CommittedGroup) -> list[Group]:
+def restore(host: Host, group_id: str, committed: CommittedGroup) -> list[CoordinatedGroup]:
     """The group from its records. If there are some of several kinds, a change from one to the
     other was written in part: the latest one with members stays, and the others are gone."""
     by_kind: dict[type[Assigned[Any, Any]], dict[ConsumerKey, bytes]] = {
@@ -578,7 +578,7 @@ def restore(host: Host, group_id: str, committed: CommittedGroup) -> list[Group]
     for key, value in committed.consumer.items():
         by_kind[_KIND_OF[key.kind]][key] = value
     is_mixed = committed.members is not None or len(by_kind) > 1
-    groups: list[Group] = []
+    groups: list[CoordinatedGroup] = []
     for kind, own in by_kind.items():
         group = kind(host, group_id)
         machine = group.machine.restore(own, host.reactor.now_us())

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Mapping
 from partitions.coordinators.groups.offsets import CommittedGroups
 from partitions.coordinators.groups.records import CommittedOffset, Key, OffsetKey, size_of
 from partitions.coordinators.runtime.appending import Appender
-from partitions.coordinators.runtime.state import Change, Done
+from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.errors import ErrorCode
 from raftlog.seams import Reactor
 
@@ -42,7 +42,7 @@ class OffsetDeletion:
         """Delete `keys`, and the `late` ones with pending changes, whatever their new values are.
         `done` is called once, after this call."""
         self._done = done
-        changes = [Change(key, None) for key in late]
+        changes = [StateChange(key, None) for key in late]
         apart = {change.key for change in changes}
         self._left.extend([(k, self._committed.value(k)) for k in keys if k not in apart])
         changes += self._some(APPEND_BYTES - sum(map(size_of, changes)))
@@ -61,7 +61,7 @@ class OffsetDeletion:
         else:
             self._reactor.call_at(self._reactor.now_us() + PAUSE_US, self._step)
 
-    def _some(self, size: int) -> list[Change]:
+    def _some(self, size: int) -> list[StateChange]:
         """Up to `size` bytes of tombstones. Keys with a pending change are postponed: it may be the
         same value, written again."""
         changes = []
@@ -72,7 +72,7 @@ class OffsetDeletion:
             if self._appender.is_pending(key):
                 self._left.append((key, value))
             elif self._committed.value(key) is value:
-                changes.append(Change(key, None))
+                changes.append(StateChange(key, None))
                 size -= size_of(changes[-1])
         return changes
 
@@ -90,7 +90,7 @@ def unless_it_stays(committed: CommittedGroups, key: Key, done: Done) -> Done:
     return settled
 
 
-def offsets_in(changes: Iterable[Change], gone: Gone) -> list[OffsetKey]:
+def offsets_in(changes: Iterable[StateChange], gone: Gone) -> list[OffsetKey]:
     """Keys of those `changes` that are offsets in deleted topics, in order."""
     return sorted(
         [

@@ -19,7 +19,7 @@ from partitions.coordinators.groups.records import (
     OffsetKey,
     size_of,
 )
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 
 TopicPartition = tuple[str, int]
 """Topic and partition."""
@@ -27,7 +27,7 @@ EXPIRED_MAX = 10_000
 """Offsets of one group that expire at one time, which limits the pending records."""
 
 
-class Committer(NamedTuple):
+class OffsetCommitter(NamedTuple):
     """The sender of an offset commit: a member of the group, or a client outside it (generation -1,
     no id)."""
 
@@ -63,7 +63,7 @@ class CommittedGroups:
         self._by_topic: dict[tuple[str, bytes], dict[str, int]] = {}
         """The number of each group's offsets, by the topic's name and id."""
 
-    def apply(self, change: Change) -> None:
+    def apply(self, change: StateChange) -> None:
         """Apply a committed or loaded record."""
         key, value = change
         committed = self.groups.get(key.group)
@@ -86,13 +86,13 @@ class CommittedGroups:
         partition = (key.topic, key.partition)
         before = committed.offsets.get(partition)
         if before is not None:
-            self.live_bytes -= size_of(Change(key, before))
+            self.live_bytes -= size_of(StateChange(key, before))
         if value is None:
             committed.offsets.pop(partition, None)
         else:
             assert type(value) is CommittedOffset
             committed.offsets[partition] = value
-            self.live_bytes += size_of(Change(key, value))
+            self.live_bytes += size_of(StateChange(key, value))
         if before is None or value is None or before.topic_id != value.topic_id:
             self._count(key, before, -1)
             self._count(key, value, 1)
@@ -114,7 +114,7 @@ class CommittedGroups:
         assert not isinstance(value, CommittedOffset)
         for sign, data in ((-1, committed.members), (1, value)):
             if data is not None:
-                self.live_bytes += sign * size_of(Change(key, data))
+                self.live_bytes += sign * size_of(StateChange(key, data))
         committed.members = value
 
     def _consumer(
@@ -123,10 +123,10 @@ class CommittedGroups:
         assert not isinstance(value, CommittedOffset)
         before = committed.consumer.pop(key, None)
         if before is not None:
-            self.live_bytes -= size_of(Change(key, before))
+            self.live_bytes -= size_of(StateChange(key, before))
         if value is not None:
             committed.consumer[key] = value
-            self.live_bytes += size_of(Change(key, value))
+            self.live_bytes += size_of(StateChange(key, value))
 
     def keys(self) -> Iterator[Key]:
         """Every key that has a value now."""

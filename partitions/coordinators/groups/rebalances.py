@@ -20,7 +20,7 @@ CHARACTERS_MAX: Final = 255
 """Longer texts are cut: clients choose them."""
 
 
-class Cause(Enum):
+class RebalanceCause(Enum):
     """What began a rebalance. The values are for people."""
 
     JOINED = "a member joined"
@@ -39,7 +39,7 @@ class Cause(Enum):
     CONVERTED = "it became a classic group"
 
 
-class Client(Protocol):
+class RebalancingClient(Protocol):
     """A member or its subscription."""
 
     @property
@@ -52,9 +52,9 @@ class Client(Protocol):
 class Rebalance(NamedTuple):
     """The cause of a rebalance, and the member behind it, if there is one."""
 
-    cause: Cause
+    cause: RebalanceCause
     member: str = ""
-    client: Client | None = None
+    client: RebalancingClient | None = None
     client_reason: str = ""
     """What the client gives as its reason (KIP-800)."""
 

@@ -13,10 +13,10 @@ from __future__ import annotations
 from struct import Struct
 from typing import NamedTuple
 
-from partitions.coordinators.groups.assigned.records import KINDS_WITH_NAME, ConsumerKey, Kind
+from partitions.coordinators.groups.assigned.records import KINDS_WITH_NAME, ConsumerKey, KeyKind
 from partitions.coordinators.groups.classic.messages import GroupSnapshot, MemberSnapshot
 from partitions.coordinators.runtime.record_codec import key_type, read_key, read_value
-from partitions.coordinators.runtime.state import BadRecord, Change
+from partitions.coordinators.runtime.state import BadRecord, StateChange
 from partitions.wire import encode_data, record_keys
 from partitions.wire import offset_records as schema
 
@@ -30,7 +30,7 @@ _WITH_EXPIRY_BYTES = 28
 _NO_TIME = -1
 _OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(2)
 _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
-    kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in Kind
+    kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in KeyKind
 }
 """Number of strings in a key of each type."""
 RECORD_OVERHEAD_BYTES = 92
@@ -94,7 +94,7 @@ Key = OffsetKey | GroupKey | ConsumerKey
 # --- writing
 
 
-def size_of(change: Change) -> int:
+def size_of(change: StateChange) -> int:
     """Upper limit of a record's size in a batch."""
     key, value = change
     size = RECORD_OVERHEAD_BYTES + _bytes_of(key.group)
@@ -177,7 +177,7 @@ def encode_group(value: GroupValue) -> bytes:
 # --- reading
 
 
-def decode(key: bytes | None, value: bytes | None) -> Change | None:
+def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
     """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
     if key is None:
         raise BadRecord("a record has no key")
@@ -185,14 +185,16 @@ def decode(key: bytes | None, value: bytes | None) -> Change | None:
     if kind in OFFSET_KEYS:
         place = read_key(record_keys.OffsetKey, key)
         found = _new(OffsetKey, (place.group, place.topic, place.partition))
-        return _new(Change, (found, None if value is None else _decode_offset(value)))
+        return _new(StateChange, (found, None if value is None else _decode_offset(value)))
     if kind == GROUP_KEY:
-        return Change(GroupKey(read_key(record_keys.OwnerKey, key).owner), value)
+        return StateChange(GroupKey(read_key(record_keys.OwnerKey, key).owner), value)
     if kind in KINDS_WITH_NAME:
         member = read_key(record_keys.MemberKey, key)
-        return Change(ConsumerKey(member.group, Kind(kind), member.name), value)
-    if kind in Kind._value2member_map_:
-        return Change(ConsumerKey(read_key(record_keys.OwnerKey, key).owner, Kind(kind)), value)
+        return StateChange(ConsumerKey(member.group, KeyKind(kind), member.name), value)
+    if kind in KeyKind._value2member_map_:
+        return StateChange(
+            ConsumerKey(read_key(record_keys.OwnerKey, key).owner, KeyKind(kind)), value
+        )
     return None
 
 

@@ -16,11 +16,11 @@ from typing import Final
 
 from metadata.cluster.feature_levels import OFFSET_HISTORIES
 from metadata.cluster.image import MetadataImage
-from metadata.rpc import UNSUPPORTED, Answer, OnAnswer, Rpc
+from metadata.rpc import UNSUPPORTED, OnAnswer, Rpc, RpcAnswer
 from partitions.coordinators.groups.records import CommittedOffset
 from partitions.coordinators.runtime.coordinators import Leaders
 from partitions.replicas.interface import Replica
-from partitions.storage.histories import History, is_later_history, surviving_offset
+from partitions.storage.histories import LogHistory, is_later_history, surviving_offset
 from raftlog.cbor_schema import Id, Int, Items, Struct, tuple_of
 from raftlog.seams import Reactor
 from raftlog.time_slices import slices
@@ -32,7 +32,7 @@ PATIENCE_US: Final = 30_000_000
 """So long readers are told to try again while a partition's leader cannot be asked. Then they get
 the stored position, so that one offline partition does not hold up a group for good."""
 CALL_PARTITIONS: Final = 100
-HISTORIES: Final = Items(Struct(History, (("epoch", Int(0)), ("offset", Int(0)))), 1024)
+HISTORIES: Final = Items(Struct(LogHistory, (("epoch", Int(0)), ("offset", Int(0)))), 1024)
 _PLACES: Final = Items(tuple_of(topic_id=Id(16), partition=Int(0)), CALL_PARTITIONS)
 _ANSWER: Final = Items(HISTORIES, CALL_PARTITIONS)
 
@@ -57,7 +57,7 @@ class Rewinds:
         self._leaders = leaders
         self._term_of = term_of
         self._replica = replica
-        self._told: dict[int, tuple[int, tuple[History, ...]]] = {}
+        self._told: dict[int, tuple[int, tuple[LogHistory, ...]]] = {}
         """The last answer about each partition, after the leader epoch that was known then."""
         self._missed_us: dict[int, int] = {}
         """Since when a partition's histories are wanted in vain."""
@@ -116,7 +116,7 @@ class Rewinds:
         calls = self._by_leader(wanted)
         missing = len(calls)
 
-        def answered(terms: dict[int, int], answer: Answer) -> None:
+        def answered(terms: dict[int, int], answer: RpcAnswer) -> None:
             nonlocal missing
             for group, histories in zip(terms, answer.value or (), strict=False):
                 if histories:
@@ -170,4 +170,4 @@ class Rewinds:
     ) -> None:
         replicas = [self._replica(*partition) for partition in partitions]
         found = [each.histories if each is not None and each.is_leader else [] for each in replicas]
-        on_answer(Answer([[list(history) for history in each] for each in found]))
+        on_answer(RpcAnswer([[list(history) for history in each] for each in found]))

@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 
-class Times(NamedTuple):
+class GroupTimeouts(NamedTuple):
     """What a group may have in place of the broker's settings."""
 
     session_timeout_ms: int
     heartbeat_interval_ms: int
 
 
-def _no_own_times(group_id: str) -> Times | None:
+def _no_own_times(group_id: str) -> GroupTimeouts | None:
     return None
 
 
@@ -46,13 +46,13 @@ class ConsumerGroupSettings:
     group.consumer.migration.policy."""
     may_downgrade: bool = True
     """May a consumer group become a classic one when only members of that protocol are left?"""
-    own_times: Callable[[str], Times | None] = _no_own_times
+    own_times: Callable[[str], GroupTimeouts | None] = _no_own_times
     """consumer.session.timeout.ms and consumer.heartbeat.interval.ms of a group, by its id."""
 
-    def times(self, group_id: str) -> Times:
+    def times(self, group_id: str) -> GroupTimeouts:
         """Those in force for the group."""
         own = self.own_times(group_id)
-        return own or Times(self.session_timeout_ms, self.heartbeat_interval_ms)
+        return own or GroupTimeouts(self.session_timeout_ms, self.heartbeat_interval_ms)
 
 
 @dataclass(frozen=True, slots=True)

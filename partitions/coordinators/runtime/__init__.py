@@ -6,8 +6,8 @@ committed, `coordinator` asks a majority before results are returned, `raftlog.t
 divides long work. `coordinators` finds the coordinator of a group or a transactional id.
 
 What the state means is not known here. A kind of coordinator has a module that encodes its records
-(`state.Schema`, with `record_codec`), and gets every change when it is committed. The topics are
-compacted, so that their logs stay short.
+(`state.RecordCodec`, with `record_codec`), and gets every change when it is committed. The topics
+are compacted, so that their logs stay short.
 
 Start reading at `state`, then `appending`.
 """

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import Counter, deque
 from collections.abc import Callable, Iterator
 
-from metadata.settings.kinds import Writer
+from metadata.settings.kinds import PartitionWriter
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, OpenChanges, Producer
-from partitions.coordinators.runtime.state import Change, Done, Key, Schema, to_client
+from partitions.coordinators.runtime.state import Done, Key, RecordCodec, StateChange, to_client
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import HEADER_BYTES, Record, build_batch, parse_header
 from partitions.replicas.interface import AppendOutcome, Replica
@@ -30,7 +30,7 @@ class _Submission:
 
     def __init__(
         self,
-        changes: list[Change],
+        changes: list[StateChange],
         size: int,
         done: Done,
         producer: Producer = NO_PRODUCER,
@@ -60,7 +60,7 @@ class _Batch:
     def __init__(self, producer: Producer = NO_PRODUCER, end: TransactionEnd | None = None) -> None:
         self.producer = producer
         self.end = end
-        self.changes: list[Change] = []
+        self.changes: list[StateChange] = []
         self.records: list[Record] = []
         self.submissions: list[_Submission] = []
         self.size = HEADER_BYTES
@@ -74,7 +74,7 @@ class Appender:
         self,
         replica: Replica,
         reactor: Reactor,
-        schema: Schema,
+        schema: RecordCodec,
         state: OpenChanges,
         lost: Callable[[], None],
     ) -> None:
@@ -92,7 +92,9 @@ class Appender:
         """By the keys' owner, the number of pending changes of each key."""
         self.waiting_bytes = 0
 
-    def submit(self, changes: list[Change], done: Done, producer: Producer = NO_PRODUCER) -> None:
+    def submit(
+        self, changes: list[StateChange], done: Done, producer: Producer = NO_PRODUCER
+    ) -> None:
         """Commit `changes`, as part of the transaction of `producer` if there is one. `done` is
         called once, after this call, when these and all earlier changes are committed, even if
         `changes` is empty."""
@@ -127,12 +129,12 @@ class Appender:
         """Does the key have a pending change, appended or not?"""
         return key in self._pending.get(key[0], ())
 
-    def unsettled(self) -> Iterator[Change]:
+    def unsettled(self) -> Iterator[StateChange]:
         """The last pending change of each key."""
         batches = [change for batch in self._open for change in batch.changes]
         waiting = [change for submission in self._waiting for change in submission.changes]
         for key, value in dict(batches + waiting).items():
-            yield Change(key, value)
+            yield StateChange(key, value)
 
     def close(self) -> None:
         """The leader epoch is over: answer all pending requests."""
@@ -178,7 +180,7 @@ class Appender:
             batch.submissions.append(submission)
             submission.batches += 1
 
-    def _add(self, batch: _Batch, submission: _Submission, change: Change, size: int) -> None:
+    def _add(self, batch: _Batch, submission: _Submission, change: StateChange, size: int) -> None:
         self._join(batch, submission)
         batch.changes.append(change)
         key, value = self._schema.encode_key(change.key), self._schema.encode_value(change.value)
@@ -215,7 +217,11 @@ class Appender:
         )
         batch.records = []
         self._replica.append(
-            memoryview(data), parse_header(data), acks=-1, on_done=done, writer=Writer.COORDINATOR
+            memoryview(data),
+            parse_header(data),
+            acks=-1,
+            on_done=done,
+            writer=PartitionWriter.COORDINATOR,
         )
 
     def _settle(self) -> None:
@@ -250,7 +256,7 @@ class Appender:
             self._arrived(submission.changes)
             submission.done(submission.error)
 
-    def _arrived(self, changes: list[Change]) -> None:
+    def _arrived(self, changes: list[StateChange]) -> None:
         for key, _ in changes:
             keys = self._pending[key[0]]
             keys[key] -= 1

@@ -10,7 +10,7 @@ import structlog
 from partitions.coordinators.runtime.appending import Appender
 from partitions.coordinators.runtime.loading import Batches, Loader
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, OpenChanges, Producer
-from partitions.coordinators.runtime.state import Change, Done, Schema
+from partitions.coordinators.runtime.state import Done, RecordCodec, StateChange
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
 from partitions.storage import TransactionEnd
@@ -19,7 +19,7 @@ from raftlog.seams import Reactor
 log = structlog.get_logger()
 
 
-class State(Enum):
+class CoordinatorState(Enum):
     """The state of a coordinator."""
 
     LOADING = "loading"
@@ -70,15 +70,15 @@ class PartitionCoordinator:
         self,
         replica: Replica,
         reactor: Reactor,
-        schema: Schema,
-        apply: Callable[[Change], None],
+        schema: RecordCodec,
+        apply: Callable[[StateChange], None],
         later: Callable[[Callable[[], None]], None],
     ) -> None:
         """`apply` gets every committed and loaded change; `later` schedules slices of long work
         (`time_slices`)."""
         self.partition = replica.partition
         self.epoch = replica.leader_epoch
-        self.state = State.LOADING
+        self.state = CoordinatorState.LOADING
         self.on_loaded: Callable[[], None] = lambda: None
         """Called when the coordinator has become active."""
         self._replica = replica
@@ -86,7 +86,9 @@ class PartitionCoordinator:
         self._later = later
         self._open = OpenChanges(apply, schema.size_of)
         self._appender = Appender(replica, reactor, schema, self._open, self.close)
-        self.confirm = LeaderConfirmation(replica, reactor, lambda: self.state is State.ACTIVE).ask
+        self.confirm = LeaderConfirmation(
+            replica, reactor, lambda: self.state is CoordinatorState.ACTIVE
+        ).ask
         """Callers confirm the leadership before they return committed results."""
         self._loader = Loader(
             replica,
@@ -120,16 +122,16 @@ class PartitionCoordinator:
 
     def _in_slices(self, work: Iterator[None]) -> None:
         """Do long work between other work, as long as the coordinator is active."""
-        if self.state is State.ACTIVE and next(work, self) is None:
+        if self.state is CoordinatorState.ACTIVE and next(work, self) is None:
             self._later(lambda: self._in_slices(work))
 
     def _loaded(self) -> None:
-        self.state = State.ACTIVE
+        self.state = CoordinatorState.ACTIVE
         self._activate()
         self.on_loaded()
 
     def _not_loaded(self, reason: str) -> None:
-        self.state = State.FAILED
+        self.state = CoordinatorState.FAILED
         log.error(
             "cannot load the state of a coordinator",
             topic=self._replica.topic,
@@ -140,15 +142,15 @@ class PartitionCoordinator:
     def close(self) -> None:
         """The leadership is lost: answer all pending requests with NOT_COORDINATOR and drop all
         state."""
-        if self.state is State.CLOSED:
+        if self.state is CoordinatorState.CLOSED:
             return
-        self.state = State.CLOSED
+        self.state = CoordinatorState.CLOSED
         self._loader.cancel()
         self._drop()
         self._appender.close()
 
     def _submit(
-        self, changes: Iterable[Change], done: Done, producer: Producer = NO_PRODUCER
+        self, changes: Iterable[StateChange], done: Done, producer: Producer = NO_PRODUCER
     ) -> None:
         """Commit `changes`, then call `done`; see `Appender.submit`."""
         self._appender.submit(list(changes), done, producer)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from metadata.rpc import UNSUPPORTED, Answer, Rpc
+from metadata.rpc import UNSUPPORTED, Rpc, RpcAnswer
 from partitions.coordinators.runtime.coordinators import Coordinators, Leaders
 from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
-from raftlog.cbor_schema import Kind, OneOf
+from raftlog.cbor_schema import CborSchema, OneOf
 
 TIMEOUT_US = 5_000_000
 """share.coordinator.write.timeout.ms, and the same for the others."""
@@ -24,7 +24,7 @@ class CoordinatorCalls:
         rpc: Rpc,
         leaders: Leaders,
         coordinators: Coordinators[Any],
-        answer: Kind = _ERROR,
+        answer: CborSchema = _ERROR,
     ) -> None:
         """`answer`: the schema of their answers."""
         self._rpc = rpc
@@ -45,7 +45,7 @@ class CoordinatorCalls:
         is called: with the answer, or the reason why there is none. `unsupported` takes their
         place if the coordinator's release lacks the operation."""
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             if answer.error is None:
                 done(answer.value)
             elif answer.error == UNSUPPORTED and unsupported is not None:

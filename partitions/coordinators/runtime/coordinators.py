@@ -8,10 +8,10 @@ from typing import Generic, Protocol, TypeVar
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.leaders import Leader
-from partitions.coordinators.runtime.coordinator import PartitionCoordinator, State
+from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
-from partitions.replicas.watchers import Watchers
+from partitions.replicas.watchers import ReplicaWatchers
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import TimeSlices
@@ -31,7 +31,7 @@ class Leaders(Protocol):
         """The newest known leadership of a Raft group."""
 
     @property
-    def leader_changes(self) -> Watchers:
+    def leader_changes(self) -> ReplicaWatchers:
         """Notified when results of `leader` have changed."""
 
 
@@ -76,7 +76,7 @@ class Coordinators(Generic[C]):
 
     def _expire(self) -> None:
         for coordinator in list(self._coordinators.values()):
-            if coordinator.state is State.ACTIVE:
+            if coordinator.state is CoordinatorState.ACTIVE:
                 coordinator.expire()
         self.start()
 
@@ -132,12 +132,12 @@ class Coordinators(Generic[C]):
     def at(self, partition: int) -> C:
         """The coordinator of a partition; raises the same errors."""
         coordinator = self._coordinators.get(partition)
-        if coordinator is None or coordinator.state is State.CLOSED:
+        if coordinator is None or coordinator.state is CoordinatorState.CLOSED:
             raise KafkaError(
                 ErrorCode.NOT_COORDINATOR,
                 "this broker is not the coordinator; find the coordinator again",
             )
-        if coordinator.state is not State.ACTIVE:
+        if coordinator.state is not CoordinatorState.ACTIVE:
             raise _not_ready(coordinator)
         return coordinator
 
@@ -146,21 +146,21 @@ class Coordinators(Generic[C]):
         """Every coordinator here; raises KafkaError if one of them is not ready."""
         coordinators = [c for _, c in sorted(self._coordinators.items())]
         for coordinator in coordinators:
-            if coordinator.state is State.LOADING:
+            if coordinator.state is CoordinatorState.LOADING:
                 raise _not_ready(coordinator)
-        return [c for c in coordinators if c.state is State.ACTIVE]
+        return [c for c in coordinators if c.state is CoordinatorState.ACTIVE]
 
     @only_reads
-    def by_state(self) -> dict[State, list[C]]:
+    def by_state(self) -> dict[CoordinatorState, list[C]]:
         """Every coordinator here by state, sorted by partition."""
-        found: dict[State, list[C]] = {state: [] for state in State}
+        found: dict[CoordinatorState, list[C]] = {state: [] for state in CoordinatorState}
         for _, coordinator in sorted(self._coordinators.items()):
             found[coordinator.state].append(coordinator)
         return found
 
 
 def _not_ready(coordinator: PartitionCoordinator) -> KafkaError:
-    if coordinator.state is State.LOADING:
+    if coordinator.state is CoordinatorState.LOADING:
         return KafkaError(
             ErrorCode.COORDINATOR_LOAD_IN_PROGRESS, "the coordinator is still loading its log"
         )

@@ -16,7 +16,7 @@ from itertools import groupby
 from typing import TypeVar
 
 from partitions.coordinators.runtime.open_changes import OpenChanges
-from partitions.coordinators.runtime.state import BadRecord, Change, Schema
+from partitions.coordinators.runtime.state import BadRecord, RecordCodec, StateChange
 from partitions.errors import KafkaError
 from partitions.records import (
     BatchHeader,
@@ -42,12 +42,12 @@ Batches = list[tuple[BatchHeader, memoryview]]
 class LatestValues:
     """The last value of every key, both encoded."""
 
-    def __init__(self, schema: Schema) -> None:
+    def __init__(self, schema: RecordCodec) -> None:
         self._schema = schema
         self._values: dict[bytes, bytes | None] = {}
         self._open = OpenChanges(self._put, lambda change: 0)
 
-    def _put(self, change: Change) -> None:
+    def _put(self, change: StateChange) -> None:
         self._values[change.key] = change.value
 
     def put(self, batches: Batches, start: int) -> None:
@@ -61,14 +61,14 @@ class LatestValues:
             fresh = self._read(list(some), start)
             if self._open:
                 for key, value in fresh.items():
-                    self._open.apply(Change(key, value))
+                    self._open.apply(StateChange(key, value))
             else:
                 self._values.update(fresh)
 
     def _put_special(self, header: BatchHeader, batch: memoryview, start: int) -> None:
         if not header.control:
             for key, value in self._read([(header, batch)], start).items():
-                self._open.add(header.producer_id, Change(key, value))
+                self._open.add(header.producer_id, StateChange(key, value))
         elif (marker := parse_end_txn_marker(batch)) is not None:
             self._open.end(header.producer_id, marker.type is ControlType.COMMIT)
 
@@ -98,7 +98,7 @@ class LatestValues:
         """(key, last value); the value of a deleted key is None."""
         return self._values.items()
 
-    def open_items(self) -> Iterator[tuple[int, Change]]:
+    def open_items(self) -> Iterator[tuple[int, StateChange]]:
         """(producer id, encoded change) of open transactions."""
         return self._open.items()
 
@@ -110,7 +110,7 @@ class Loader:
         self,
         replica: Replica,
         later: Callable[[Callable[[], None]], None],
-        schema: Schema,
+        schema: RecordCodec,
         state: OpenChanges,
         then: Iterator[None],
         done: Callable[[], None],

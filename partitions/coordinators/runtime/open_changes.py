@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from operator import itemgetter
 from typing import Any, NamedTuple
 
-from partitions.coordinators.runtime.state import Change, Key
+from partitions.coordinators.runtime.state import Key, StateChange
 from raftlog.only_reads import only_reads
 
 
@@ -27,7 +27,9 @@ NO_PRODUCER = Producer(-1, -1)
 class OpenChanges:
     """The changes of all open transactions in one partition, by producer id."""
 
-    def __init__(self, apply: Callable[[Change], None], size_of: Callable[[Change], int]) -> None:
+    def __init__(
+        self, apply: Callable[[StateChange], None], size_of: Callable[[StateChange], int]
+    ) -> None:
         """`apply` gets the changes that take effect."""
         self._apply = apply
         self._size_of = size_of
@@ -46,7 +48,7 @@ class OpenChanges:
         """Has an open transaction changed the key?"""
         return key in self._writers
 
-    def add(self, producer_id: int, change: Change) -> None:
+    def add(self, producer_id: int, change: StateChange) -> None:
         """A transaction's change is in the log."""
         mine = self._changes.setdefault(producer_id, {})
         self._written += 1
@@ -55,17 +57,17 @@ class OpenChanges:
         self._writers.setdefault(change.key, {})[producer_id] = None
         self.size_bytes += self._size_of(change)
 
-    def items(self) -> Iterator[tuple[int, Change]]:
+    def items(self) -> Iterator[tuple[int, StateChange]]:
         """(producer id, change) of all, in the order of writing."""
         found = [
-            (written, producer_id, Change(key, value))
+            (written, producer_id, StateChange(key, value))
             for producer_id, changes in self._changes.items()
             for key, (written, value) in changes.items()
         ]
         for _, producer_id, change in sorted(found, key=itemgetter(0)):
             yield producer_id, change
 
-    def apply(self, change: Change) -> None:
+    def apply(self, change: StateChange) -> None:
         """A change outside of transactions is in the log."""
         self._replace(change.key, self._written + 1)
         self._apply(change)
@@ -77,7 +79,7 @@ class OpenChanges:
             self._drop(producer_id, key)
             if commits:
                 self._replace(key, written)
-                self._apply(Change(key, value))
+                self._apply(StateChange(key, value))
         self._changes.pop(producer_id, None)
 
     def _replace(self, key: Key, written: int) -> None:
@@ -93,7 +95,7 @@ class OpenChanges:
     def _drop(self, producer_id: int, key: Key) -> None:
         changes = self._changes[producer_id]
         if key in changes:
-            self.size_bytes -= self._size_of(Change(key, changes.pop(key)[1]))
+            self.size_bytes -= self._size_of(StateChange(key, changes.pop(key)[1]))
             writers = self._writers[key]
             del writers[producer_id]
             if not writers:

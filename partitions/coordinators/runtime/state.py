@@ -12,7 +12,7 @@ Key = Any
 """A NamedTuple. Its first field is the owner: a group's or a transactional id."""
 
 
-class Change(NamedTuple):
+class StateChange(NamedTuple):
     """One record: `key` gets `value`; None deletes it."""
 
     key: Key
@@ -23,7 +23,7 @@ class BadRecord(Exception):
     """A record that this release cannot read: the text says which part."""
 
 
-class Schema(Protocol):
+class RecordCodec(Protocol):
     """The records of an internal topic as bytes; a module implements it."""
 
     def encode_key(self, key: Key, /) -> bytes:
@@ -32,13 +32,13 @@ class Schema(Protocol):
     def encode_value(self, value: Any, /) -> bytes | None:
         """The record's value; None: a tombstone."""
 
-    def decode(self, key: bytes | None, value: bytes | None, /) -> Change | None:
+    def decode(self, key: bytes | None, value: bytes | None, /) -> StateChange | None:
         """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
 
     def is_as_written(self, key: bytes, /) -> bool:
         """Is the key in the form of `encode_key`? Otherwise other bytes may encode the same key."""
 
-    def size_of(self, change: Change, /) -> int:
+    def size_of(self, change: StateChange, /) -> int:
         """Upper limit of the record's size in a batch."""
 
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any
 
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.coordinators.runtime.coordinator_calls import CoordinatorCalls
 from partitions.coordinators.runtime.coordinators import ID_BYTES_MAX, Leaders
 from partitions.coordinators.runtime.open_changes import Producer
@@ -34,7 +34,7 @@ _ARGUMENTS = tuple_of(
 )
 
 
-class Admission:
+class TransactionAdmission:
     """One per broker: asks coordinators, and answers for those here."""
 
     def __init__(
@@ -64,7 +64,7 @@ class Admission:
         name, producer_id, epoch, adds, partitions = arguments
 
         def done(error: ErrorCode) -> None:
-            on_answer(Answer(int(error)))
+            on_answer(RpcAnswer(int(error)))
 
         try:
             coordinator = self._coordinators.find(name)

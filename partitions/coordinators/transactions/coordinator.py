@@ -8,10 +8,10 @@ from typing import NamedTuple
 
 import structlog
 
-from partitions.coordinators.runtime.coordinator import PartitionCoordinator, State
+from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
 from partitions.coordinators.runtime.loading import Batches
 from partitions.coordinators.runtime.open_changes import NO_PRODUCER, Producer
-from partitions.coordinators.runtime.state import Change, Done
+from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.coordinators.transactions import records, transaction
 from partitions.coordinators.transactions.markers import MarkerSender
 from partitions.coordinators.transactions.records import TransactionKey
@@ -20,9 +20,9 @@ from partitions.coordinators.transactions.transaction import (
     BUMPS_EPOCH,
     LAST_EPOCH,
     NONE,
-    Status,
     TopicPartition,
     Transaction,
+    TransactionStatus,
 )
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import last_values
@@ -66,17 +66,17 @@ class CommittedTransactions:
 
     def __init__(self) -> None:
         self.by_id: dict[str, Transaction] = {}
-        self.by_status = [0] * len(Status)
+        self.by_status = [0] * len(TransactionStatus)
         """The number of ids in each status."""
         self.live_bytes = 0
 
-    def apply(self, change: Change) -> None:
+    def apply(self, change: StateChange) -> None:
         """Apply a committed or loaded record."""
         key, value = change
         before = self.by_id.pop(key.transactional_id, None)
         if before is not None:
             self.by_status[before.status] -= 1
-            self.live_bytes -= records.size_of(Change(key, before))
+            self.live_bytes -= records.size_of(StateChange(key, before))
         if value is not None:
             self.by_status[value.status] += 1
             self.by_id[key.transactional_id] = value
@@ -137,7 +137,7 @@ class TransactionCoordinator(PartitionCoordinator):
             for name, known in some:
                 if known.is_ending:
                     self._queues.occupy(name)
-                if known.is_ending or known.status is Status.ONGOING:
+                if known.is_ending or known.status is TransactionStatus.ONGOING:
                     self._unfinished.append((name, known))
             yield
 
@@ -194,11 +194,11 @@ class TransactionCoordinator(PartitionCoordinator):
             if error is ErrorCode.NONE and value.is_ending:
                 self._send_markers(name, value)
                 return
-            if error is ErrorCode.NONE and value.status is Status.ONGOING:
+            if error is ErrorCode.NONE and value.status is TransactionStatus.ONGOING:
                 self._watch(name, value)
             self._queues.release(name)
 
-        change = Change(TransactionKey(name), value)
+        change = StateChange(TransactionKey(name), value)
         if records.size_of(change) > self._replica.max_message_bytes:
             self._reactor.call_soon(partial(written, ErrorCode.POLICY_VIOLATION))
         else:
@@ -218,7 +218,7 @@ class TransactionCoordinator(PartitionCoordinator):
         self._markers.send(end, known.partitions, done, self._is_active)
 
     def _is_active(self) -> bool:
-        return self.state is State.ACTIVE
+        return self.state is CoordinatorState.ACTIVE
 
     def _marked(self, name: str, known: Transaction) -> None:
         """Every partition has the marker. The next request need not wait for the last record: its
@@ -244,7 +244,7 @@ class TransactionCoordinator(PartitionCoordinator):
             else:
                 self._write_finished(name, finished)
 
-        self._submit([Change(TransactionKey(name), finished)], written)
+        self._submit([StateChange(TransactionKey(name), finished)], written)
 
     def _watch(self, name: str, known: Transaction) -> None:
         """Abort the transaction when it has been open for too long, or was open at a rewind."""
@@ -255,7 +255,7 @@ class TransactionCoordinator(PartitionCoordinator):
     def _look(self, name: str, passed_us: int) -> None:
         def abort() -> None:
             known = self.get(name)
-            if known is None or known.status is not Status.ONGOING:
+            if known is None or known.status is not TransactionStatus.ONGOING:
                 return
             # A start in the future is that of a wrong clock. Then the timer alone decides.
             is_young = 0 <= self._reactor.wall_ms() - known.started_ms < known.timeout_ms
@@ -289,7 +289,7 @@ class TransactionCoordinator(PartitionCoordinator):
 
         def run() -> None:
             known = self.get(name)
-            if known is not None and known.status is Status.ONGOING:
+            if known is not None and known.status is TransactionStatus.ONGOING:
                 self._init_after_abort(name, known, timeout_ms, expected, done)
             elif known is None and self._committed.live_bytes > LIVE_BYTES_MAX:
                 self._answer(ErrorCode.POLICY_VIOLATION, refuse)
@@ -453,7 +453,7 @@ class TransactionCoordinator(PartitionCoordinator):
             for name in some:
                 if (known := self._committed.by_id.get(name)) is None:
                     continue
-                is_open = known.is_ending or known.status is Status.ONGOING
+                is_open = known.is_ending or known.status is TransactionStatus.ONGOING
                 if known.updated_ms < before_ms and not is_open:
                     delete = partial(self._delete, name, known)
                     self._queues.enter(name, delete, lambda error: None)
@@ -462,5 +462,5 @@ class TransactionCoordinator(PartitionCoordinator):
     def _delete(self, name: str, known: Transaction) -> None:
         if self.get(name) is known:
             self._queues.occupy(name)
-            change = Change(TransactionKey(name), None)
+            change = StateChange(TransactionKey(name), None)
             self._submit([change], lambda error: self._queues.release(name))

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import NamedTuple
 
 from metadata.cluster.image import MetadataImage
-from partitions.coordinators.runtime.coordinator import State
+from partitions.coordinators.runtime.coordinator import CoordinatorState
 from partitions.coordinators.runtime.coordinators import Coordinators
 from partitions.coordinators.transactions.coordinator import (
     Allocate,
@@ -15,7 +15,7 @@ from partitions.coordinators.transactions.coordinator import (
     Unheard,
 )
 from partitions.coordinators.transactions.markers import MarkerSender
-from partitions.coordinators.transactions.transaction import Status
+from partitions.coordinators.transactions.transaction import TransactionStatus
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.replicas.interface import Replica
@@ -26,7 +26,7 @@ from raftlog.seams import Reactor
 class TransactionStatistics(NamedTuple):
     """The transactions that this broker coordinates."""
 
-    by_status: dict[Status, int]
+    by_status: dict[TransactionStatus, int]
     """The number of transactional ids."""
     timed_out: int
     """Transactions aborted because of their age, since the start."""
@@ -80,6 +80,6 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
     @only_reads
     def statistics(self) -> TransactionStatistics:
         """The present numbers."""
-        counts = [coordinator.by_status for coordinator in self.by_state()[State.ACTIVE]]
-        by_status = {status: sum(count[status] for count in counts) for status in Status}
+        counts = [coordinator.by_status for coordinator in self.by_state()[CoordinatorState.ACTIVE]]
+        by_status = {status: sum(count[status] for count in counts) for status in TransactionStatus}
         return TransactionStatistics(by_status, self._timed_out, self._markers.missing)

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Any
 
 from metadata.cluster.image import MetadataImage
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.coordinators.runtime.coordinators import CatchUp, Leaders
 from partitions.coordinators.runtime.state import Done
@@ -174,7 +174,7 @@ class MarkerSender:
             task.missing.discard(partition)
         self._again(task)
 
-    def _answered(self, parts: list[Part], answer: Answer) -> None:
+    def _answered(self, parts: list[Part], answer: RpcAnswer) -> None:
         results = answer.value if answer.error is None else [()] * len(parts)
         for (task, partitions), errors in zip(parts, results, strict=False):
             for partition, error in zip(partitions, errors, strict=False):
@@ -242,7 +242,7 @@ class MarkerWriter:
             row[at] = int(error)
             left -= 1
             if not left:
-                on_answer(Answer(results))
+                on_answer(RpcAnswer(results))
 
         for (*fields, partitions), row in zip(ends, results, strict=True):
             for at, partition in enumerate(partitions):

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from partitions.coordinators.runtime.record_codec import key_type, read_key, read_value
-from partitions.coordinators.runtime.state import BadRecord, Change
-from partitions.coordinators.transactions.transaction import Status, Transaction
+from partitions.coordinators.runtime.state import BadRecord, StateChange
+from partitions.coordinators.transactions.transaction import Transaction, TransactionStatus
 from partitions.wire import encode_data, record_keys
 from partitions.wire import transaction_records as schema
 
@@ -26,7 +26,7 @@ class TransactionKey(NamedTuple):
     transactional_id: str
 
 
-def size_of(change: Change) -> int:
+def size_of(change: StateChange) -> int:
     """Upper limit of a record's size in a batch."""
     size = _OVERHEAD_BYTES + len(change.key.transactional_id.encode())
     if change.value is not None:
@@ -65,14 +65,14 @@ def encode_value(value: Transaction | None) -> bytes | None:
     return encode_data(record, _WRITTEN)
 
 
-def decode(key: bytes | None, value: bytes | None) -> Change | None:
+def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
     """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
     if key is None:
         raise BadRecord("a record has no key")
     if key_type(key):
         return None
     found = TransactionKey(read_key(record_keys.OwnerKey, key).owner)
-    return Change(found, None if value is None else _decode_value(value))
+    return StateChange(found, None if value is None else _decode_value(value))
 
 
 def is_as_written(key: bytes) -> bool:
@@ -83,13 +83,13 @@ def is_as_written(key: bytes) -> bool:
 def _decode_value(data: bytes) -> Transaction:
     value = read_value(schema.TransactionValue, data)
     status = value.status
-    if status not in Status._value2member_map_:
+    if status not in TransactionStatus._value2member_map_:
         raise BadRecord(f"a transaction has status {status}: it was written by a newer release")
     return Transaction(
         value.producer_id,
         value.epoch,
         value.timeout_ms,
-        Status(status),
+        TransactionStatus(status),
         frozenset([(t.topic, each) for t in value.topics or () for each in t.partitions]),
         value.updated_ms,
         value.started_ms,

@@ -21,7 +21,7 @@ BUMPS_EPOCH = 2
 """The transaction version (KIP-890) from which on every transaction has an epoch of its own."""
 
 
-class Status(IntEnum):
+class TransactionStatus(IntEnum):
     """Kafka's numbers."""
 
     EMPTY = 0
@@ -45,7 +45,7 @@ class Transaction(NamedTuple):
     epoch: int
     timeout_ms: int
     """transaction.timeout.ms of the producer."""
-    status: Status = Status.EMPTY
+    status: TransactionStatus = TransactionStatus.EMPTY
     partitions: frozenset[TopicPartition] = frozenset()
     updated_ms: int = NONE
     started_ms: int = NONE
@@ -61,17 +61,17 @@ class Transaction(NamedTuple):
     @property
     def is_ending(self) -> bool:
         """Is it decided, but not all markers are written?"""
-        return self.status in (Status.PREPARE_COMMIT, Status.PREPARE_ABORT)
+        return self.status in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.PREPARE_ABORT)
 
     @property
     def is_complete(self) -> bool:
         """Has its last transaction ended in all partitions?"""
-        return self.status in (Status.COMPLETE_COMMIT, Status.COMPLETE_ABORT)
+        return self.status in (TransactionStatus.COMPLETE_COMMIT, TransactionStatus.COMPLETE_ABORT)
 
     @property
     def commits(self) -> bool:
         """Is or was its last transaction committed?"""
-        return self.status in (Status.PREPARE_COMMIT, Status.COMPLETE_COMMIT)
+        return self.status in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.COMPLETE_COMMIT)
 
 
 def needs_producer_id(known: Transaction | None) -> bool:
@@ -92,7 +92,7 @@ def begin_producer(
     if expected.id != NONE and expected != (known.producer_id, known.epoch):
         if not _had_last_epoch(known, expected):
             raise _fenced(known, expected)
-        if known.status is Status.EMPTY and known.timeout_ms == timeout_ms:
+        if known.status is TransactionStatus.EMPTY and known.timeout_ms == timeout_ms:
             return known
         if known.epoch <= LAST_EPOCH:
             return Transaction(
@@ -169,9 +169,12 @@ def add_partitions(
 ) -> Transaction:
     """Add partitions to the open transaction, or begin one. The same object if nothing changes."""
     known = check_producer(known, producer)
-    if known.status is not Status.ONGOING:
+    if known.status is not TransactionStatus.ONGOING:
         return known._replace(
-            status=Status.ONGOING, partitions=partitions, started_ms=now_ms, updated_ms=now_ms
+            status=TransactionStatus.ONGOING,
+            partitions=partitions,
+            started_ms=now_ms,
+            updated_ms=now_ms,
         )
     if partitions <= known.partitions:
         return known
@@ -183,7 +186,7 @@ def check_partitions(
 ) -> None:
     """Check that these partitions are part of the open transaction."""
     known = check_producer(known, producer)
-    if known.status is not Status.ONGOING or not partitions <= known.partitions:
+    if known.status is not TransactionStatus.ONGOING or not partitions <= known.partitions:
         raise KafkaError(
             ErrorCode.TRANSACTION_ABORTABLE,
             "the partition is not part of an open transaction of this producer",
@@ -208,8 +211,8 @@ def end(
             raise KafkaError(ErrorCode.INVALID_TXN_STATE, text)
         return known
     known = check_producer(known, producer)
-    if known.status is Status.ONGOING:
-        status = Status.PREPARE_COMMIT if commits else Status.PREPARE_ABORT
+    if known.status is TransactionStatus.ONGOING:
+        status = TransactionStatus.PREPARE_COMMIT if commits else TransactionStatus.PREPARE_ABORT
         return _with_next_epoch(known, version, fresh_id)._replace(
             status=status, version=version, updated_ms=now_ms
         )
@@ -219,7 +222,9 @@ def end(
             f"there is no transaction to end: the state is {known.status.label}",
         )
     # Such a client may have begun a transaction that has no partitions yet.
-    empty = known._replace(status=Status.PREPARE_ABORT, version=version, started_ms=now_ms)
+    empty = known._replace(
+        status=TransactionStatus.PREPARE_ABORT, version=version, started_ms=now_ms
+    )
     return finish(_with_next_epoch(empty, version, fresh_id), now_ms)
 
 
@@ -244,7 +249,7 @@ def fence(known: Transaction, now_ms: int) -> Transaction:
     the epoch with InitProducerId."""
     return known._replace(
         epoch=known.epoch + 1,
-        status=Status.PREPARE_ABORT,
+        status=TransactionStatus.PREPARE_ABORT,
         version=BUMPS_EPOCH,
         updated_ms=now_ms,
         last_epoch=NONE,
@@ -253,7 +258,9 @@ def fence(known: Transaction, now_ms: int) -> Transaction:
 
 def finish(known: Transaction, now_ms: int) -> Transaction:
     """All markers of the transaction are written."""
-    status = Status.COMPLETE_COMMIT if known.commits else Status.COMPLETE_ABORT
+    status = (
+        TransactionStatus.COMPLETE_COMMIT if known.commits else TransactionStatus.COMPLETE_ABORT
+    )
     known = known._replace(status=status, partitions=frozenset(), updated_ms=now_ms)
     if known.next_producer_id == NONE:
         return known

@@ -11,11 +11,11 @@ from typing import NamedTuple
 
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout, points
-from partitions.copy.backup.layout import Point, Setback
-from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.layout import RecoveryPoint, Setback
+from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository
 from partitions.copy.comparison import is_purge
-from partitions.copy.model import Topic
+from partitions.copy.model import SourceTopic
 
 
 class Sign(NamedTuple):
@@ -32,7 +32,7 @@ class Sign(NamedTuple):
         return self.is_grave and not self.is_trim
 
 
-def offsets_of(topic: Topic) -> int:
+def offsets_of(topic: SourceTopic) -> int:
     """Return the number of offsets in all its partitions."""
     return sum([span.end - span.start for span in topic.partitions if span])
 
@@ -40,22 +40,24 @@ def offsets_of(topic: Topic) -> int:
 class Accidents:
     """Looks at the past of the recovery point that has this index among the keys."""
 
-    def __init__(self, repository: Repository, keys: Packed[str], index: int, point: Point) -> None:
+    def __init__(
+        self, repository: Repository, keys: PackedList[str], index: int, point: RecoveryPoint
+    ) -> None:
         self._repository = repository
         self._point = point
         self._oldest_key = keys[0]
         self._previous_key = keys[index - 1] if index else ""
         self._deleted = [each for each in point.deleted if each.last_point >= keys[0]]
-        self._last_read: dict[str, Point | None] = {}
+        self._last_read: dict[str, RecoveryPoint | None] = {}
 
-    async def _earlier(self, key: str) -> Point | None:
+    async def _earlier(self, key: str) -> RecoveryPoint | None:
         if key not in self._last_read:
             found = (
                 await history.point_or_damage(self._repository, key)
                 if key >= self._oldest_key
                 else None
             )
-            self._last_read = {key: found if isinstance(found, Point) else None}
+            self._last_read = {key: found if isinstance(found, RecoveryPoint) else None}
         return self._last_read[key]
 
     async def of_cluster(self) -> list[Sign]:
@@ -115,7 +117,7 @@ class Accidents:
                 signs += await self._of_setback(by_id[setback.topic_id], setback)
         return signs
 
-    async def _of_setback(self, topic: Topic, setback: Setback) -> list[Sign]:
+    async def _of_setback(self, topic: SourceTopic, setback: Setback) -> list[Sign]:
         if (before := await self._earlier(setback.last_point)) is None:
             return []
         when = iso(before.description.taken_ms)
@@ -128,7 +130,7 @@ class Accidents:
         text = f"{topic.name} was emptied {text} or --all-records restores them"
         return [Sign(text, is_grave and not self._is_purged(topic), is_trim=True)]
 
-    async def _has_expired(self, topic: Topic, before: Point) -> bool:
+    async def _has_expired(self, topic: SourceTopic, before: RecoveryPoint) -> bool:
         """Would the retention that the topic had then have deleted these records by now?"""
         now = dict(topic.spans())
         for old, partition, copy, span in before.partitions():
@@ -143,7 +145,7 @@ class Accidents:
                 return False
         return True
 
-    def _is_purged(self, topic: Topic) -> bool:
+    def _is_purged(self, topic: SourceTopic) -> bool:
         offsets: dict[int, list[int]] = {}
         for group in self._point.description.groups:
             for each in group.offsets:
@@ -156,7 +158,7 @@ class Accidents:
         )
 
 
-def _made_anew(topic: Topic, former_id: str, before: Point) -> Iterator[Sign]:
+def _made_anew(topic: SourceTopic, former_id: str, before: RecoveryPoint) -> Iterator[Sign]:
     if lost := sum(
         [offsets_of(each) for each in before.description.topics if each.id == former_id]
     ):

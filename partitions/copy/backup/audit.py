@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Final
 
 from partitions.copy.backup import layout
-from partitions.copy.backup.layout import Audited, Point
+from partitions.copy.backup.layout import Audited, RecoveryPoint
 from partitions.copy.backup.repository import Repository, gaps
-from partitions.copy.model import SourcePartition, Span
+from partitions.copy.model import OffsetSpan, SourcePartition
 
 PAGES_MAX: Final = 8
 OBJECTS_MAX: Final = 1000
@@ -15,8 +15,8 @@ OBJECTS_MAX: Final = 1000
 
 
 async def audit(
-    repository: Repository, point: Point
-) -> tuple[Audited, dict[SourcePartition, Span]]:
+    repository: Repository, point: RecoveryPoint
+) -> tuple[Audited, dict[SourcePartition, OffsetSpan]]:
     """Go on where the point's cycle has stopped. Returns how far this has got, and the last
     missing offsets of partitions. After one such find, all partitions are checked."""
     copies = {
@@ -46,10 +46,10 @@ async def audit(
 
 
 async def _missing(
-    repository: Repository, copies: dict[str, tuple[SourcePartition, Span]]
-) -> dict[SourcePartition, Span]:
+    repository: Repository, copies: dict[str, tuple[SourcePartition, OffsetSpan]]
+) -> dict[SourcePartition, OffsetSpan]:
     found = {}
     for folder, (partition, span) in copies.items():
         if missing := gaps(await repository.segments(folder), span.start, span.end):
-            found[partition] = Span(*missing[-1])
+            found[partition] = OffsetSpan(*missing[-1])
     return found

@@ -12,7 +12,7 @@ from partitions.copy.backup.accidents import some_of
 from partitions.copy.backup.plan import RestorePlan
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.groups import positions_of
-from partitions.copy.model import Group, Refused, Topic, pages
+from partitions.copy.model import CopiedGroup, CopyRefused, SourceTopic, pages
 from partitions.errors import ErrorCode
 
 Matching = Callable[[str, Collection[str]], Collection[str]]
@@ -21,12 +21,12 @@ Matching = Callable[[str, Collection[str]], Collection[str]]
 
 async def groups_to_restore(
     client: Client, plan: RestorePlan, present: Collection[str], matching: Matching
-) -> list[Group]:
+) -> list[CopiedGroup]:
     """Return the plan's groups, without the offsets that a group with members has no use for.
 
-    A group with members takes no offsets. So this raises Refused if they would read a topic that is
-    restored, because they would repeat what the group has done. `present` are the topics that an
-    interrupted restore has made."""
+    A group with members takes no offsets. So this raises CopyRefused if they would read a topic
+    that is restored, because they would repeat what the group has done. `present` are the topics
+    that an interrupted restore has made."""
     topics = {topic.id: topic for topic in plan.description.topics}
     live = await _with_members(client, [g.name for g in plan.description.groups if g.offsets])
     groups, obstacles = [], dict[str, set[str]]()
@@ -56,7 +56,7 @@ async def groups_to_restore(
             replace(group, offsets=[e for e in group.offsets if e.topic_id not in unused])
         )
     if obstacles:
-        raise Refused(
+        raise CopyRefused(
             f"the members of group {some_of(obstacles)} would read "
             f"{some_of(set().union(*obstacles.values()))} without the group's offsets, and repeat "
             "finished work: stop them for the restore, or choose another name with --topic OLD=NEW"
@@ -64,8 +64,8 @@ async def groups_to_restore(
     return groups
 
 
-async def _with_members(client: Client, names: list[str]) -> dict[str, descriptions.Group]:
-    async def describe(name: str) -> descriptions.Group | None:
+async def _with_members(client: Client, names: list[str]) -> dict[str, descriptions.DescribedGroup]:
+    async def describe(name: str) -> descriptions.DescribedGroup | None:
         try:
             return await descriptions.describe(client, name)
         except ClientError as error:
@@ -73,16 +73,21 @@ async def _with_members(client: Client, names: list[str]) -> dict[str, descripti
                 raise
             return None  # Its offsets are refused too, which is named as a difference.
 
-    found: dict[str, descriptions.Group] = {}
+    found: dict[str, descriptions.DescribedGroup] = {}
     for some in pages(names):
         described = results(await client.gather({name: describe(name) for name in some}))
         found |= {name: group for name, group in described.items() if group and group.members}
     return found
 
 
-def _would_read(group: descriptions.Group, name: str, is_renamed: bool, matching: Matching) -> bool:
+def _would_read(
+    group: descriptions.DescribedGroup, name: str, is_renamed: bool, matching: Matching
+) -> bool:
     """Classic members need not name a topic that does not exist, so their group's past counts."""
-    if not is_renamed and group.kind in (descriptions.Kind.CLASSIC, descriptions.Kind.STREAMS):
+    if not is_renamed and group.kind in (
+        descriptions.GroupProtocol.CLASSIC,
+        descriptions.GroupProtocol.STREAMS,
+    ):
         return True
     return name in group.source_topics or any(
         name in member.topics or (member.pattern and matching(member.pattern, [name]))
@@ -91,7 +96,7 @@ def _would_read(group: descriptions.Group, name: str, is_renamed: bool, matching
 
 
 def delay_topics_left_unbound(
-    topics: list[Topic], present: Mapping[str, describing.Entries]
+    topics: list[SourceTopic], present: Mapping[str, describing.Entries]
 ) -> list[str]:
     """Return a sentence for each of the cluster's own delay topics whose target is among these
     topics. It stays bound to the id of the deleted one."""

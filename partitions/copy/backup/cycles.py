@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from partitions.copy.backup import history, layout
 from partitions.copy.backup.decisions import DecisionLog, Decisions
-from partitions.copy.backup.layout import Point
-from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository
-from partitions.copy.model import Refused, Unavailable
+from partitions.copy.model import CopyRefused, CopyUnavailable
 
 
-class Outdated(Unavailable):
+class Outdated(CopyUnavailable):
     """The backup has changed under this cycle. The next one keeps what is still of use."""
 
 
@@ -20,7 +20,7 @@ class BackupCycles:
     def __init__(self, repository: Repository) -> None:
         self.number = 0
         self.key = ""
-        self.point: Point | None = None
+        self.point: RecoveryPoint | None = None
         """This is the base of the cycle, and after `publish` its result. `key` is its key."""
         self.decided = Decisions()
         """These are the decisions as of the cycle's announcement."""
@@ -54,7 +54,7 @@ class BackupCycles:
     async def _newest(self) -> str:
         return max(await self._repository.newest_points(1), default="")
 
-    async def _since(self, number: int) -> tuple[Packed[str], list[str]]:
+    async def _since(self, number: int) -> tuple[PackedList[str], list[str]]:
         """List the markers and the points from a cycle on. A marker stays until its point is
         there."""
         markers = await self._repository.markers(number)
@@ -83,7 +83,7 @@ class BackupCycles:
         """Refuse the backup of another cluster. Of two that begin together, at most one goes on."""
         owner = self.point.description.cluster_id if self.point else self._cluster_id
         if owner not in (None, cluster_id):
-            raise Refused(
+            raise CopyRefused(
                 f"this URL has the backup of cluster {owner}, and this is cluster {cluster_id}: "
                 "give each its own URL"
             )
@@ -96,12 +96,14 @@ class BackupCycles:
                 if keys != [own]:
                     await self._repository.discard([own])
             if keys != [own]:
-                raise Refused("another cluster has begun a backup at this URL: give each its own")
+                raise CopyRefused(
+                    "another cluster has begun a backup at this URL: give each its own"
+                )
         if self._cluster_id is None:
             await self._repository.mark_version()
             self._cluster_id = cluster_id
 
-    async def publish(self, point: Point) -> None:
+    async def publish(self, point: RecoveryPoint) -> None:
         """Write the cycle's recovery point, unless a prune may remove something that it needs."""
         key, data = layout.encode_point(self.number, point)
         await self._repository.put(layout.draft_key(key), data)
@@ -114,7 +116,7 @@ class BackupCycles:
         markers, self._markers = [*self._markers, layout.draft_key(key)], []
         await self._repository.discard(markers)
 
-    def _check(self, key: str, point: Point, decided: Decisions) -> None:
+    def _check(self, key: str, point: RecoveryPoint, decided: Decisions) -> None:
         if decided.full_generations != self.decided.full_generations:
             raise Outdated("another writer has copied everything anew")
         # Files are not condemned one by one: those of the base stay as long as the base does.

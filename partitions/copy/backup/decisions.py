@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.repository import Repository
-from partitions.copy.model import Damaged, SourcePartition, Unavailable
+from partitions.copy.model import BackupDamaged, CopyUnavailable, SourcePartition
 
 T = TypeVar("T", int, tuple[int, int])
 
@@ -84,12 +84,12 @@ class DecisionLog:
                 try:
                     data = await self._repository.get(key, layout.POINT_BYTES_MAX)
                     decided = decided.merged(layout.decode(key, data, Decisions))
-                except Damaged as error:
+                except BackupDamaged as error:
                     damage.append(f"{error}; `quorate backup prune` replaces it")
             self._keys, self._decided, self.damage = keys, decided, damage
             if not damage:  # Otherwise it may only have been replaced since the listing.
                 return decided
-        raise Unavailable("other commands keep changing the backup")
+        raise CopyUnavailable("other commands keep changing the backup")
 
     async def publish(self, news: Decisions) -> Decisions:
         """Add to the decisions, and return them all."""

@@ -11,7 +11,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
-from partitions.copy.model import Refused
+from partitions.copy.model import CopyRefused
 
 WRONG_PASSPHRASE: Final = "the passphrase is not that of the backup's credentials"
 MAGIC: Final = b"quorate sealed 1\n"
@@ -45,11 +45,11 @@ class Passphrase:
         return MAGIC + self._salt + nonce + cipher.encrypt(nonce, plain, MAGIC)
 
     def decrypt(self, sealed: bytes) -> bytes:
-        """Raises Refused."""
+        """Raises CopyRefused."""
         salt_end = len(MAGIC) + SALT_BYTES
         salt, nonce = sealed[len(MAGIC) : salt_end], sealed[salt_end : salt_end + NONCE_BYTES]
         content = sealed[salt_end + NONCE_BYTES :]
         for secret in self._secrets:
             with suppress(InvalidTag, ValueError):
                 return self._cipher(secret, salt).decrypt(nonce, content, MAGIC)
-        raise Refused(WRONG_PASSPHRASE)
+        raise CopyRefused(WRONG_PASSPHRASE)

@@ -10,16 +10,16 @@ import msgspec
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.layout import File
+from partitions.copy.backup.layout import BackupFile
 from partitions.copy.backup.repository import Repository
-from partitions.copy.model import Refused, User
+from partitions.copy.model import CopiedUser, CopyRefused
 
 USERS: Final = "users"
 STORE: Final = "store"
-"""The names in `Point.files`."""
+"""The names in `RecoveryPoint.files`."""
 
 
-class Snapshot(NamedTuple):
+class StoreBackup(NamedTuple):
     """The key-value store, for a recovery point."""
 
     data: bytes | None = None
@@ -30,12 +30,12 @@ class Snapshot(NamedTuple):
     """The store could not be read, so the recovery point keeps the snapshot of the one before."""
 
 
-ReadStore = Callable[[], Awaitable[Snapshot]]
+ReadStore = Callable[[], Awaitable[StoreBackup]]
 
 
-async def no_store() -> Snapshot:
+async def no_store() -> StoreBackup:
     """Stand in for a key-value store that is left out."""
-    return Snapshot()
+    return StoreBackup()
 
 
 class FileWriter:
@@ -44,12 +44,16 @@ class FileWriter:
     def __init__(self, repository: Repository, passphrase: Passphrase | None) -> None:
         self._repository = repository
         self._passphrase = passphrase
-        self._last: dict[str, tuple[bytes, File]] = {}
+        self._last: dict[str, tuple[bytes, BackupFile]] = {}
         """By name, the digest of the last content, and its file."""
 
     async def write(
-        self, number: int, users: list[User], store: Snapshot, before: Mapping[str, File]
-    ) -> dict[str, File]:
+        self,
+        number: int,
+        users: list[CopiedUser],
+        store: StoreBackup,
+        before: Mapping[str, BackupFile],
+    ) -> dict[str, BackupFile]:
         """Return the files of a cycle. Each is new, or one of `before`, those of its base."""
         files = {}
         wanted = {
@@ -67,11 +71,11 @@ class FileWriter:
                 self._last[name] = digest, files[name]
         return files
 
-    async def _put(self, number: int, name: str, data: bytes, *, is_secret: bool) -> File:
+    async def _put(self, number: int, name: str, data: bytes, *, is_secret: bool) -> BackupFile:
         if is_secret:
             if self._passphrase is None:
-                raise Refused("credentials are only stored with a passphrase")
+                raise CopyRefused("credentials are only stored with a passphrase")
             data = self._passphrase.encrypt(data)
-        file = File(layout.file_key(number, name, data), len(data), is_secret)
+        file = BackupFile(layout.file_key(number, name, data), len(data), is_secret)
         await self._repository.put(file.key, data)
         return file

@@ -8,18 +8,18 @@ from typing import Final
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.decisions import DecisionLog
-from partitions.copy.backup.layout import Point
-from partitions.copy.backup.packed import Packed, batched
+from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.backup.packed import PackedList, batched
 from partitions.copy.backup.repository import AT_ONCE, Repository
-from partitions.copy.model import Damaged
+from partitions.copy.model import BackupDamaged
 
 CLOCK_ERROR_MS: Final = 15 * 60_000
 """If clocks differ by more than this, one of them counts as wrong."""
 
 
-async def point_keys(repository: Repository, limit: int = 0) -> Packed[str]:
-    """Return the keys of the newest recovery points, or of all, the oldest first. Raises Missing
-    if there is none."""
+async def point_keys(repository: Repository, limit: int = 0) -> PackedList[str]:
+    """Return the keys of the newest recovery points, or of all, the oldest first. Raises
+    BackupMissing if there is none."""
     oldest = (await DecisionLog(repository).read()).oldest_point
     keys: Iterable[str]
     if limit:
@@ -38,16 +38,18 @@ def index_at(keys: Iterable[str], time_ms: int) -> int:
     return max((each for each in timed if each[0] <= time_ms), default=(0, -1))[1]
 
 
-async def point_or_damage(repository: Repository, key: str) -> Point | Damaged:
+async def point_or_damage(repository: Repository, key: str) -> RecoveryPoint | BackupDamaged:
     """Read a recovery point, or return why that is impossible."""
     try:
         return await repository.point(key)
-    except Damaged as error:
-        return Damaged(str(error))
+    except BackupDamaged as error:
+        return BackupDamaged(str(error))
 
 
 async def each_point(
-    repository: Repository, keys: Iterable[str], visit: Callable[[str, Point | Damaged], None]
+    repository: Repository,
+    keys: Iterable[str],
+    visit: Callable[[str, RecoveryPoint | BackupDamaged], None],
 ) -> None:
     """Read recovery points in order, with few of them in memory."""
     for some in batched(keys, AT_ONCE):
@@ -57,12 +59,12 @@ async def each_point(
 
 
 async def last_intact(
-    repository: Repository, keys: Packed[str], index: int, on_damage: Callable[[str], None]
-) -> tuple[int, Point | None]:
+    repository: Repository, keys: PackedList[str], index: int, on_damage: Callable[[str], None]
+) -> tuple[int, RecoveryPoint | None]:
     """Return the last recovery point up to `index` that can be read, with its index."""
     for earlier in range(index, -1, -1):
         found = await point_or_damage(repository, keys[earlier])
-        if isinstance(found, Point):
+        if isinstance(found, RecoveryPoint):
             return earlier, found
         on_damage(str(found))
     return -1, None

@@ -14,14 +14,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from partitions.copy.model import (
-    Chunk,
+    BackupDamaged,
     ClusterDescription,
-    Damaged,
-    Fault,
-    Refused,
+    CopyChunk,
+    CopyFault,
+    CopyRefused,
+    OffsetSpan,
     SourcePartition,
-    Span,
-    Topic,
+    SourceTopic,
 )
 from partitions.object_stores.seam import ObjectInfo
 
@@ -57,8 +57,8 @@ _DECISION: Final = re.compile(rf"{DECISIONS}/\d{{12}}_[0-9a-f]{{8}}\.json\.gz")
 _MARKER: Final = re.compile(rf"{CYCLES}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}\.json\.gz))?")
 
 
-class Copy(Struct, frozen=True, array_like=True):
-    """Which copy of a partition a recovery point has. See `Position` for the fields."""
+class PartitionCopy(Struct, frozen=True, array_like=True):
+    """Which copy of a partition a recovery point has. See `CopyPosition` for the fields."""
 
     generation: int
     first: int
@@ -67,7 +67,7 @@ class Copy(Struct, frozen=True, array_like=True):
     last_batch: tuple[int, int] | None = None
 
 
-class File(Struct, frozen=True):
+class BackupFile(Struct, frozen=True):
     """An object beside the records."""
 
     key: str
@@ -105,22 +105,24 @@ class Audited(Struct, frozen=True, array_like=True):
     offset: int = 0
 
 
-class Point(Struct, frozen=True, kw_only=True):
+class RecoveryPoint(Struct, frozen=True, kw_only=True):
     """A recovery point: the whole source at one time."""
 
     version: int
     description: ClusterDescription = msgspec.field(name="survey")
     """Without users. A partition's offsets are those that the backup has."""
-    copies: dict[str, list[Copy | None]]
+    copies: dict[str, list[PartitionCopy | None]]
     """By topic id and partition."""
-    files: dict[str, File] = {}
+    files: dict[str, BackupFile] = {}
     """`users` and `store`, if the backup has them."""
     deleted: list[Deleted] = []
-    faults: list[Fault] = []
+    faults: list[CopyFault] = []
     setbacks: list[Setback] = []
     audited: Audited = Audited()
 
-    def partitions(self) -> Iterator[tuple[Topic, SourcePartition, Copy, Span]]:
+    def partitions(
+        self,
+    ) -> Iterator[tuple[SourceTopic, SourcePartition, PartitionCopy, OffsetSpan]]:
         """Yield each partition of which it has a copy."""
         for topic in self.description.topics:
             for (topic_partition, span), copy in zip(
@@ -134,7 +136,7 @@ class _Versioned(Struct):
     version: int = VERSION
 
 
-class Segment(NamedTuple):
+class BackupSegment(NamedTuple):
     """An object with the batches of one chunk. All but its size and age is in its key."""
 
     start: int
@@ -223,7 +225,7 @@ def is_decision(key: str) -> bool:
 
 
 def file_key(number: int, name: str, data: bytes) -> str:
-    """Return the key of a `File` that the cycle with this number writes."""
+    """Return the key of a `BackupFile` that the cycle with this number writes."""
     return f"{cycle_prefix(FILES, number)}_{name}_{checksum(data)}"
 
 
@@ -234,7 +236,7 @@ def first_file_key(point_key: str) -> str:
 
 
 def is_file(key: str) -> bool:
-    """Is it the key of a `File`?"""
+    """Is it the key of a `BackupFile`?"""
     return _FILE.fullmatch(key) is not None
 
 
@@ -254,20 +256,20 @@ def segment_prefix(folder: str, start: int) -> str:
     return f"{nested(folder)}/{digits[:11]}/{digits[11:14]}/{digits[14:17]}/{digits}"
 
 
-def segment_key(folder: str, chunk: Chunk) -> str:
+def segment_key(folder: str, chunk: CopyChunk) -> str:
     """Keys are in the order of their first offsets."""
     oldest_ms, latest_ms = chunk.times
     about = f"{chunk.epoch}_{oldest_ms}_{latest_ms}_{checksum(chunk.batches)}"
     return f"{segment_prefix(folder, chunk.start)}_{chunk.end:020}_{about}.log"
 
 
-def segment_of(listed: ObjectInfo) -> Segment | None:
+def segment_of(listed: ObjectInfo) -> BackupSegment | None:
     """None for an object of somebody else."""
     found = _SEGMENT.fullmatch(listed.key)
     if found is None:
         return None
     start, end, epoch, oldest_ms, latest_ms = map(int, found.groups()[3:8])
-    return Segment(start, end, epoch, oldest_ms, latest_ms, *listed)
+    return BackupSegment(start, end, epoch, oldest_ms, latest_ms, *listed)
 
 
 def owner_of(key: str) -> Owner | None:
@@ -288,7 +290,7 @@ def time_of(key: str) -> int:
 
 
 def encode(content: Struct) -> bytes:
-    """Return JSON in gzip. Raises Refused for what `decode` would not read."""
+    """Return JSON in gzip. Raises CopyRefused for what `decode` would not read."""
     try:
         text = msgspec.json.encode(content)
         if len(text) > POINT_BYTES_MAX:
@@ -298,46 +300,46 @@ def encode(content: Struct) -> bytes:
             )
         msgspec.json.decode(text, type=type(content))
     except ValueError as error:
-        raise Refused(
+        raise CopyRefused(
             f"this state is not saved, because it could not be read back: {error}"
         ) from error
     return zlib.compress(text, wbits=_GZIP)
 
 
 def decode(key: str, data: bytes, kind: type[T]) -> T:
-    """Raises Damaged, and Refused for a later version of the format."""
+    """Raises BackupDamaged, and CopyRefused for a later version of the format."""
     try:
         text = zlib.decompressobj(_GZIP).decompress(data, POINT_BYTES_MAX)
         version = msgspec.json.decode(text, type=_Versioned).version
         if version > VERSION:
-            raise Refused(
+            raise CopyRefused(
                 f"{key} has version {version} of the format, and this release reads up to "
                 f"{VERSION}: use a later release"
             )
         return msgspec.json.decode(text, type=kind)
     except (zlib.error, ValueError, RecursionError) as error:
-        raise Damaged(f"the object {key} cannot be read: {error}") from error
+        raise BackupDamaged(f"the object {key} cannot be read: {error}") from error
 
 
-def encode_point(number: int, point: Point) -> tuple[str, bytes]:
-    """Return the key and the content of a cycle's recovery point. Raises Refused."""
+def encode_point(number: int, point: RecoveryPoint) -> tuple[str, bytes]:
+    """Return the key and the content of a cycle's recovery point. Raises CopyRefused."""
     data = encode(point)
     key = (
         f"{cycle_prefix(POINTS, number)}_{point.description.taken_ms:015}_{checksum(data)}.json.gz"
     )
     if not is_point(key):
-        raise Refused("no recovery point can have the time of this machine's clock")
+        raise CopyRefused("no recovery point can have the time of this machine's clock")
     return key, data
 
 
-def decode_point(key: str, data: bytes) -> Point:
+def decode_point(key: str, data: bytes) -> RecoveryPoint:
     """Read a recovery point or its draft, and raise as `decode` does."""
-    point = decode(key, data, Point)
+    point = decode(key, data, RecoveryPoint)
     for topic in point.description.topics:
         has = [each is not None for each in point.copies.get(topic.id, ())]
         is_id = re.fullmatch("[0-9a-f]{32}", topic.id)
         if not is_id or has != [each is not None for each in topic.partitions]:
-            raise Damaged(f"the recovery point {key} contradicts itself about {topic.name}")
+            raise BackupDamaged(f"the recovery point {key} contradicts itself about {topic.name}")
     if point.version == 1:
         denied = [
             each for each in point.description.omitted if each.startswith(_DENIED_IN_VERSION_1)

@@ -8,17 +8,19 @@ from __future__ import annotations
 
 from metadata.cluster import scram_credentials
 from partitions.client import Client, ClientError, users
-from partitions.copy.model import User
+from partitions.copy.model import CopiedUser
 
 
-async def equivalents(client: Client, saved: list[User], name: str, password: str) -> list[User]:
+async def equivalents(
+    client: Client, saved: list[CopiedUser], name: str, password: str
+) -> list[CopiedUser]:
     """Return the cluster's credentials of this user, if they and the saved ones all have this
     password."""
     own = [each for each in saved if each.user == name]
     if not own or not all(_has_password(each, password) for each in own):
         return []
     try:
-        present = [User(*e) for e in await users.export_credentials(client) if e.user == name]
+        present = [CopiedUser(*e) for e in await users.export_credentials(client) if e.user == name]
     except ClientError as error:
         if error.retriable:
             raise
@@ -26,10 +28,10 @@ async def equivalents(client: Client, saved: list[User], name: str, password: st
     return present if all(_has_password(each, password) for each in present) else []
 
 
-def _has_password(user: User, password: str) -> bool:
+def _has_password(user: CopiedUser, password: str) -> bool:
     if user.mechanism not in scram_credentials.NUMBERS:
         return False
-    mechanism = scram_credentials.Mechanism(user.mechanism)
+    mechanism = scram_credentials.ScramMechanism(user.mechanism)
     salted = scram_credentials.salted(mechanism, password, user.salt, user.iterations)
     found = scram_credentials.credential(mechanism, salted, user.salt, user.iterations)
     return found.stored_key == user.stored_key

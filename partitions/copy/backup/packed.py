@@ -25,7 +25,7 @@ class Scratch(Protocol):
         """Read a block back. Raises CopyError."""
 
 
-class Packed(Generic[T]):
+class PackedList(Generic[T]):
     """Keeps its items in compressed blocks. Reading them in order is cheap."""
 
     def __init__(

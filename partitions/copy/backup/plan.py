@@ -14,31 +14,31 @@ from msgspec.structs import replace
 from metadata.input.dates import iso
 from partitions.copy.backup import history, layout
 from partitions.copy.backup.accidents import Accidents, offsets_of, some_of
-from partitions.copy.backup.layout import Point, Segment
-from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
+from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import absent, read_segment
 from partitions.copy.cluster.describing import cannot_be_exported
 from partitions.copy.model import (
     DELIVERY_COUNTS,
-    Cause,
+    BackupDamaged,
+    BackupMissing,
     ClusterDescription,
-    Committed,
-    Damaged,
-    Group,
-    Kind,
-    Missing,
-    Refused,
+    CopiedGroup,
+    CopiedOffset,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyRefused,
+    OffsetSpan,
     SourcePartition,
-    Span,
-    Topic,
+    SourceTopic,
     offsets_text,
 )
 from partitions.records import find_record, split_batches
 
 
 @dataclass(frozen=True, kw_only=True)
-class Choice:
+class RestoreSelection:
     """What is to be restored."""
 
     topics: Mapping[str, str | None] = field(default_factory=dict)
@@ -50,15 +50,15 @@ class Choice:
     """Leave a gap where an object is missing or damaged."""
 
 
-class Origin(NamedTuple):
+class TopicOrigin(NamedTuple):
     """The recovery points with a topic, before and after the chosen time. At least one is there."""
 
-    topic: Topic
-    before: Point | None
-    after: Point | None
+    topic: SourceTopic
+    before: RecoveryPoint | None
+    after: RecoveryPoint | None
 
     @property
-    def latest(self) -> Point:
+    def latest(self) -> RecoveryPoint:
         """The one that has all its records."""
         point = self.after or self.before
         assert point is not None
@@ -69,25 +69,27 @@ class Origin(NamedTuple):
 class RestorePlan:
     """The source of a restore."""
 
-    point: Point
+    point: RecoveryPoint
     """The one whose settings, ACLs and files count."""
     description: ClusterDescription
     """With the new names, and the offsets to restore."""
-    origins: dict[str, Origin] = field(default_factory=dict)
+    origins: dict[str, TopicOrigin] = field(default_factory=dict)
     """By topic id."""
-    segments: dict[SourcePartition, Packed[Segment]] = field(default_factory=dict)
+    segments: dict[SourcePartition, PackedList[BackupSegment]] = field(default_factory=dict)
     notices: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
     """What will not be as it was."""
     generations: dict[str, tuple[str, ...]] = field(default_factory=dict)
     """For all records: the names of the folders with each topic's copies."""
 
-    def of_topic(self, topic: Topic) -> Iterator[Segment]:
+    def of_topic(self, topic: SourceTopic) -> Iterator[BackupSegment]:
         """The segments of all its partitions."""
         return (each for partition, _ in topic.spans() for each in self.segments[partition])
 
 
-async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -> RestorePlan:
+async def make_plan(
+    repository: Repository, keys: PackedList[str], choice: RestoreSelection
+) -> RestorePlan:
     """`keys` are those of the recovery points to choose from. Raises CopyError."""
     skipped: list[str] = []
     index, before, after = await _points(repository, keys, choice, skipped)
@@ -115,7 +117,7 @@ async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -
     topics = []
     for origin, name in chosen:
         if origin.topic.id in plan.origins:
-            raise Refused(f"the topic {origin.topic.name} is chosen twice")
+            raise CopyRefused(f"the topic {origin.topic.name} is chosen twice")
         plan.origins[origin.topic.id] = origin
         topic = await _planned(repository, plan, origin, choice)
         topics.append(replace(topic, name=name or topic.name))
@@ -133,8 +135,8 @@ async def make_plan(repository: Repository, keys: Packed[str], choice: Choice) -
 
 
 async def _points(
-    repository: Repository, keys: Packed[str], choice: Choice, skipped: list[str]
-) -> tuple[int, Point | None, Point | None]:
+    repository: Repository, keys: PackedList[str], choice: RestoreSelection, skipped: list[str]
+) -> tuple[int, RecoveryPoint | None, RecoveryPoint | None]:
     """Return the index of the recovery point up to the chosen time, that point, and the one after
     it if the time lies between them. `skipped` gets a sentence if damaged ones are passed over."""
     time_ms, damage = choice.time_ms, list[str]()
@@ -143,15 +145,15 @@ async def _points(
     after = None
     if time_ms is not None and not (before and layout.time_of(keys[wanted]) == time_ms):
         for key in islice(keys, wanted + 1, None):
-            if isinstance(found := await history.point_or_damage(repository, key), Point):
+            if isinstance(found := await history.point_or_damage(repository, key), RecoveryPoint):
                 after = found
                 break
             damage.append(str(found))
     if (nearest := before or after) is None:
-        raise Damaged(f"{damage[0]}, and no other recovery point can be read")
+        raise BackupDamaged(f"{damage[0]}, and no other recovery point can be read")
     when = iso(nearest.description.taken_ms)
     if damage and not choice.skips_damage:
-        raise Damaged(
+        raise BackupDamaged(
             f"{damage[0]}; the nearest intact recovery point is of {when}: restore it with "
             f"--time {when}, or with --skip-damaged"
         )
@@ -159,7 +161,7 @@ async def _points(
     return index, before, after
 
 
-def _wrong_clocks(keys: Packed[str], index: int) -> list[str]:
+def _wrong_clocks(keys: PackedList[str], index: int) -> list[str]:
     chosen_ms = layout.time_of(keys[max(0, index)])
     for number, key in enumerate(keys):
         ahead_ms = layout.time_of(key) - chosen_ms
@@ -171,7 +173,9 @@ def _wrong_clocks(keys: Packed[str], index: int) -> list[str]:
     return []
 
 
-async def _look_for_accidents(accidents: Accidents, plan: RestorePlan, choice: Choice) -> None:
+async def _look_for_accidents(
+    accidents: Accidents, plan: RestorePlan, choice: RestoreSelection
+) -> None:
     """A restore that would bring no records in place of the lost ones is refused."""
     signs = [] if choice.topics else await accidents.of_cluster()
     signs += await accidents.of_topics({*plan.origins}, all_records=choice.all_records)
@@ -181,11 +185,11 @@ async def _look_for_accidents(accidents: Accidents, plan: RestorePlan, choice: C
     if grave:
         as_it_is = f"--time {iso(plan.point.description.taken_ms)} takes the newest state as it is"
         if not _has_records(plan.description.topics, plan):
-            raise Refused(f"there would be no records, because {grave[0]}; {as_it_is}")
+            raise CopyRefused(f"there would be no records, because {grave[0]}; {as_it_is}")
         plan.notices.append(as_it_is)
 
 
-def _has_records(topics: Iterable[Topic], plan: RestorePlan) -> bool:
+def _has_records(topics: Iterable[SourceTopic], plan: RestorePlan) -> bool:
     return any(offsets_of(topic) for topic in topics if topic.name != plan.description.registry)
 
 
@@ -201,38 +205,42 @@ def _name_omissions(plan: RestorePlan) -> None:
         plan.notices.append(f"left out of the backup on request: {some_of(description.left_out)}")
 
 
-def _check(topics: list[Topic], plan: RestorePlan, choice: Choice, *, is_early: bool) -> None:
+def _check(
+    topics: list[SourceTopic], plan: RestorePlan, choice: RestoreSelection, *, is_early: bool
+) -> None:
     names = [topic.name for topic in topics]
     if twice := [name for name in names if names.count(name) > 1] if choice.topics else []:
-        raise Refused(f"two topics would be called {twice[0]}: give one another name")
+        raise CopyRefused(f"two topics would be called {twice[0]}: give one another name")
     if is_early:
         first = iso(plan.point.description.taken_ms)
         if not _has_records(topics, plan):
-            raise Refused(f"the backup has no records of that time; it was first made at {first}")
+            raise CopyRefused(
+                f"the backup has no records of that time; it was first made at {first}"
+            )
         plan.notices.append(
             f"the first recovery point is of {first}: settings and groups are of that time, and "
             "groups that were further on continue at the end"
         )
 
 
-def _origins(before: Point | None, after: Point | None) -> list[Origin]:
+def _origins(before: RecoveryPoint | None, after: RecoveryPoint | None) -> list[TopicOrigin]:
     """Of a topic that was made anew between the two, the earlier one counts."""
     later = {topic.id: topic for topic in after.description.topics} if after else {}
-    found = {topic.name: Origin(topic, None, after) for topic in later.values()}
+    found = {topic.name: TopicOrigin(topic, None, after) for topic in later.values()}
     for topic in before.description.topics if before else ():
-        found[topic.name] = Origin(topic, before, after if topic.id in later else None)
+        found[topic.name] = TopicOrigin(topic, before, after if topic.id in later else None)
     return [found[name] for name in sorted(found)]
 
 
 async def _named(
     repository: Repository,
-    keys: Packed[str],
+    keys: PackedList[str],
     plan: RestorePlan,
-    present: list[Origin],
+    present: list[TopicOrigin],
     wanted: str,
     *,
     skips_damage: bool,
-) -> Origin:
+) -> TopicOrigin:
     """The topic with this name or id; if there is none, the one that was deleted last."""
     for origin in present:
         if wanted in (origin.topic.name, origin.topic.id):
@@ -242,7 +250,7 @@ async def _named(
             last = sum(key <= deleted.last_point for key in keys) - 1
             earlier = repository.packed(str, islice(keys, last + 1))
             _, point, _ = await _points(
-                repository, earlier, Choice(skips_damage=skips_damage), plan.differences
+                repository, earlier, RestoreSelection(skips_damage=skips_damage), plan.differences
             )
             assert point is not None
             when, why = (
@@ -252,13 +260,15 @@ async def _named(
             plan.notices.append(f"{deleted.name} was {why}; it is restored as of {when}")
             for topic in point.description.topics:
                 if topic.id == deleted.id:
-                    return Origin(topic, point, None)
-    raise Missing(f"the backup has no topic {wanted}: `quorate backup list --topics` shows them")
+                    return TopicOrigin(topic, point, None)
+    raise BackupMissing(
+        f"the backup has no topic {wanted}: `quorate backup list --topics` shows them"
+    )
 
 
 def copy_in(
-    point: Point | None, topic_partition: SourcePartition
-) -> tuple[layout.Copy, Span] | None:
+    point: RecoveryPoint | None, topic_partition: SourcePartition
+) -> tuple[layout.PartitionCopy, OffsetSpan] | None:
     """What a recovery point has of a partition."""
     copies = point.copies.get(topic_partition.topic_id, []) if point else []
     if (
@@ -273,8 +283,8 @@ def copy_in(
 
 
 async def _planned(
-    repository: Repository, plan: RestorePlan, origin: Origin, choice: Choice
-) -> Topic:
+    repository: Repository, plan: RestorePlan, origin: TopicOrigin, choice: RestoreSelection
+) -> SourceTopic:
     topic = origin.topic
     if choice.all_records:
         plan.generations[topic.id] = await repository.folders(f"{layout.RECORDS}/{topic.id}")
@@ -286,7 +296,9 @@ async def _planned(
         spans.pop()  # it was added after the time
     if origin.before is not None:
         plan.differences += [
-            str(fault) if fault.kind is Kind.TOMBSTONES else f"the backup is behind in {fault}"
+            str(fault)
+            if fault.kind is CopyFaultKind.TOMBSTONES
+            else f"the backup is behind in {fault}"
             for fault in origin.before.faults
             if fault.topic == topic.name and not fault.is_copied_anew
         ]
@@ -308,23 +320,23 @@ async def _planned(
 async def _partition(
     repository: Repository,
     plan: RestorePlan,
-    origin: Origin,
-    choice: Choice,
+    origin: TopicOrigin,
+    choice: RestoreSelection,
     topic_partition: SourcePartition,
-) -> Span:
+) -> OffsetSpan:
     where = f"{origin.topic.name}-{topic_partition.partition}"
     before, after = copy_in(origin.before, topic_partition), copy_in(origin.after, topic_partition)
     if before and after and before[0].generation != after[0].generation:
         after = None
         plan.differences.append(f"{where} was copied anew later, so it ends at the recovery point")
     if (earliest := before or after) is None:
-        plan.segments[topic_partition] = repository.packed(Segment)
+        plan.segments[topic_partition] = repository.packed(BackupSegment)
         plan.differences.append(f"{where} is empty: the backup has never reached its leader")
-        return Span(0, 0)
+        return OffsetSpan(0, 0)
     copy, span = earliest
     segments = await repository.segments(layout.folder_of(topic_partition, copy.generation))
     start, end = span.start, span.end
-    extra = repository.packed(Segment)
+    extra = repository.packed(BackupSegment)
     if choice.all_records:
         extra = await _deleted_records(repository, plan, topic_partition, segments, earliest)
         if lacking := [each for each in extra if not each.key]:
@@ -332,34 +344,34 @@ async def _partition(
             first = offsets_text(lacking[0].start, lacking[0].end)
             plan.differences.append(f"{where}: the backup does not have {first}{more}")
     if after and choice.time_ms is not None:
-        later = Span(end if before else start, after[1].end)
+        later = OffsetSpan(end if before else start, after[1].end)
         if after[0].first > later.start:
-            later = Span(later.start, later.start)
+            later = OffsetSpan(later.start, later.start)
             plan.differences.append(f"{where} was trimmed later, so it ends at the recovery point")
         end, damage = await _cut(repository, segments, later, choice.time_ms)
         if damage is not None:
             if not choice.skips_damage:
-                raise Damaged(f"{where}: {damage.text}")
+                raise BackupDamaged(f"{where}: {damage.text}")
             plan.differences.append(f"{where} may end too early: {damage.text}")
     chosen = plan.segments[topic_partition] = repository.packed(
-        Segment, chain(extra, cover(segments, start, end))
+        BackupSegment, chain(extra, cover(segments, start, end))
     )
     missing = next((each for each in chosen if not each.key and not each.is_extra), None)
     if missing and not choice.skips_damage:
         text = absent(missing.start, missing.end).text
-        raise Damaged(
+        raise BackupDamaged(
             f"{where}: {text}; --skip-damaged restores the rest, or try an earlier --time"
         )
-    return Span(extra[0].start if extra else start, end)
+    return OffsetSpan(extra[0].start if extra else start, end)
 
 
 async def _deleted_records(
     repository: Repository,
     plan: RestorePlan,
     topic_partition: SourcePartition,
-    own: Packed[Segment],
-    kept: tuple[layout.Copy, Span],
-) -> Packed[Segment]:
+    own: PackedList[BackupSegment],
+    kept: tuple[layout.PartitionCopy, OffsetSpan],
+) -> PackedList[BackupSegment]:
     """Return what the backup has before a partition's start, also in its earlier copies."""
     (copy, span), copies = kept, [own]
     for name in plan.generations[topic_partition.topic_id] if copy.first else ():
@@ -380,19 +392,19 @@ async def _deleted_records(
         )
         for each in cover(segments, start, end)
     )
-    return repository.packed(Segment, dropwhile(lambda each: not each.key, found))
+    return repository.packed(BackupSegment, dropwhile(lambda each: not each.key, found))
 
 
 async def _cut(
-    repository: Repository, segments: Packed[Segment], span: Span, time_ms: int
-) -> tuple[int, Cause | None]:
+    repository: Repository, segments: PackedList[BackupSegment], span: OffsetSpan, time_ms: int
+) -> tuple[int, CopyFaultCause | None]:
     """The offset of the first record after a time, or the end. If that record is in a damaged
     segment, the result is the start of the damage, and its cause."""
     for segment in cover(segments, span.start, span.end):
         if segment.latest_ms <= time_ms:
             continue
         read = await read_segment(repository, segment, span.start, span.end)
-        if isinstance(read, Cause):
+        if isinstance(read, CopyFaultCause):
             return read.start, read
         for header, batch in split_batches(read.batches):
             if header.max_timestamp > time_ms:
@@ -401,15 +413,17 @@ async def _cut(
     return max(span.start, span.end), None
 
 
-def _groups(plan: RestorePlan, topics: list[Topic], choice: Choice) -> list[Group]:
+def _groups(
+    plan: RestorePlan, topics: list[SourceTopic], choice: RestoreSelection
+) -> list[CopiedGroup]:
     """Each topic's offsets are those of its own recovery point. Chosen topics bring the settings of
     their groups, and a queue those of the group with its name."""
     by_id = {topic.id: topic for topic in topics}
-    owned: dict[int, tuple[Point, set[str]]] = {id(plan.point): (plan.point, set())}
+    owned: dict[int, tuple[RecoveryPoint, set[str]]] = {id(plan.point): (plan.point, set())}
     for topic_id, origin in plan.origins.items():
         point = origin.before or plan.point
         owned.setdefault(id(point), (point, set()))[1].add(topic_id)
-    found: dict[str, Group] = {}
+    found: dict[str, CopiedGroup] = {}
     for point, ids in owned.values():
         names = {plan.origins[topic_id].topic.name for topic_id in ids}
         for group in point.description.groups:
@@ -423,8 +437,11 @@ def _groups(plan: RestorePlan, topics: list[Topic], choice: Choice) -> list[Grou
 
 
 def _within(
-    plan: RestorePlan, group: Group, offsets: Iterable[Committed], topics: Mapping[str, Topic]
-) -> list[Committed]:
+    plan: RestorePlan,
+    group: CopiedGroup,
+    offsets: Iterable[CopiedOffset],
+    topics: Mapping[str, SourceTopic],
+) -> list[CopiedOffset]:
     """The offsets, none of them beyond its partition's end."""
     kept = []
     for each in offsets:

@@ -9,32 +9,32 @@ from msgspec.structs import replace
 
 from partitions.copy.backup import layout
 from partitions.copy.backup.decisions import Decisions
-from partitions.copy.backup.layout import Copy, Deleted, Point, Setback
+from partitions.copy.backup.layout import Deleted, PartitionCopy, RecoveryPoint, Setback
 from partitions.copy.model import (
     ClusterDescription,
-    Fault,
-    Group,
-    Kind,
-    Position,
+    CopiedGroup,
+    CopyFault,
+    CopyFaultKind,
+    CopyPosition,
+    OffsetSpan,
     SourcePartition,
-    Span,
-    Topic,
+    SourceTopic,
 )
 
 
 def make_point(
     description: ClusterDescription,
-    positions: Mapping[SourcePartition, Position],
-    faults: list[Fault],
-    base: tuple[str, Point | None],
+    positions: Mapping[SourcePartition, CopyPosition],
+    faults: list[CopyFault],
+    base: tuple[str, RecoveryPoint | None],
     decided: Decisions,
-    last_points: Mapping[str, Point],
-) -> Point:
+    last_points: Mapping[str, RecoveryPoint],
+) -> RecoveryPoint:
     """`base` is the recovery point before, with its key. `last_points` has, by key, the last ones
     with topics that were left out since, and are back. The result has no files yet."""
     base_key, before = base
     earlier = {topic.id: topic for topic in before.description.topics} if before else {}
-    names = {fault.topic for fault in faults if fault.kind is Kind.HIDDEN}
+    names = {fault.topic for fault in faults if fault.kind is CopyFaultKind.HIDDEN}
     hidden = {topic.id: topic for topic in earlier.values() if topic.name in names}
     groups = description.groups
     if before and hidden:
@@ -51,7 +51,7 @@ def make_point(
         ]
         for topic in topics
     }
-    point = Point(
+    point = RecoveryPoint(
         version=layout.VERSION,
         description=replace(description, topics=topics, groups=groups, users=[], unnamed=[]),
         copies=copies,
@@ -81,9 +81,9 @@ def make_point(
     )
 
 
-def _faults_of_continued_copies(before: Point, after: Point) -> list[Fault]:
+def _faults_of_continued_copies(before: RecoveryPoint, after: RecoveryPoint) -> list[CopyFault]:
     """A copy that may have deleted keys keeps them until a new generation replaces it."""
-    slow = [f for f in before.faults if f.kind is Kind.TOMBSTONES and not f.is_copied_anew]
+    slow = [f for f in before.faults if f.kind is CopyFaultKind.TOMBSTONES and not f.is_copied_anew]
     if not slow:
         return []
     earlier = {
@@ -97,14 +97,18 @@ def _faults_of_continued_copies(before: Point, after: Point) -> list[Fault]:
     return [fault for fault in slow if (fault.topic, fault.partition) in continued]
 
 
-def setbacks(before: Point, before_key: str, after: Point, oldest_key: str = "") -> list[Setback]:
+def setbacks(
+    before: RecoveryPoint, before_key: str, after: RecoveryPoint, oldest_key: str = ""
+) -> list[Setback]:
     """Return, for each topic of `after` that was ever emptied or truncated, its largest loss and
     its latest one."""
     found: dict[str, list[Setback]] = {}
     for each in before.setbacks:
         if each.last_point >= oldest_key and each.topic_id in after.copies:
             found.setdefault(each.topic_id, []).append(each)
-    truncated = {(f.topic, f.partition): f for f in after.faults if f.kind is Kind.TRUNCATED}
+    truncated = {
+        (f.topic, f.partition): f for f in after.faults if f.kind is CopyFaultKind.TRUNCATED
+    }
     earlier = {topic.id: topic.partitions for topic in before.description.topics}
     for topic in after.description.topics:
         emptied = cut = 0
@@ -122,17 +126,19 @@ def setbacks(before: Point, before_key: str, after: Point, oldest_key: str = "")
     return [each for own in found.values() for each in own]
 
 
-def positions_of(point: Point) -> dict[SourcePartition, Position]:
+def positions_of(point: RecoveryPoint) -> dict[SourcePartition, CopyPosition]:
     """How far a recovery point has each partition."""
     return {
-        partition: Position(
+        partition: CopyPosition(
             copy.first, span.end, copy.since_ms, copy.epoch, copy.generation, copy.last_batch
         )
         for _, partition, copy, span in point.partitions()
     }
 
 
-def _with_offsets(groups: list[Group], earlier: Point, topic_ids: Collection[str]) -> list[Group]:
+def _with_offsets(
+    groups: list[CopiedGroup], earlier: RecoveryPoint, topic_ids: Collection[str]
+) -> list[CopiedGroup]:
     """The groups, with the offsets that an earlier recovery point has in these topics."""
     found = {group.name: group for group in groups}
     for group in earlier.description.groups:
@@ -144,25 +150,25 @@ def _with_offsets(groups: list[Group], earlier: Point, topic_ids: Collection[str
 
 
 def _as_copied(
-    topic: Topic,
-    positions: Mapping[SourcePartition, Position],
-    before: Topic | None,
+    topic: SourceTopic,
+    positions: Mapping[SourcePartition, CopyPosition],
+    before: SourceTopic | None,
     decided: Decisions,
-) -> Topic:
+) -> SourceTopic:
     """Records beyond the description's ends may lack their schemas, so they are left out."""
     earlier = dict(before.spans()) if before else {}
-    spans: list[Span | None] = []
+    spans: list[OffsetSpan | None] = []
     for partition, described in topic.spans():
         if (position := positions.get(partition)) is None:
             spans.append(None)
             continue
-        span = described or earlier.get(partition) or Span(position.first, position.first)
+        span = described or earlier.get(partition) or OffsetSpan(position.first, position.first)
         end = max(position.first, min(position.offset, span.end))
         start = max(position.first, min(span.start, end))
         is_lost = start < end and decided.condemns(partition, position.generation, start)
         # If the source can be read, `publish` refuses the point, and the cycle is repeated.
         is_unreadable = described is None or topic is before
-        spans.append(None if is_lost and is_unreadable else Span(start, end))
+        spans.append(None if is_lost and is_unreadable else OffsetSpan(start, end))
     known = before.delay_states[: len(topic.delay_states)] if before else []
     delay_states = [
         state or (old and replace(old, may_repeat=True))
@@ -171,6 +177,6 @@ def _as_copied(
     return replace(topic, partitions=spans, delay_states=delay_states)
 
 
-def _copy_of(at: Position, span: Span) -> Copy:
+def _copy_of(at: CopyPosition, span: OffsetSpan) -> PartitionCopy:
     last_batch = at.last_batch if at.offset == span.end else None
-    return Copy(at.generation, at.first, at.epoch, at.since_ms, last_batch)
+    return PartitionCopy(at.generation, at.first, at.epoch, at.since_ms, last_batch)

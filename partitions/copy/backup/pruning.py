@@ -16,10 +16,10 @@ from partitions.copy.backup import history, layout
 from partitions.copy.backup.accidents import some_of
 from partitions.copy.backup.cycles import Outdated
 from partitions.copy.backup.decisions import DecisionLog, Decisions
-from partitions.copy.backup.layout import Point
-from partitions.copy.backup.packed import Packed
-from partitions.copy.backup.repository import Denied, Repository
-from partitions.copy.model import Damaged, SourcePartition, Unavailable
+from partitions.copy.backup.layout import RecoveryPoint
+from partitions.copy.backup.packed import PackedList
+from partitions.copy.backup.repository import ObjectAccessDenied, Repository
+from partitions.copy.model import BackupDamaged, CopyUnavailable, SourcePartition
 from partitions.object_stores.seam import ObjectInfo
 from raftlog.thresholds import threshold
 
@@ -62,12 +62,12 @@ class _Needs:
         self.starts: dict[tuple[SourcePartition, int], int] = {}
         """The lowest offset of each partition and generation."""
         self.names: dict[str, str] = {}
-        self.damage: dict[str, Damaged] = {}
+        self.damage: dict[str, BackupDamaged] = {}
         self._files_from = layout.first_file_key(oldest_key) if oldest_key else ""
         self._earlier_files: set[str] = set()
 
-    def add(self, key: str, point: Point | Damaged) -> None:
-        if isinstance(point, Damaged):
+    def add(self, key: str, point: RecoveryPoint | BackupDamaged) -> None:
+        if isinstance(point, BackupDamaged):
             self.damage[key] = point
             return
         self._earlier_files |= {f.key for f in point.files.values() if f.key < self._files_from}
@@ -122,7 +122,7 @@ class _Prune:
             await repository.delete(old, self._on_denied)
             await repository.delete(_keys(_doomed(spare, decided, kept)), self._on_denied)
         if not self._dry_run:
-            with suppress(Unavailable):  # Markers do no harm if they stay.
+            with suppress(CopyUnavailable):  # Markers do no harm if they stay.
                 finished = _finished(markers, points, published.oldest_point)
                 await repository.delete(finished, lambda key, error: None)
         count = size = 0
@@ -134,13 +134,13 @@ class _Prune:
         refusals = len(self._refused), self._refusal
         return Pruned(gone, left, count, size, topics, self._notices, *refusals)
 
-    def _on_denied(self, key: str, error: Denied) -> None:
+    def _on_denied(self, key: str, error: ObjectAccessDenied) -> None:
         """It is condemned, so the next prune tries it again."""
         self._refused.add(key)
         self._refusal = str(error)
 
     async def _oldest_kept(
-        self, points: Packed[ObjectInfo], decided: Decisions, before_ms: int | None, keep: int
+        self, points: PackedList[ObjectInfo], decided: Decisions, before_ms: int | None, keep: int
     ) -> ObjectInfo:
         first = sum(key < decided.oldest_point for key in _keys(points))
         if first == len(points):
@@ -158,12 +158,14 @@ class _Prune:
             index = min(index, first + history.index_at(_keys(early), start_ms))
         return points[await self._with_last_points(points, first, max(first, index))]
 
-    async def _with_last_points(self, points: Packed[ObjectInfo], first: int, index: int) -> int:
+    async def _with_last_points(
+        self, points: PackedList[ObjectInfo], first: int, index: int
+    ) -> int:
         """Go back to the last recovery points of the topics that only `--topic` has left out."""
         newest = await history.point_or_damage(self._repository, points[-1].key)
         last_points = {
             each.name: each.last_point
-            for each in (newest.deleted if isinstance(newest, Point) else ())
+            for each in (newest.deleted if isinstance(newest, RecoveryPoint) else ())
             if each.is_kept and points[first].key <= each.last_point < points[index].key
         }
         if not last_points:
@@ -194,7 +196,9 @@ class _Prune:
         )
         return error_ms
 
-    async def _look_again(self, kept: _Needs, oldest_key: str, seen: Packed[ObjectInfo]) -> None:
+    async def _look_again(
+        self, kept: _Needs, oldest_key: str, seen: PackedList[ObjectInfo]
+    ) -> None:
         """The drafts come first, because one is only removed after its point is written."""
         await self._read_drafts(
             kept, oldest_key, _without_points(await self._repository.markers(), seen)
@@ -207,7 +211,7 @@ class _Prune:
             if key >= oldest_key:
                 draft = layout.draft_key(key)
                 found = await history.point_or_damage(self._repository, draft)
-                if isinstance(found, Point) or await self._repository.exists(draft):
+                if isinstance(found, RecoveryPoint) or await self._repository.exists(draft):
                     kept.add(draft, found)
 
     async def _read_points(self, kept: _Needs, oldest_key: str, keys: Iterable[str]) -> None:
@@ -215,7 +219,7 @@ class _Prune:
         if (await self._log.read()).oldest_point > oldest_key:
             raise Outdated("another `quorate backup prune` keeps removing recovery points")
         for error in kept.damage.values():
-            raise Damaged(
+            raise BackupDamaged(
                 f"{error}; what it needs is not known, so nothing is removed: delete that object, "
                 "or keep only later recovery points"
             )
@@ -263,7 +267,9 @@ def _without_points(markers: Iterable[str], points: Iterable[ObjectInfo]) -> Ite
     return _difference(filter(None, map(layout.point_of_draft, markers)), _keys(points))
 
 
-def _finished(markers: Packed[str], points: Packed[ObjectInfo], oldest_key: str) -> Iterator[str]:
+def _finished(
+    markers: PackedList[str], points: PackedList[ObjectInfo], oldest_key: str
+) -> Iterator[str]:
     """Yield the markers that tell nothing beyond what the points and the decisions do."""
     pending = {key for key in _without_points(markers, points) if key >= oldest_key}
     newest = layout.number_of(points[-1].key)

@@ -13,13 +13,19 @@ from typing import Final, Protocol, TypeVar
 
 from partitions.client import Network
 from partitions.copy.backup import layout
-from partitions.copy.backup.layout import Point, Segment
-from partitions.copy.backup.packed import Packed, Scratch, batched
-from partitions.copy.model import CopyError, Damaged, Missing, Refused, Unavailable
+from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
+from partitions.copy.backup.packed import PackedList, Scratch, batched
+from partitions.copy.model import (
+    BackupDamaged,
+    BackupMissing,
+    CopyError,
+    CopyRefused,
+    CopyUnavailable,
+)
 from partitions.object_stores.seam import (
     PAGE_OBJECTS_MAX,
-    Listing,
     ObjectInfo,
+    ObjectListing,
     ObjectMissing,
     ObjectStoreDenied,
     ObjectStoreError,
@@ -36,11 +42,11 @@ DISCARD_PAUSE_S: Final = 600.0
 """After the store has not let a marker be removed, that is not tried for this long."""
 
 
-class Denied(Refused):
+class ObjectAccessDenied(CopyRefused):
     """The object store refuses a request."""
 
 
-OnDenied = Callable[[str, Denied], None]
+OnDenied = Callable[[str, ObjectAccessDenied], None]
 
 
 class Objects(Protocol):
@@ -52,7 +58,7 @@ class Objects(Protocol):
     async def get(self, key: str, length: int) -> bytes:
         """An object's first bytes."""
 
-    async def list(self, folder: str, after: str) -> Listing:
+    async def list(self, folder: str, after: str) -> ObjectListing:
         """A page of the objects below a folder."""
 
     async def folders(self, folder: str) -> tuple[str, ...]:
@@ -74,14 +80,14 @@ class Repository:
         self._new_scratch = new_scratch
         self._scratch_in_use: Callable[[], Scratch | None] = lambda: None
 
-    def packed(self, kind: type[T], items: Iterable[T] = ()) -> Packed[T]:
+    def packed(self, kind: type[T], items: Iterable[T] = ()) -> PackedList[T]:
         """Return a list that may be as long as the history. All such lists share one scratch
         space, which is freed with the last of them."""
         scratch = self._scratch_in_use()
         if scratch is None and self._new_scratch is not None:
             scratch = self._new_scratch()
             self._scratch_in_use = weakref.ref(scratch)
-        return Packed(kind, items, scratch)
+        return PackedList(kind, items, scratch)
 
     async def _retrying(self, attempt: Callable[[], Awaitable[T]]) -> T:
         pauses = iter(PAUSES_S)
@@ -89,12 +95,12 @@ class Repository:
             try:
                 return await attempt()
             except ObjectMissing as error:
-                raise Damaged(str(error)) from error
+                raise BackupDamaged(str(error)) from error
             except ObjectStoreDenied as error:
-                raise Denied(str(error)) from error
+                raise ObjectAccessDenied(str(error)) from error
             except ObjectStoreError as error:
                 if (pause_s := next(pauses, None)) is None or isinstance(error, ObjectStoreStalled):
-                    raise Unavailable(str(error)) from error
+                    raise CopyUnavailable(str(error)) from error
             await self.network.sleep(pause_s)
 
     async def each(self, works: Iterable[Callable[[], Awaitable[T]]]) -> list[T]:
@@ -130,7 +136,7 @@ class Repository:
         """Is there an object with this key?"""
         try:
             await self._retrying(partial(self._objects.get, key, 1))
-        except Damaged:
+        except BackupDamaged:
             return False
         return True
 
@@ -138,17 +144,17 @@ class Repository:
         """Make earlier releases refuse this backup, because they do not know its rules."""
         try:
             await self.get(layout.VERSION_KEY, len(layout.VERSION_DATA))
-        except Damaged:
+        except BackupDamaged:
             await self.put(layout.VERSION_KEY, layout.VERSION_DATA)
 
     async def get(self, key: str, size_max: int) -> bytes:
         """An object whose key has its checksum."""
         data = await self._retrying(partial(self._objects.get, key, size_max + 1))
         if not layout.is_intact(key, data):
-            raise Damaged(f"the object {key} is damaged: its checksum is wrong")
+            raise BackupDamaged(f"the object {key} is damaged: its checksum is wrong")
         return data
 
-    async def page(self, folder: str, after: str) -> Listing:
+    async def page(self, folder: str, after: str) -> ObjectListing:
         """List the first objects below a folder whose keys are greater than `after`."""
         return await self._retrying(partial(self._objects.list, folder, after))
 
@@ -179,13 +185,13 @@ class Repository:
         async def delete_one(key: str, on_denied: OnDenied) -> None:
             try:
                 await self._retrying(partial(self._objects.delete, [key]))
-            except Denied as error:
+            except ObjectAccessDenied as error:
                 on_denied(key, error)
 
         for some in batched(keys, PAGE_OBJECTS_MAX):
             try:
                 await self._retrying(partial(self._objects.delete, some))
-            except Denied:
+            except ObjectAccessDenied:
                 if on_denied is None:
                     raise
                 await self.each(partial(delete_one, key, on_denied) for key in some)
@@ -201,7 +207,7 @@ class Repository:
         except ObjectStoreError:
             self._discards_from_s = self.network.now_s() + DISCARD_PAUSE_S
 
-    async def markers(self, first: int = 0) -> Packed[str]:
+    async def markers(self, first: int = 0) -> PackedList[str]:
         """Return the keys of the announcements and drafts, from the drafts of a cycle on."""
         found = self.packed(str)
         await self.each_page(
@@ -211,7 +217,7 @@ class Repository:
         )
         return found
 
-    async def points(self, first: int = 0) -> Packed[ObjectInfo]:
+    async def points(self, first: int = 0) -> PackedList[ObjectInfo]:
         """Return the recovery points from a cycle on, with pruned ones that are still there."""
         found = self.packed(ObjectInfo)
         await self.each_page(
@@ -257,22 +263,28 @@ class Repository:
                 break
         return found
 
-    async def why_empty(self) -> Missing:
+    async def why_empty(self) -> BackupMissing:
         """Return the error for a URL without recovery points."""
         if await self.listed(layout.SOURCES):
-            return Missing("the backup there is not finished: `quorate backup create` continues it")
-        return Missing("there is no backup at this URL")
+            return BackupMissing(
+                "the backup there is not finished: `quorate backup create` continues it"
+            )
+        return BackupMissing("there is no backup at this URL")
 
-    async def point(self, key: str) -> Point:
+    async def point(self, key: str) -> RecoveryPoint:
         """A recovery point."""
         return layout.decode_point(key, await self.get(key, layout.POINT_BYTES_MAX))
 
     async def segments(
         self, folder: str, first: int = 0, *, only_nested: bool = False
-    ) -> Packed[Segment]:
+    ) -> PackedList[BackupSegment]:
         """Return those of one copy of a partition, in order. Those that begin before `first` may
         be left out, and with `only_nested` those of version 1 are."""
-        former, present, nested = self.packed(Segment), self.packed(Segment), layout.nested(folder)
+        former, present, nested = (
+            self.packed(BackupSegment),
+            self.packed(BackupSegment),
+            layout.nested(folder),
+        )
 
         def visit(page: Sequence[ObjectInfo]) -> None:
             found = [segment for each in page if (segment := layout.segment_of(each))]
@@ -284,7 +296,7 @@ class Repository:
         else:
             await self.each_page(folder, visit, f"{folder}/{first:020}" if first else "")
         return (
-            self.packed(Segment, merge(former, present))
+            self.packed(BackupSegment, merge(former, present))
             if former and present
             else former or present
         )
@@ -294,7 +306,7 @@ def _point_keys(objects: Iterable[ObjectInfo]) -> list[str]:
     return [each.key for each in objects if layout.is_point(each.key)]
 
 
-def cover(segments: Iterable[Segment], start: int, end: int) -> Iterator[Segment]:
+def cover(segments: Iterable[BackupSegment], start: int, end: int) -> Iterator[BackupSegment]:
     """Yield the segments to read for a range of offsets, and a gap for each part that none has.
     Segments are in order, and overlap if several writers have made them."""
     waiting, at = iter(segments), start
@@ -305,11 +317,11 @@ def cover(segments: Iterable[Segment], start: int, end: int) -> Iterator[Segment
             if following.end > (best.end if best else at):
                 best = following
             following = next(waiting, None)
-        best = best or Segment(at, min(end, following.start) if following else end)
+        best = best or BackupSegment(at, min(end, following.start) if following else end)
         yield best
         at = best.end
 
 
-def gaps(segments: Iterable[Segment], start: int, end: int) -> list[tuple[int, int]]:
+def gaps(segments: Iterable[BackupSegment], start: int, end: int) -> list[tuple[int, int]]:
     """Return the parts of a range of offsets that no segment has."""
     return [(each.start, each.end) for each in cover(segments, start, end) if not each.key]

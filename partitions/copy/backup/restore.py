@@ -21,40 +21,46 @@ from partitions.copy.backup import clients, layout, own_credentials
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import STORE, USERS
 from partitions.copy.backup.history import index_at, point_keys
-from partitions.copy.backup.layout import Point, Segment
-from partitions.copy.backup.packed import Packed, batched
-from partitions.copy.backup.plan import Choice, Origin, RestorePlan, copy_in, make_plan
+from partitions.copy.backup.layout import BackupSegment, RecoveryPoint
+from partitions.copy.backup.packed import PackedList, batched
+from partitions.copy.backup.plan import (
+    RestorePlan,
+    RestoreSelection,
+    TopicOrigin,
+    copy_in,
+    make_plan,
+)
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import BackupSource, read_segment
 from partitions.copy.cluster import copy_states, delay_topics, registry_topic, schemas, settings
 from partitions.copy.cluster.describing import Entries
 from partitions.copy.cluster.target import ClusterTarget
-from partitions.copy.comparison import Comparison, Verdict
+from partitions.copy.comparison import CopyComparison, CopyVerdict
 from partitions.copy.copier import Copier
 from partitions.copy.model import (
     SCHEMAS,
-    Cause,
-    Damaged,
+    BackupDamaged,
+    CopiedUser,
+    CopyFault,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyRefused,
+    CopySubject,
+    CopyUnavailable,
     Exists,
-    Fault,
-    Kind,
-    Refused,
+    OffsetSpan,
     SourcePartition,
-    Span,
-    Subject,
-    Topic,
-    Unavailable,
-    User,
+    SourceTopic,
 )
 from partitions.records import iter_records, split_batches
-from partitions.registry.state import State
+from partitions.registry.state import RegistryState
 
 COMPARISONS_MAX: Final = 5
 """A partition whose leader is changing cannot be compared, so that is tried again."""
 
 
 @dataclass(frozen=True, kw_only=True)
-class Options:
+class RestoreOptions:
     """How the chosen things are restored."""
 
     settings: Mapping[str, str] = field(default_factory=dict)
@@ -72,7 +78,7 @@ class Options:
     """Without it, every regular expression of a subscription counts as matching."""
 
 
-class Restore:
+class BackupRestore:
     """One restore: `prepare` checks and plans it, `copy` carries it out, and `open` ends it. The
     same again goes on where it was interrupted. Methods raise CopyError and ClientError."""
 
@@ -81,7 +87,11 @@ class Restore:
     copier: Copier
 
     def __init__(
-        self, repository: Repository, client: Client, choice: Choice, options: Options
+        self,
+        repository: Repository,
+        client: Client,
+        choice: RestoreSelection,
+        options: RestoreOptions,
     ) -> None:
         self.store: bytes | None = None
         """The snapshot of the key-value store, which the caller restores."""
@@ -89,7 +99,7 @@ class Restore:
         """The schemas that are added, unless their topic is restored as it is."""
         self.replicas: dict[str, int] = {}
         """The replication factors, by topic."""
-        self.comparison = Comparison([])
+        self.comparison = CopyComparison([])
         """After `copy`, this says how the cluster compares with the plan."""
         self.is_opening = False
         """An earlier run has written everything, and was interrupted while it opened the topics."""
@@ -97,13 +107,13 @@ class Restore:
         self._client = client
         self._choice = choice
         self._options = options
-        self._registry = State()
+        self._registry = RegistryState()
         self._adds_schemas = False
         self._registry_name = SCHEMAS
-        self._registries: dict[int, Topic | None] = {}
-        self._closed: list[Topic] = []
-        self._further_credentials: list[User] = []
-        self._histories: dict[tuple[str, int], schemas.History] = {}
+        self._registries: dict[int, SourceTopic | None] = {}
+        self._closed: list[SourceTopic] = []
+        self._further_credentials: list[CopiedUser] = []
+        self._histories: dict[tuple[str, int], schemas.RegistryHistory] = {}
 
     @property
     def differences(self) -> list[str]:
@@ -151,7 +161,7 @@ class Restore:
             source, self.target, network=self._client.network, bytes_per_second=rate
         )
 
-    async def copy(self) -> list[Fault]:
+    async def copy(self) -> list[CopyFault]:
         """Write everything. Returns why some records are missing; then the topics stay closed."""
         if self._adds_schemas:
             await schemas.add(
@@ -162,7 +172,9 @@ class Restore:
         faults = (await self.copier.cycle()).faults
         if self.is_opening:
             # The last request of the interrupted run may have taken effect since `prepare`.
-            opened = {f.topic for f in faults if f.kind is Kind.EXISTS and f.partition is None}
+            opened = {
+                f.topic for f in faults if f.kind is CopyFaultKind.EXISTS and f.partition is None
+            }
             self._closed = [topic for topic in self._closed if topic.name not in opened]
             faults = [fault for fault in faults if fault.topic not in opened]
         if not faults:
@@ -188,8 +200,8 @@ class Restore:
             if not self.comparison.differences:
                 return
         for finding in self.comparison.findings:
-            if finding[:2] == (Subject.PARTITION, Verdict.BEHIND):
-                raise Unavailable(f"{finding.text}: the same command goes on")
+            if finding[:2] == (CopySubject.PARTITION, CopyVerdict.BEHIND):
+                raise CopyUnavailable(f"{finding.text}: the same command goes on")
         for text in self.comparison.differences:
             self.target.differs(text)
 
@@ -201,7 +213,7 @@ class Restore:
             copy_state = self.target.copy_state(self.plan.description, self._closed[-1])
             text = copy_states.encode(copy_state._replace(opening=self._checksum_of_names()))
             changes = {names[-1]: {imports.SOURCE: text}}
-            await configs.alter(self._client, configs.ResourceType.TOPIC, changes)
+            await configs.alter(self._client, configs.ConfigOwnerType.TOPIC, changes)
         if last_step is not None:
             await last_step()
         for some in filter(None, (names[:-1], names[-1:])):
@@ -209,7 +221,7 @@ class Restore:
 
     # --- topics
 
-    async def _make_plan(self, keys: Packed[str]) -> None:
+    async def _make_plan(self, keys: PackedList[str]) -> None:
         choice, options = self._choice, self._options
         self.plan = await make_plan(self._repository, keys, choice)
         point_ms = layout.time_of(keys[-1])
@@ -222,7 +234,7 @@ class Restore:
         for text in self.plan.differences:
             self.target.differs(text)
 
-    def _begun_with(self, keys: Packed[str], present: Mapping[str, Entries]) -> Packed[str]:
+    def _begun_with(self, keys: PackedList[str], present: Mapping[str, Entries]) -> PackedList[str]:
         """Return the recovery points that there were when this restore was begun."""
         choice = self._choice
         wanted = {new or old for old, new in choice.topics.items()}
@@ -245,7 +257,9 @@ class Restore:
         names = {topic.name for topic in self.plan.description.topics} - {self._registry_name}
         return layout.checksum(" ".join(sorted(names)).encode())
 
-    def _not_opened(self, topics: list[Topic], present: Mapping[str, Entries]) -> list[Topic]:
+    def _not_opened(
+        self, topics: list[SourceTopic], present: Mapping[str, Entries]
+    ) -> list[SourceTopic]:
         texts = {t.name: copy_states.text_in(present[t.name]) for t in topics if t.name in present}
         openings = [
             copy_state.opening
@@ -256,7 +270,7 @@ class Restore:
         closed = [topic for topic in topics if not self.is_opening or texts.get(topic.name) != ""]
         return sorted(closed, key=lambda topic: (topic.name != self._registry_name, topic.name))
 
-    def _with_delay_topics(self, topics: list[Topic]) -> list[Topic]:
+    def _with_delay_topics(self, topics: list[SourceTopic]) -> list[SourceTopic]:
         options, origins = self._options, self.plan.origins
         return delay_topics.for_restore(
             topics,
@@ -268,10 +282,12 @@ class Restore:
             differs=self.target.differs,
         )
 
-    def _obstacle(self, topic: Topic, present: Mapping[str, Entries]) -> Cause | None:
+    def _obstacle(
+        self, topic: SourceTopic, present: Mapping[str, Entries]
+    ) -> CopyFaultCause | None:
         return self.target.obstacle(self.plan.description, topic, present[topic.name])
 
-    def _check_names(self, topics: list[Topic], present: Mapping[str, Entries]) -> None:
+    def _check_names(self, topics: list[SourceTopic], present: Mapping[str, Entries]) -> None:
         """Each topic is new, or was begun by this restore."""
         for topic in topics:
             if topic.name in present and (cause := self._obstacle(topic, present)):
@@ -289,7 +305,7 @@ class Restore:
         for text in clients.delay_topics_left_unbound(plan.description.topics, present):
             self.target.differs(text)
 
-    def _with_settings(self, topic: Topic) -> Topic:
+    def _with_settings(self, topic: SourceTopic) -> SourceTopic:
         """With the settings that were asked for, and without a limit that would delete restored
         records at once."""
         given = {} if topic.name == self.plan.description.registry else dict(self._options.settings)
@@ -310,7 +326,7 @@ class Restore:
                 )
         return replace(topic, settings=topic.settings | given)
 
-    def _exceeded(self, topic: Topic, effective: Mapping[str, str]) -> list[str]:
+    def _exceeded(self, topic: SourceTopic, effective: Mapping[str, str]) -> list[str]:
         age_ms, size = (int(effective.get(key, -1)) for key in ("retention.ms", "retention.bytes"))
         since_ms = self._client.network.wall_ms() - age_ms
         is_old = any(0 <= each.oldest_ms < since_ms for each in self.plan.of_topic(topic))
@@ -332,7 +348,9 @@ class Restore:
             *description.settings
         }
         if unknown := {*acting} - known:
-            raise Refused(f"--with-setting {min(unknown)}: what is restored has no such setting")
+            raise CopyRefused(
+                f"--with-setting {min(unknown)}: what is restored has no such setting"
+            )
         defaults, brokers = await target.defaults()
         self.replicas = {
             topic.name: target.replicas_of(topic, brokers) for topic in description.topics
@@ -345,19 +363,19 @@ class Restore:
                     description, topic, defaults, brokers, validate_only=True
                 )
                 if cause:
-                    raise Refused(f"{topic.name}: {cause.text}")
+                    raise CopyRefused(f"{topic.name}: {cause.text}")
 
     # --- credentials and the store
 
     async def _read_files(self) -> None:
         self.store = await self._file(STORE, "the key-value store, which has users, is")
         if data := await self._file(USERS, "the users are"):
-            saved = msgspec.json.decode(data, type=list[User])
+            saved = msgspec.json.decode(data, type=list[CopiedUser])
             self.plan.description = replace(
                 self.plan.description, users=await self._with_own_credentials(saved)
             )
 
-    async def _with_own_credentials(self, saved: list[User]) -> list[User]:
+    async def _with_own_credentials(self, saved: list[CopiedUser]) -> list[CopiedUser]:
         """If this user has the saved password already, only its further mechanisms are added."""
         credentials = self._options.credentials
         if not credentials or not (
@@ -381,7 +399,7 @@ class Restore:
             return None
         try:
             data = await self._repository.get(file.key, file.size)
-        except Damaged as error:
+        except BackupDamaged as error:
             if not self._choice.skips_damage:
                 raise
             self.target.differs(str(error))
@@ -389,12 +407,12 @@ class Restore:
         if not file.is_encrypted:
             return data
         if passphrase is None:
-            raise Refused(f"{what} encrypted: give --passphrase-file, or --without-credentials")
+            raise CopyRefused(f"{what} encrypted: give --passphrase-file, or --without-credentials")
         return passphrase.decrypt(data)
 
     # --- schemas
 
-    async def _registry_of(self, point: Point) -> Topic | None:
+    async def _registry_of(self, point: RecoveryPoint) -> SourceTopic | None:
         """Return the registry's topic. Version 1 does not name it, so there its records tell."""
         if id(point) not in self._registries:
             found = next(
@@ -407,14 +425,14 @@ class Restore:
             self._registries[id(point)] = found
         return self._registries[id(point)]
 
-    async def _holds_schemas(self, folder: str, span: Span) -> bool:
+    async def _holds_schemas(self, folder: str, span: OffsetSpan) -> bool:
         for segment in cover(await self._repository.segments(folder), span.start, span.end):
             read = await read_segment(self._repository, segment, span.start, span.end)
-            if not isinstance(read, Cause) and read.batches:
+            if not isinstance(read, CopyFaultCause) and read.batches:
                 return registry_topic.holds_schemas(read.batches)
         return False
 
-    async def _plan_schemas(self, topics: list[Topic], *, whole: Topic | None) -> None:
+    async def _plan_schemas(self, topics: list[SourceTopic], *, whole: SourceTopic | None) -> None:
         """`whole` is the registry's topic, if all its schemas are wanted."""
         if whole and (history := await self._history(self.plan.origins[whole.id])):
             self.additions.update(history.for_all())
@@ -431,7 +449,7 @@ class Restore:
                 self.additions.update(history.for_topic(origin.topic.name, topic.name, used))
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self.target.differs)])
 
-    async def _history(self, origin: Origin) -> schemas.History | None:
+    async def _history(self, origin: TopicOrigin) -> schemas.RegistryHistory | None:
         """The schemas as of a topic's time. Those of later times are there too, in case clocks
         differ, but later deletions are not."""
         point = origin.latest
@@ -441,7 +459,7 @@ class Restore:
             return None
         folder, span = layout.folder_of(SourcePartition(topic.id, 0), found[0].generation), found[1]
         if (folder, span.end) not in self._histories:
-            history = self._histories[folder, span.end] = schemas.History()
+            history = self._histories[folder, span.end] = schemas.RegistryHistory()
             certain = _end_of_schemas(origin.before, topic.id)
             time_ms = self._choice.time_ms
             chosen = cover(await self._repository.segments(folder), span.start, span.end)
@@ -453,7 +471,7 @@ class Restore:
                             history.apply(record, only_adds=is_later and record.offset >= certain)
         return self._histories[folder, span.end]
 
-    async def _used(self, topic: Topic, history: schemas.History) -> set[int | bytes]:
+    async def _used(self, topic: SourceTopic, history: schemas.RegistryHistory) -> set[int | bytes]:
         """The schemas that a topic's records name. They are only read if the answer matters."""
         if history.is_within(self._registry):
             return set()
@@ -469,7 +487,7 @@ class Restore:
         return used
 
     async def _read(
-        self, name: str, segments: Iterable[Segment], span: Span
+        self, name: str, segments: Iterable[BackupSegment], span: OffsetSpan
     ) -> AsyncGenerator[bytes, None]:
         at = span.start
         for some in batched(segments, 4):
@@ -479,18 +497,18 @@ class Restore:
                 partial(read_segment, self._repository, segment, start, span.end)
                 for segment, start in zip(some, starts, strict=True)
             ):
-                if isinstance(read, Cause):
+                if isinstance(read, CopyFaultCause):
                     self._damaged(name, read)
                 else:
                     yield read.batches
 
-    def _damaged(self, name: str, cause: Cause) -> None:
+    def _damaged(self, name: str, cause: CopyFaultCause) -> None:
         if not self._choice.skips_damage:
-            raise Damaged(f"{name}: {cause.text}")
+            raise BackupDamaged(f"{name}: {cause.text}")
         if all(topic.name != name for topic in self._closed):  # the copier names the others
             self.target.differs(f"{name}: {cause.text}")
 
 
-def _end_of_schemas(point: Point | None, topic_id: str) -> int:
+def _end_of_schemas(point: RecoveryPoint | None, topic_id: str) -> int:
     found = copy_in(point, SourcePartition(topic_id, 0))
     return found[1].end if found else 0

@@ -6,34 +6,34 @@ from functools import partial
 from itertools import islice
 from typing import Final
 
-from partitions.copy.backup.layout import Segment
-from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.layout import BackupSegment
+from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import AT_ONCE, Repository, cover
 from partitions.copy.backup.source import read_segment
-from partitions.copy.model import Cause, Chunk, Kind
+from partitions.copy.model import CopyChunk, CopyFaultCause, CopyFaultKind
 
 READ_BYTES: Final = 1024 * 1024
 READS_MAX: Final = 200
 """A compacted topic's copy has its whole history. Beyond this, a new copy is less work."""
 
 
-class Tail:
+class BackupTail:
     """`read` is a `Read` of the segments in one folder. It raises CopyError."""
 
     def __init__(self, repository: Repository, folder: str) -> None:
         self._repository = repository
         self._folder = folder
-        self._segments: Packed[Segment] | None = None
+        self._segments: PackedList[BackupSegment] | None = None
         self._listed_from = 0
         self._reads = 0
 
-    async def read(self, start: int, end: int) -> Chunk | Cause:
+    async def read(self, start: int, end: int) -> CopyChunk | CopyFaultCause:
         """Return the batches of the next few segments."""
         self._reads += 1
         if self._reads > READS_MAX:
             text = "the source has compacted too much of the copy to compare the two"
-            return Cause(Kind.TOMBSTONES, end, -1, text)
-        chosen: list[Segment] = []
+            return CopyFaultCause(CopyFaultKind.TOMBSTONES, end, -1, text)
+        chosen: list[BackupSegment] = []
         for segment in islice(cover(await self._list(start), start, end), AT_ONCE):
             if sum([each.size for each in chosen]) < READ_BYTES:
                 chosen.append(segment)
@@ -43,12 +43,12 @@ class Tail:
             partial(read_segment, self._repository, segment, at, end)
             for segment, at in zip(chosen, starts, strict=False)
         ):
-            if isinstance(read, Cause):
+            if isinstance(read, CopyFaultCause):
                 return read
             parts.append(read.batches)
-        return Chunk(start, min(end, starts[-1]), b"".join(parts))
+        return CopyChunk(start, min(end, starts[-1]), b"".join(parts))
 
-    async def _list(self, offset: int) -> Packed[Segment]:
+    async def _list(self, offset: int) -> PackedList[BackupSegment]:
         """Keys have the first offsets, so this lists from ever further back until a segment has
         this offset. A long history is not listed."""
         distance = 1

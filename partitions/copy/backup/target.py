@@ -13,27 +13,28 @@ from partitions.copy.backup.cycles import BackupCycles, Outdated
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
 from partitions.copy.backup.files import FileWriter, ReadStore, no_store
-from partitions.copy.backup.layout import Audited, Point
+from partitions.copy.backup.layout import Audited, RecoveryPoint
 from partitions.copy.backup.points import make_point, positions_of
 from partitions.copy.backup.repository import Repository, cover
-from partitions.copy.backup.tail import Tail
+from partitions.copy.backup.tail import BackupTail
 from partitions.copy.model import (
-    Cause,
-    Chunk,
     ClusterDescription,
-    Fault,
-    Kind,
-    Position,
+    CopyChunk,
+    CopyFault,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyPosition,
+    OffsetSpan,
     Read,
     SourcePartition,
-    Span,
     offsets_text,
 )
 from partitions.records import imported, split_batches
 
 
 class BackupTarget:
-    """Implements `Target`. Each cycle is announced in `cycles` before it describes the source."""
+    """Implements `CopyTarget`. Each cycle is announced in `cycles` before it describes the
+    source."""
 
     keeps_generations = True
 
@@ -57,7 +58,7 @@ class BackupTarget:
         self._full_point = ""
         self._audited = Audited()
         self._published = 0
-        self._other_bases: dict[str, Point] = {}
+        self._other_bases: dict[str, RecoveryPoint] = {}
         self._listed: set[SourcePartition] = set()
         """These partitions have no segments beyond their positions. A cycle that makes no recovery
         point may leave some, which nothing of another history may be written beside."""
@@ -68,8 +69,8 @@ class BackupTarget:
         return bool(self._published)
 
     async def begin(
-        self, description: ClusterDescription, positions: dict[SourcePartition, Position]
-    ) -> dict[str, Cause]:
+        self, description: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
+    ) -> dict[str, CopyFaultCause]:
         """Continue each partition's newest copy that is neither condemned nor incomplete."""
         cycles, now_ms = self.cycles, self._repository.network.wall_ms()
         await cycles.claim(description.cluster_id)
@@ -99,13 +100,15 @@ class BackupTarget:
             else await self._audit(spans)
         )
 
-        async def choose(partition: SourcePartition, span: Span | None) -> Position | None:
+        async def choose(
+            partition: SourcePartition, span: OffsetSpan | None
+        ) -> CopyPosition | None:
             known = [_with_sane_time(own[partition], now_ms) for own in offers if partition in own]
             usable = [at for at in known if self._is_usable(partition, at, span, lowest)]
             best = max(usable, key=lambda at: (at.generation, at.offset, at.since_ms), default=None)
             if span is None or (best and partition in positions and partition in self._listed):
                 return best
-            first = Position(span.start, span.start, now_ms)
+            first = CopyPosition(span.start, span.start, now_ms)
             if best or (not known and self._is_usable(partition, first, span, lowest)):
                 return await self._resumed(partition, best, span)
             return first._replace(generation=anew)
@@ -119,8 +122,8 @@ class BackupTarget:
     def _is_usable(
         self,
         partition: SourcePartition,
-        at: Position,
-        span: Span | None,
+        at: CopyPosition,
+        span: OffsetSpan | None,
         lowest: Mapping[SourcePartition, int],
     ) -> bool:
         full = self.cycles.decided.full_generations.get(layout.name_of(partition), 0)
@@ -129,7 +132,7 @@ class BackupTarget:
         start = max(at.first, span.start) if span else at.offset
         return not self.cycles.decided.condemns(partition, at.generation, start)
 
-    async def _read_other_bases(self, description: ClusterDescription) -> dict[str, Point]:
+    async def _read_other_bases(self, description: ClusterDescription) -> dict[str, RecoveryPoint]:
         """Return, by key, the recovery points that are continued besides the newest: that of a new
         full copy, and the last ones with topics that were left out since."""
         base, decided = self.cycles.point, self.cycles.decided
@@ -143,10 +146,10 @@ class BackupTarget:
             for key in sorted(keys)
             if key >= decided.oldest_point
         }
-        return {key: each for key, each in others.items() if isinstance(each, Point)}
+        return {key: each for key, each in others.items() if isinstance(each, RecoveryPoint)}
 
     async def _audit(
-        self, spans: Mapping[SourcePartition, Span | None]
+        self, spans: Mapping[SourcePartition, OffsetSpan | None]
     ) -> dict[SourcePartition, int]:
         """Return the lowest generation to continue, for partitions that have lost segments."""
         cycles, lowest = self.cycles, dict[SourcePartition, int]()
@@ -169,13 +172,13 @@ class BackupTarget:
         return lowest
 
     async def held(self) -> Collection[str]:
-        """See `Target`."""
+        """See `CopyTarget`."""
         base = self.cycles.point
         return [topic.name for topic in base.description.topics] if base else []
 
     async def _resumed(
-        self, partition: SourcePartition, known: Position | None, span: Span
-    ) -> Position | None:
+        self, partition: SourcePartition, known: CopyPosition | None, span: OffsetSpan
+    ) -> CopyPosition | None:
         """The position after the segments that a writer has left without a recovery point."""
         if (known and known.offset >= span.end) or span.start == span.end == 0:
             return known
@@ -189,20 +192,22 @@ class BackupTarget:
         for segment in cover(segments, start, span.end):
             if not segment.key:
                 break
-            known = known or Position(start, start, segment.modified_ms)
+            known = known or CopyPosition(start, start, segment.modified_ms)
             known = known._replace(offset=segment.end, epoch=segment.epoch, last_batch=None)
         return known
 
-    def read_back(self, partition: SourcePartition, position: Position) -> Read:
-        """See `Target`."""
-        return Tail(self._repository, layout.folder_of(partition, position.generation)).read
+    def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
+        """See `CopyTarget`."""
+        return BackupTail(self._repository, layout.folder_of(partition, position.generation)).read
 
     async def write(
-        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
-    ) -> dict[SourcePartition, Cause]:
-        """See `Target`."""
+        self,
+        chunks: Mapping[SourcePartition, CopyChunk],
+        positions: Mapping[SourcePartition, CopyPosition],
+    ) -> dict[SourcePartition, CopyFaultCause]:
+        """See `CopyTarget`."""
 
-        async def put(partition: SourcePartition, chunk: Chunk) -> None:
+        async def put(partition: SourcePartition, chunk: CopyChunk) -> None:
             folder = layout.folder_of(partition, positions[partition].generation)
             await self._repository.put(layout.segment_key(folder, chunk), chunk.batches)
 
@@ -219,10 +224,10 @@ class BackupTarget:
     async def finish(
         self,
         description: ClusterDescription,
-        positions: Mapping[SourcePartition, Position],
-        faults: list[Fault],
+        positions: Mapping[SourcePartition, CopyPosition],
+        faults: list[CopyFault],
     ) -> None:
-        """See `Target`."""
+        """See `CopyTarget`."""
         cycles, store = self.cycles, await self._store()
         self.store_failed = store.has_failed
         if store.omitted:
@@ -239,13 +244,13 @@ class BackupTarget:
         self._published = cycles.number
 
 
-def _with_sane_time(position: Position, now_ms: int) -> Position:
+def _with_sane_time(position: CopyPosition, now_ms: int) -> CopyPosition:
     """A time in the future does not say which tombstones the copy has seen."""
     is_wrong = position.since_ms > now_ms + history.CLOCK_ERROR_MS
     return position._replace(since_ms=0) if is_wrong else position
 
 
-def _refusal(chunk: Chunk) -> Cause | None:
+def _refusal(chunk: CopyChunk) -> CopyFaultCause | None:
     """Say why no cluster would take a chunk back."""
     limit = imported.BATCH_BYTES_MAX
     for header, _ in split_batches(chunk.batches) if len(chunk.batches) > limit else ():
@@ -254,5 +259,5 @@ def _refusal(chunk: Chunk) -> Cause | None:
                 f"offsets from {chunk.start} on are not copied: the batch at offset "
                 f"{header.base_offset} has {header.size} bytes, and a restore takes up to {limit}"
             )
-            return Cause(Kind.DAMAGED, chunk.start, -1, text)
+            return CopyFaultCause(CopyFaultKind.DAMAGED, chunk.start, -1, text)
     return None

@@ -11,13 +11,21 @@ from msgspec.structs import replace
 from partitions.copy.backup import history, layout
 from partitions.copy.backup.decisions import DecisionLog
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.layout import File, Point, Segment
-from partitions.copy.backup.packed import Packed, batched
+from partitions.copy.backup.layout import BackupFile, BackupSegment, RecoveryPoint
+from partitions.copy.backup.packed import PackedList, batched
 from partitions.copy.backup.repository import Repository, cover
 from partitions.copy.backup.source import read_segment
 from partitions.copy.comparison import compare
-from partitions.copy.model import Cause, Damaged, Fault, Kind, Refused, SourcePartition, Span
-from partitions.copy.pace import Pace
+from partitions.copy.model import (
+    BackupDamaged,
+    CopyFault,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyRefused,
+    OffsetSpan,
+    SourcePartition,
+)
+from partitions.copy.pace import CopyPace
 
 BATCH: Final = 1000
 _Copy = tuple[SourcePartition, int]
@@ -30,7 +38,7 @@ class Verified(NamedTuple):
     points: int
     objects: int
     bytes: int
-    faults: list[Fault]
+    faults: list[CopyFault]
     """Offsets that cannot be restored."""
     damage: list[str]
     """What is wrong with other objects."""
@@ -49,7 +57,7 @@ async def verify(
 ) -> Verified:
     """Read all that any recovery point needs. `on_progress` gets the bytes so far."""
     keys = await history.point_keys(repository)
-    reader = _Reader(repository, Pace(repository.network, bytes_per_second), on_progress)
+    reader = _Reader(repository, CopyPace(repository.network, bytes_per_second), on_progress)
     needs = await _needs_of(repository, keys)
     await reader.read(needs)
     log = DecisionLog(repository)
@@ -69,13 +77,13 @@ async def verify(
     if passphrase is not None and reader.sealed is not None:
         try:
             passphrase.decrypt(reader.sealed)
-        except Refused as error:
+        except CopyRefused as error:
             damage.append(str(error))
     lost = [
         (copy, cause) for copy, cause in reader.lost if _overlaps(needs.spans.get(copy, ()), cause)
     ]
     faults = [
-        Fault(
+        CopyFault(
             topic=needs.names[topic_partition.topic_id],
             partition=topic_partition.partition,
             **cause._asdict(),
@@ -88,7 +96,9 @@ async def verify(
     return found if needs.newest is None else _compared(found, needs.newest, lost)
 
 
-def _compared(found: Verified, point: Point, lost: list[tuple[_Copy, Cause]]) -> Verified:
+def _compared(
+    found: Verified, point: RecoveryPoint, lost: list[tuple[_Copy, CopyFaultCause]]
+) -> Verified:
     description = replace(
         point.description, topics=[replace(t, delay_states=[]) for t in point.description.topics]
     )
@@ -112,30 +122,30 @@ def _compared(found: Verified, point: Point, lost: list[tuple[_Copy, Cause]]) ->
     )
 
 
-def _overlaps(spans: Iterable[Span], cause: Cause) -> bool:
+def _overlaps(spans: Iterable[OffsetSpan], cause: CopyFaultCause) -> bool:
     return any(max(span.start, cause.start) < min(span.end, cause.end) for span in spans)
 
 
 class _Needs:
     """Collects what recovery points refer to."""
 
-    def __init__(self, files: Packed[File]) -> None:
-        self.spans: dict[_Copy, list[Span]] = {}
+    def __init__(self, files: PackedList[BackupFile]) -> None:
+        self.spans: dict[_Copy, list[OffsetSpan]] = {}
         self.names: dict[str, str] = {}
         self.files = files
-        self.new_files: list[File] = []
-        self.missed: list[Fault] = []
+        self.new_files: list[BackupFile] = []
+        self.missed: list[CopyFault] = []
         """The source has deleted these records between two recovery points."""
         self.damage: list[str] = []
-        self.newest: Point | None = None
+        self.newest: RecoveryPoint | None = None
 
-    def add(self, key: str, point: Point | Damaged) -> None:
-        if isinstance(point, Damaged):
+    def add(self, key: str, point: RecoveryPoint | BackupDamaged) -> None:
+        if isinstance(point, BackupDamaged):
             self.damage.append(str(point))
             return
         before, self.newest = self.newest, point
         if before is not None:
-            self.missed += [each for each in point.faults if each.kind is Kind.OVERTAKEN]
+            self.missed += [each for each in point.faults if each.kind is CopyFaultKind.OVERTAKEN]
         known = before.files if before else {}
         self.new_files += [file for name, file in point.files.items() if known.get(name) != file]
         for topic, partition, copy, span in point.partitions():
@@ -146,7 +156,7 @@ class _Needs:
 
 
 async def _needs_of(repository: Repository, keys: Iterable[str]) -> _Needs:
-    needs = _Needs(repository.packed(File))
+    needs = _Needs(repository.packed(BackupFile))
     for some in batched(keys, BATCH):
         await history.each_point(repository, some, needs.add)
         needs.files.extend(needs.new_files)
@@ -154,17 +164,17 @@ async def _needs_of(repository: Repository, keys: Iterable[str]) -> _Needs:
     return needs
 
 
-def _joined(spans: Iterable[Span]) -> list[Span]:
-    joined: list[Span] = []
+def _joined(spans: Iterable[OffsetSpan]) -> list[OffsetSpan]:
+    joined: list[OffsetSpan] = []
     for span in sorted(spans, key=lambda each: each.start):
         if joined and span.start <= joined[-1].end:
-            joined[-1] = Span(joined[-1].start, max(joined[-1].end, span.end))
+            joined[-1] = OffsetSpan(joined[-1].start, max(joined[-1].end, span.end))
         else:
             joined.append(span)
     return joined
 
 
-def _within(segments: Iterable[Segment], spans: list[Span]) -> Iterator[Segment]:
+def _within(segments: Iterable[BackupSegment], spans: list[OffsetSpan]) -> Iterator[BackupSegment]:
     """Yield the segments and the gaps that touch these spans, which are apart and in order."""
     number = 0
     for segment in cover(segments, spans[0].start, spans[-1].end):
@@ -178,10 +188,10 @@ class _Reader:
     """Reads objects, and notes those that are missing or damaged."""
 
     def __init__(
-        self, repository: Repository, pace: Pace, on_progress: Callable[[int], None]
+        self, repository: Repository, pace: CopyPace, on_progress: Callable[[int], None]
     ) -> None:
         self.objects = self.bytes = 0
-        self.lost: list[tuple[_Copy, Cause]] = []
+        self.lost: list[tuple[_Copy, CopyFaultCause]] = []
         self.damage: dict[str, str] = {}
         self.sealed: bytes | None = None
         """These are the newest credentials. Earlier ones may have had another passphrase."""
@@ -200,17 +210,17 @@ class _Reader:
             self.objects += 1
             try:
                 data = await self._repository.get(file.key, file.size)
-            except Damaged as error:
+            except BackupDamaged as error:
                 self.damage[file.key] = str(error)
             else:
                 self.sealed = data if file.is_encrypted else self.sealed
 
-    async def _check(self, segment: Segment) -> Cause | None:
+    async def _check(self, segment: BackupSegment) -> CopyFaultCause | None:
         read = await read_segment(self._repository, segment, segment.start, segment.end)
         self.objects += bool(segment.key)
         self.bytes += segment.size
         self._on_progress(self.bytes)
-        cause = read if isinstance(read, Cause) else None
+        cause = read if isinstance(read, CopyFaultCause) else None
         del read
         await self._pace.pay(segment.size)
         return cause

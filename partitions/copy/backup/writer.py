@@ -10,11 +10,11 @@ from msgspec.structs import replace
 
 from partitions.client import Client, Network
 from partitions.copy.backup.cycles import Outdated
-from partitions.copy.backup.repository import Denied
+from partitions.copy.backup.repository import ObjectAccessDenied
 from partitions.copy.backup.target import BackupTarget
-from partitions.copy.comparison import Comparison, compare
+from partitions.copy.comparison import CopyComparison, compare
 from partitions.copy.copier import Copier, CopyCycle
-from partitions.copy.model import Damaged, Source, Span, Unavailable
+from partitions.copy.model import BackupDamaged, CopySource, CopyUnavailable, OffsetSpan
 from raftlog.backoff import Backoff
 
 PAUSES_S: Final = 1.0, 30.0
@@ -33,7 +33,7 @@ class BackupWriter(Copier):
 
     def __init__(
         self,
-        source: Source,
+        source: CopySource,
         target: BackupTarget,
         *,
         cluster_id: Callable[[], Awaitable[str]],
@@ -53,11 +53,11 @@ class BackupWriter(Copier):
             await self._network.sleep(self._pause_s)
         try:
             done = await super().cycle()
-        except (Denied, Damaged, Unavailable) as error:
+        except (ObjectAccessDenied, BackupDamaged, CopyUnavailable) as error:
             self._pause_s = self._backoff.next()
-            if isinstance(error, Unavailable) or not self.target.has_published:
+            if isinstance(error, CopyUnavailable) or not self.target.has_published:
                 raise
-            raise Unavailable(str(error)) from error
+            raise CopyUnavailable(str(error)) from error
         self._backoff.reset()
         self._pause_s = 0.0
         return done
@@ -90,7 +90,7 @@ class BackupWriter(Copier):
         self.target.is_full = False
         return done
 
-    def compare(self, done: CopyCycle) -> Comparison:
+    def compare(self, done: CopyCycle) -> CopyComparison:
         """Compare the recovery point of a finished cycle with the source."""
         point = self.target.cycles.point
         assert done.is_finished and point is not None
@@ -99,7 +99,7 @@ class BackupWriter(Copier):
         for topic in done.description.topics:
             # If the source has deleted records since it was described, the copier has judged that.
             spans = [
-                Span(max(span.start, own.start), max(span.end, own.start))
+                OffsetSpan(max(span.start, own.start), max(span.end, own.start))
                 if span and (own := copied.get(partition))
                 else span
                 for partition, span in topic.spans()

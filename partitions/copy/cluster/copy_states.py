@@ -11,9 +11,9 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from partitions.client import Client, imports
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy.cluster.describing import Entries, described, latest_metadata
-from partitions.copy.model import OVERTAKEN_ENDING, Kind
+from partitions.copy.model import OVERTAKEN_ENDING, CopyFaultKind
 
 _REASON_CHARACTERS_MAX: Final = 800
 _HEX_DIGITS: Final = frozenset("0123456789abcdef")
@@ -44,7 +44,7 @@ class CopyState(NamedTuple):
     """Says why a mirror is not continued, and is None while it is."""
     opening: str = ""
     """A restore that only has to open its topics gives the last one a checksum of their names."""
-    stopped_by: Kind | None = None
+    stopped_by: CopyFaultKind | None = None
     """`decode` sets this if the stored reason tells its kind, which only OVERTAKEN does."""
 
 
@@ -67,7 +67,7 @@ def decode(text: str) -> CopyState | None:
     if not slash or len(topic_id) != 32 or not _HEX_DIGITS.issuperset(topic_id):
         return None
     if not is_restore:
-        kind = Kind.OVERTAKEN if reason.endswith(OVERTAKEN_ENDING) else None
+        kind = CopyFaultKind.OVERTAKEN if reason.endswith(OVERTAKEN_ENDING) else None
         return CopyState(cluster_id, topic_id, stopped=reason or None, stopped_by=kind)
     scope, _, opening = scope.partition(_OPENING)
     point, _, until = scope.removesuffix(_ALL_RECORDS).partition(_UNTIL)
@@ -89,7 +89,7 @@ def text_in(entries: Entries) -> str:
 async def mirrored(client: Client) -> dict[str, CopyState]:
     """Return the copy states of a cluster's mirrored topics, by name."""
     names = [topic.name for topic in (await latest_metadata(client)).topics if topic.name]
-    settings = await client.retrying(lambda: described(client, ResourceType.TOPIC, names))
+    settings = await client.retrying(lambda: described(client, ConfigOwnerType.TOPIC, names))
     copy_states = {name: decode(text_in(entries)) for name, entries in settings.items()}
     return {
         name: copy_state

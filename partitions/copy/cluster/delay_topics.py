@@ -13,15 +13,15 @@ from msgspec.structs import replace
 from metadata.input.text import hint
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from partitions.client import Client, ClientError, TopicPartition, configs, delays, imports
-from partitions.copy.model import DelayState, Topic, Unavailable, pages
+from partitions.copy.model import CopyUnavailable, DelayState, SourceTopic, pages
 from partitions.errors import ErrorCode
 
 Exported = Mapping[TopicPartition, bytes | ClientError]
 
 
 async def with_states(
-    client: Client, topics: list[Topic], before: Exported, ids: Collection[str]
-) -> list[Topic]:
+    client: Client, topics: list[SourceTopic], before: Exported, ids: Collection[str]
+) -> list[SourceTopic]:
     """Give delay topics the states that they had `before` the ends of the topics were read. `ids`
     are those of all topics in the cluster."""
     known = {partition: data for partition, data in before.items() if isinstance(data, bytes)}
@@ -34,7 +34,7 @@ async def with_states(
     after = await delays.export_state(client, list(known))
     states = {p: DelayState(data, p in busy or after[p] != data) for p, data in known.items()}
 
-    def delay_topic(topic: Topic) -> Topic:
+    def delay_topic(topic: SourceTopic) -> SourceTopic:
         partitions = [TopicPartition(topic.name, number) for number in range(len(topic.partitions))]
         is_too_old = all(
             isinstance(error := before[partition], ClientError)
@@ -57,7 +57,7 @@ async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -
     Unavailable."""
     for topic_partition, error in (await delays.import_state(client, states)).items():
         if error is not None:
-            raise Unavailable(
+            raise CopyUnavailable(
                 f"{topic_partition.topic}-{topic_partition.partition} "
                 f"does not take its state: {error}"
             )
@@ -73,7 +73,7 @@ async def open_topics(
     for name in filter(targets.__contains__, names):
         change = {imports.SOURCE: None, DELAY_TARGET: targets[name]}
         try:
-            await configs.alter(client, configs.ResourceType.TOPIC, {name: change})
+            await configs.alter(client, configs.ConfigOwnerType.TOPIC, {name: change})
         except ClientError as error:
             if error.retriable or error.unknown:
                 raise
@@ -106,7 +106,7 @@ def repeats_text(delay_topic: str, target: str) -> str:
 
 
 def for_restore(
-    topics: list[Topic],
+    topics: list[SourceTopic],
     new_names: Mapping[str, str],
     *,
     is_asked: bool,
@@ -114,13 +114,13 @@ def for_restore(
     redelivers: bool,
     is_cut: bool,
     differs: Callable[[str], None],
-) -> list[Topic]:
+) -> list[SourceTopic]:
     """Point each delay topic at the copy of its target. `new_names` has all restored topics by
     their old names. Into other topics, delay topics only deliver if that `is_asked` for. With
     `keeps_target`, the user has named the target. `is_cut` means that the records end between two
     recovery points."""
 
-    def restored(delay_topic: Topic) -> Topic:
+    def restored(delay_topic: SourceTopic) -> SourceTopic:
         target = delay_topic.delay_target
         is_brought = delay_topic.is_bound and target in new_names
         target = target if keeps_target else new_names.get(target, target)

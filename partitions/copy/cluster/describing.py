@@ -11,14 +11,14 @@ from msgspec.structs import replace
 
 from metadata.settings import TOPIC_CONFIGS, ConfigSource
 from metadata.settings.delays import DELAY_TARGET
-from metadata.settings.kinds import Copy, kind_of
+from metadata.settings.kinds import CopyPolicy, kind_of
 from partitions import wire
 from partitions.client import (
     ANY,
     Client,
     ClientError,
     Destination,
-    Node,
+    NodeDestination,
     TopicPartition,
     cluster,
     configs,
@@ -27,7 +27,7 @@ from partitions.client import (
     results,
 )
 from partitions.client import users as credentials
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.client.groups import descriptions, progress
 from partitions.copy.cluster import delay_topics
 from partitions.copy.cluster.registry_topic import RegistryFinder
@@ -35,14 +35,14 @@ from partitions.copy.model import (
     JOURNAL,
     AclBinding,
     ClusterDescription,
-    Committed,
-    Group,
+    CopiedGroup,
+    CopiedOffset,
+    CopiedUser,
+    CopySubject,
+    OffsetSpan,
     Quota,
-    Selection,
-    Span,
-    Subject,
-    Topic,
-    User,
+    SourceTopic,
+    TopicSelection,
     pages,
 )
 from partitions.errors import ErrorCode
@@ -88,7 +88,7 @@ async def describe_cluster(
     *,
     with_users: bool,
     finder: RegistryFinder | None = None,
-    known: Iterable[Group] = (),
+    known: Iterable[CopiedGroup] = (),
 ) -> ClusterDescription:
     """The cluster now. The order of the questions is a rule of the package. A caller that describes
     again and again keeps one `finder`, and passes the groups that it has `known`."""
@@ -96,7 +96,7 @@ async def describe_cluster(
     registry = await (finder or RegistryFinder(client)).name(before)
 
     def is_chosen(name: str) -> bool:
-        if name == registry and isinstance(wanted, Selection):
+        if name == registry and isinstance(wanted, TopicSelection):
             return not wanted.excludes(name)
         return wanted(name)
 
@@ -137,20 +137,24 @@ async def with_entries(
     has now."""
     omitted, unseen = list(found.omitted), []
 
-    async def read(subject: Subject, what: str, work: Awaitable[T]) -> T | None:
+    async def read(subject: CopySubject, what: str, work: Awaitable[T]) -> T | None:
         if (result := await _optional(work, what, omitted)) is None:
             unseen.append(subject)
         return result
 
-    settings = await read(Subject.SETTING, "the cluster's settings", cluster_settings(client)) or {}
+    settings = (
+        await read(CopySubject.SETTING, "the cluster's settings", cluster_settings(client)) or {}
+    )
     omitted += [f"{_SECRET} {k} cannot be read" for k, v in settings.items() if v is None]
-    users = await read(Subject.USER, "the users", _users(client, omitted, with_users))
-    acls = await read(Subject.ACL, "the ACLs", list_acls(client))
-    limits = await read(Subject.QUOTA, "the quotas", quotas(client))
-    of_groups = await read(Subject.GROUP_SETTING, "the settings of groups", group_settings(client))
+    users = await read(CopySubject.USER, "the users", _users(client, omitted, with_users))
+    acls = await read(CopySubject.ACL, "the ACLs", list_acls(client))
+    limits = await read(CopySubject.QUOTA, "the quotas", quotas(client))
+    of_groups = await read(
+        CopySubject.GROUP_SETTING, "the settings of groups", group_settings(client)
+    )
     groups = {each.name: replace(each, settings={}) for each in found.groups if each.offsets}
     for name, own in (of_groups or {}).items():
-        groups[name] = replace(groups.get(name, Group(name)), settings=own)
+        groups[name] = replace(groups.get(name, CopiedGroup(name)), settings=own)
     return replace(
         found,
         groups=[groups[name] for name in sorted(groups)],
@@ -201,7 +205,7 @@ async def latest_metadata(client: Client) -> wire.metadata.MetadataResponse:
         with suppress(ClientError):
             quorum = await cluster.describe_quorum(client)
             leaders = [p.leader_id for t in quorum.topics for p in t.partitions if not p.error_code]
-            to = Node(leaders[0]) if leaders and leaders[0] in brokers else ANY
+            to = NodeDestination(leaders[0]) if leaders and leaders[0] in brokers else ANY
         request = wire.metadata.MetadataRequest(topics=None, allow_auto_topic_creation=False)
         response = await client.send(to, request, version=range(4, 14))
         if response.error_code:
@@ -240,7 +244,7 @@ def _topics_of(
         if topic.name
         and topic.name != JOURNAL
         and not topic.is_internal
-        and kind_of(topic.name, {}).copy is not Copy.LEFT_OUT
+        and kind_of(topic.name, {}).copy is not CopyPolicy.LEFT_OUT
     }
     return {name: found[name] for name in sorted(found) if wanted(name)}
 
@@ -249,7 +253,7 @@ def _partitions_of(topics: Mapping[str, Listed]) -> list[TopicPartition]:
     return [TopicPartition(n, p.partition_index) for n, t in topics.items() for p in t.partitions]
 
 
-async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPartition, Span]:
+async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPartition, OffsetSpan]:
     partitions = _partitions_of(topics)
     ends = await offsets.list_offsets(
         client, dict.fromkeys(partitions, offsets.LATEST), committed=True
@@ -259,7 +263,7 @@ async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPart
     }
     starts = await offsets.list_offsets(client, dict.fromkeys(known, offsets.EARLIEST))
     return {
-        partition: Span(start.offset, max(start.offset, known[partition]))
+        partition: OffsetSpan(start.offset, max(start.offset, known[partition]))
         for partition, start in starts.items()
         if not isinstance(start, ClientError)
     }
@@ -268,12 +272,12 @@ async def _spans(client: Client, topics: Mapping[str, Listed]) -> dict[TopicPart
 def _topic(
     listed: Listed,
     entries: Entries,
-    spans: Mapping[TopicPartition, Span],
+    spans: Mapping[TopicPartition, OffsetSpan],
     watermarks: Mapping[TopicPartition, int],
-) -> Topic:
+) -> SourceTopic:
     name, own = listed.name or "", values_of(entries, ConfigSource.DYNAMIC_TOPIC)
     partitions = [TopicPartition(name, number) for number in range(len(listed.partitions))]
-    return Topic(
+    return SourceTopic(
         id=id_of(listed),
         name=name,
         # A partition that is moving has its old and its new replicas.
@@ -293,7 +297,9 @@ def _topic(
 # --- settings
 
 
-async def described(client: Client, kind: ResourceType, names: Iterable[str]) -> dict[str, Entries]:
+async def described(
+    client: Client, kind: ConfigOwnerType, names: Iterable[str]
+) -> dict[str, Entries]:
     """All settings of these resources. A topic that does not exist has none, and one whose settings
     this user may not read is left out."""
     found: dict[str, Entries] = {}
@@ -310,7 +316,7 @@ async def described(client: Client, kind: ResourceType, names: Iterable[str]) ->
         for result in (await client.request(ANY, request, accept=accept)).results:
             if result.error_code != denied:
                 found[result.resource_name] = {each.name: each for each in result.configs}
-    if kind is ResourceType.TOPIC and (unknown := [n for n in found if not found[n]]):
+    if kind is ConfigOwnerType.TOPIC and (unknown := [n for n in found if not found[n]]):
         if any(topic.name in unknown for topic in (await latest_metadata(client)).topics):
             client.routes.rotate()
             raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{unknown[0]} is too new")
@@ -318,7 +324,7 @@ async def described(client: Client, kind: ResourceType, names: Iterable[str]) ->
 
 
 async def _topic_settings(client: Client, topics: Mapping[str, Listed]) -> dict[str, Entries]:
-    return await client.retrying(lambda: described(client, ResourceType.TOPIC, topics))
+    return await client.retrying(lambda: described(client, ConfigOwnerType.TOPIC, topics))
 
 
 def delay_target(entries: Entries) -> str:
@@ -344,14 +350,14 @@ def _is_state(entry: wire.describe_configs.DescribeConfigsResourceResult) -> boo
 
 async def cluster_settings(client: Client) -> dict[str, str | None]:
     """The dynamic defaults of all brokers. A secret has no value."""
-    entries = (await configs.describe(client, ResourceType.BROKER, [""])).get("", {})
+    entries = (await configs.describe(client, ConfigOwnerType.BROKER, [""])).get("", {})
     source = ConfigSource.DYNAMIC_DEFAULT_BROKER
     return {key: entry.value for key, entry in entries.items() if entry.config_source == source}
 
 
 # --- groups
 
-_Positions = dict[tuple[str, bool], dict[TopicPartition, progress.Position]]
+_Positions = dict[tuple[str, bool], dict[TopicPartition, progress.GroupPosition]]
 """By a group's name, and whether it is a share group."""
 
 
@@ -365,7 +371,7 @@ class GroupPositions(NamedTuple):
     """A sentence for each group that this user may not read."""
 
 
-async def group_positions(client: Client, known: Iterable[Group] = ()) -> GroupPositions:
+async def group_positions(client: Client, known: Iterable[CopiedGroup] = ()) -> GroupPositions:
     """Read the offsets of all groups. The `known` ones are asked for even if they are not listed,
     because Kafka lists only some groups while its coordinators start, and reports no error."""
     kinds = {group.name: group.is_share for group in known if group.offsets}
@@ -374,9 +380,9 @@ async def group_positions(client: Client, known: Iterable[Group] = ()) -> GroupP
 
 async def positions_by_name(
     client: Client, group: str, is_share: bool
-) -> dict[TopicPartition, progress.Position]:
+) -> dict[TopicPartition, progress.GroupPosition]:
     """Ask a group's coordinator, which gives an error unless it knows. A deleted group has none."""
-    kind = descriptions.Kind.SHARE if is_share else descriptions.Kind.CLASSIC
+    kind = descriptions.GroupProtocol.SHARE if is_share else descriptions.GroupProtocol.CLASSIC
     try:
         return await progress.positions(client, group, kind)
     except ClientError as error:
@@ -398,7 +404,10 @@ async def _group_positions(client: Client, known: Mapping[str, bool]) -> GroupPo
     if not is_settled or any(node not in live for node, _ in coordinators):
         raise ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE, "some groups have no coordinator")
 
-    kinds = {**known, **{each.group: each.type == descriptions.Kind.SHARE for each in listed}}
+    kinds = {
+        **known,
+        **{each.group: each.type == descriptions.GroupProtocol.SHARE for each in listed},
+    }
     found: _Positions = {}
     denied: list[str] = []
     for some in pages(kinds.items()):
@@ -430,8 +439,8 @@ async def _high_watermarks(
 
 
 def _groups_in(
-    positions: _Positions, watermarks: Mapping[TopicPartition, int], topics: Sequence[Topic]
-) -> list[Group]:
+    positions: _Positions, watermarks: Mapping[TopicPartition, int], topics: Sequence[SourceTopic]
+) -> list[CopiedGroup]:
     by_name, groups = {topic.name: topic for topic in topics}, {}
     for (name, is_share), own in positions.items():
         committed = []
@@ -441,14 +450,14 @@ def _groups_in(
                 span = topic.partitions[topic_partition.partition]
                 done = _done(at, span, watermarks.get(topic_partition)) if is_share else 0
                 committed.append(
-                    Committed(topic.id, topic_partition.partition, at.offset, at.metadata, done)
+                    CopiedOffset(topic.id, topic_partition.partition, at.offset, at.metadata, done)
                 )
         if committed:
-            groups[name] = Group(name, is_share, committed)
+            groups[name] = CopiedGroup(name, is_share, committed)
     return [groups[name] for name in sorted(groups)]
 
 
-def _done(position: progress.Position, span: Span | None, watermark: int | None) -> int:
+def _done(position: progress.GroupPosition, span: OffsetSpan | None, watermark: int | None) -> int:
     """Return at most how many records after a share group's start offset are done. If its
     coordinator does not know the lag, all of them may be."""
     later = (span.end if span else watermark or 0) - position.offset
@@ -460,11 +469,11 @@ def _done(position: progress.Position, span: Span | None, watermark: int | None)
 async def group_settings(client: Client) -> dict[str, dict[str, str]]:
     """Those that are set, by group."""
     request = wire.list_config_resources.ListConfigResourcesRequest(
-        resource_types=[ResourceType.GROUP]
+        resource_types=[ConfigOwnerType.GROUP]
     )
     listed = await client.request(ANY, request, version=range(1, 2))
     names = [each.resource_name for each in listed.config_resources]
-    entries = await described(client, ResourceType.GROUP, names)
+    entries = await described(client, ConfigOwnerType.GROUP, names)
     found = {name: values_of(own, ConfigSource.DYNAMIC_GROUP) for name, own in entries.items()}
     return {name: own for name, own in found.items() if own}
 
@@ -526,13 +535,13 @@ def cannot_be_exported(omission: str) -> bool:
     return omission.startswith(_SECRET) or omission.endswith(_NO_EXPORT)
 
 
-async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[User] | None:
+async def _users(client: Client, omitted: list[str], are_wanted: bool) -> list[CopiedUser] | None:
     if not (count := len(await user_names(client))):
         return []
     why = "there is no passphrase to encrypt them"
     try:
         if are_wanted:
-            return [User(*each) for each in await credentials.export_credentials(client)]
+            return [CopiedUser(*each) for each in await credentials.export_credentials(client)]
     except ClientError as error:
         if error.code not in (*_DENIED, *_ABSENT):
             raise

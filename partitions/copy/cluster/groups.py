@@ -8,37 +8,39 @@ from partitions.client import (
     ALL_ERRORS,
     Client,
     ClientError,
-    Coordinator,
+    CoordinatorDestination,
     TopicPartition,
     offsets,
     results,
 )
 from partitions.client.groups import progress, resets
-from partitions.client.groups.descriptions import Kind
-from partitions.client.groups.progress import Position
+from partitions.client.groups.descriptions import GroupProtocol
+from partitions.client.groups.progress import GroupPosition
 from partitions.copy.cluster.state import StateWriter
-from partitions.copy.model import Committed, Group, pages
+from partitions.copy.model import CopiedGroup, CopiedOffset, pages
 from partitions.errors import ErrorCode
 
-Offsets = Mapping[TopicPartition, Committed]
-Positions = dict[TopicPartition, Position]
+Offsets = Mapping[TopicPartition, CopiedOffset]
+Positions = dict[TopicPartition, GroupPosition]
 
 
-async def positions_of(client: Client, group: Group) -> Positions:
+async def positions_of(client: Client, group: CopiedGroup) -> Positions:
     """Return where a group of this name and kind continues in a cluster."""
     return await progress.positions(
-        client, group.name, Kind.SHARE if group.is_share else Kind.CLASSIC
+        client, group.name, GroupProtocol.SHARE if group.is_share else GroupProtocol.CLASSIC
     )
 
 
-async def commit(client: Client, group: Group, changes: Positions) -> None:
+async def commit(client: Client, group: CopiedGroup, changes: Positions) -> None:
     """Set offsets of a group that has no members."""
 
     async def attempt() -> None:
         plain = {partition: each.offset for partition, each in changes.items()}
         codes: Collection[int]
         if group.is_share:
-            codes = (await resets.set_offsets(client, group.name, Kind.SHARE, plain)).values()
+            codes = (
+                await resets.set_offsets(client, group.name, GroupProtocol.SHARE, plain)
+            ).values()
         else:
             request = offsets.commit_request(group.name, plain)
             for topic in request.topics:
@@ -47,7 +49,7 @@ async def commit(client: Client, group: Group, changes: Positions) -> None:
                     part.committed_leader_epoch = -1
                     part.committed_metadata = changes[partition].metadata or ""
             response = await client.request(
-                Coordinator(group.name),
+                CoordinatorDestination(group.name),
                 request,
                 version=range(2, 10),
                 accept=ALL_ERRORS,
@@ -75,7 +77,7 @@ class GroupWriter:
         """Look at all groups again the next time, also at those that have not moved."""
         self._written = {}
 
-    async def write(self, groups: list[tuple[Group, Offsets]]) -> None:
+    async def write(self, groups: list[tuple[CopiedGroup, Offsets]]) -> None:
         """Commit these offsets of groups."""
         self._written = {g.name: self._written.get(g.name, {}) for g, _ in groups}
         changed = [(group, own) for group, own in groups if own != self._written[group.name]]
@@ -88,15 +90,15 @@ class GroupWriter:
             }
             results(await self._client.gather(works))
 
-    async def _write(self, group: Group, wanted: Offsets) -> None:
+    async def _write(self, group: CopiedGroup, wanted: Offsets) -> None:
         await self._update(group, wanted)
         self._written[group.name] = wanted
 
-    async def _update(self, group: Group, wanted: Offsets) -> None:
+    async def _update(self, group: CopiedGroup, wanted: Offsets) -> None:
         present, changes = await positions_of(self._client, group), {}
         for topic_partition, each in wanted.items():
             if topic_partition not in present:
-                changes[topic_partition] = Position(each.offset, each.metadata)
+                changes[topic_partition] = GroupPosition(each.offset, each.metadata)
             elif present[topic_partition].offset != each.offset:
                 self._state.differs(
                     f"group {group.name}: the offset in "

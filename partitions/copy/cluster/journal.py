@@ -19,7 +19,7 @@ from msgspec import MsgspecError, json
 from partitions.client import Client, ClientError, TopicPartition, offsets, records, results, topics
 from partitions.copy.batches import whole
 from partitions.copy.cluster.describing import hidden, latest_metadata
-from partitions.copy.model import JOURNAL, Unavailable, pages
+from partitions.copy.model import JOURNAL, CopyUnavailable, pages
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
@@ -64,8 +64,8 @@ _SETTINGS: Final = {
 }
 
 
-class Journal:
-    """The records about one source. Each `Subject` of `entries` is a section too."""
+class MirrorJournal:
+    """The records about one source. Each `CopySubject` of `entries` is a section too."""
 
     def __init__(self, client: Client) -> None:
         self.is_denied = False
@@ -104,7 +104,7 @@ class Journal:
                 await topics.create(client, JOURNAL, 1, replicas, _SETTINGS, exist_ok=True)
         except ClientError as error:
             text = f"a mirror needs the topic {JOURNAL} in its target: {error.reason}"
-            raise Unavailable(text) from error
+            raise CopyUnavailable(text) from error
 
         async def find() -> None:
             await self.load(self._cluster_id)
@@ -146,7 +146,7 @@ class Journal:
                     self._apply(record)
                 self._offset = header.next_offset
             if self._offset <= before:
-                raise Unavailable(f"{JOURNAL} cannot be read at offset {before}")
+                raise CopyUnavailable(f"{JOURNAL} cannot be read at offset {before}")
 
     async def record(self, section: str, changes: Mapping[str, list[str] | None]) -> None:
         """Make these values durable, unless they are recorded already. None removes a key."""

@@ -21,7 +21,7 @@ from partitions.client import (
     offsets,
     records,
 )
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy.batches import whole
 from partitions.copy.model import JOURNAL, SCHEMAS, pages
 from partitions.errors import KafkaError
@@ -54,7 +54,7 @@ class RegistryFinder:
         # The broker that is asked describes only itself.
         nodes = [str(broker.node_id) for broker in metadata.brokers]
         brokers = await configs.describe(
-            self._client, ResourceType.BROKER, nodes, [SETTING], accept=ALL_ERRORS
+            self._client, ConfigOwnerType.BROKER, nodes, [SETTING], accept=ALL_ERRORS
         )
         values = [own[SETTING].value for own in brokers.values() if SETTING in own]
         expected = next(filter(None, values), SCHEMAS)
@@ -78,7 +78,7 @@ class RegistryFinder:
         """A compacted topic that is empty or cannot be read is left to the next time."""
         client, compacted = self._client, []
         found = await configs.describe(
-            client, ResourceType.TOPIC, ids, [_POLICY], accept=ALL_ERRORS
+            client, ConfigOwnerType.TOPIC, ids, [_POLICY], accept=ALL_ERRORS
         )
         for name, own in found.items():
             if own and own[_POLICY].value == "compact":

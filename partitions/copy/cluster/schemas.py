@@ -15,13 +15,13 @@ from msgspec import MsgspecError
 from msgspec.structs import replace
 
 from partitions.client import Client
-from partitions.copy.model import Refused, Unavailable
+from partitions.copy.model import CopyRefused, CopyUnavailable
 from partitions.errors import KafkaError
 from partitions.records import Record, iter_records, split_batches
 from partitions.registry import names, records, review, topic, writer
-from partitions.registry.codes import Refusal
-from partitions.registry.reader import Reader
-from partitions.registry.state import Schema, State, Version
+from partitions.registry.codes import RegistryRefusal
+from partitions.registry.reader import RegistryReader
+from partitions.registry.state import RegistryState, StoredSchema, SubjectVersion
 
 CHANGE_BYTES: Final = 512 * 1024
 _HEADERS: Final = ("__key_schema_id", "__value_schema_id")
@@ -30,12 +30,12 @@ Id = tuple[str, int]
 """A context, and an id in it."""
 
 
-class History:
+class RegistryHistory:
     """A registry's log: its state at the end, and every version that it has ever had."""
 
     def __init__(self) -> None:
-        self.state = State()
-        self.ever: dict[Id, dict[tuple[str, int], Version]] = {}
+        self.state = RegistryState()
+        self.ever: dict[Id, dict[tuple[str, int], SubjectVersion]] = {}
 
     def apply(self, record: Record, *, only_adds: bool = False) -> None:
         """`only_adds`: ignore it unless it is a new version."""
@@ -52,12 +52,12 @@ class History:
         if subject_version is not None and (version := self.state.version(*subject_version)):
             self.ever.setdefault(_id(version.schema), {})[subject_version] = version
 
-    def is_within(self, state: State) -> bool:
+    def is_within(self, state: RegistryState) -> bool:
         """Has this registry all the schemas, under their ids?"""
         every = (each.schema for own in self.ever.values() for each in own.values())
         return all((there := _find(state, each)) and is_same(there, each) for each in every)
 
-    def clashes_with(self, state: State) -> bool:
+    def clashes_with(self, state: RegistryState) -> bool:
         """Is one of the ids another schema in this registry?"""
         every = (each.schema for own in self.ever.values() for each in own.values())
         return any((there := _find(state, each)) and not is_same(there, each) for each in every)
@@ -99,13 +99,13 @@ class History:
             max_ids={name: context.max_id for name, context in state.contexts.items()},
         )
 
-    def _referred(self, versions: list[Version]) -> list[Version]:
+    def _referred(self, versions: list[SubjectVersion]) -> list[SubjectVersion]:
         known = {
             subject_version: each
             for own in self.ever.values()
             for subject_version, each in own.items()
         }
-        found: dict[tuple[str, int], Version] = {}
+        found: dict[tuple[str, int], SubjectVersion] = {}
         waiting = list(versions)
         while waiting:
             for subject_version in sorted(waiting.pop().schema.targets()):
@@ -117,16 +117,16 @@ class History:
         return list(found.values())
 
 
-def _id(schema: Schema) -> Id:
+def _id(schema: StoredSchema) -> Id:
     return schema.context, schema.id
 
 
-def _find(state: State, schema: Schema) -> Schema | None:
+def _find(state: RegistryState, schema: StoredSchema) -> StoredSchema | None:
     """What has this schema's id there."""
     return state.context(schema.context).schemas.get(schema.id)
 
 
-def is_same(one: Schema, other: Schema) -> bool:
+def is_same(one: StoredSchema, other: StoredSchema) -> bool:
     """Do they decode records alike?"""
     mine = one.type, one.value.schema, one.targets()
     return mine == (other.type, other.value.schema, other.targets())
@@ -150,7 +150,7 @@ def named_by(batches: bytes) -> set[int | bytes]:
 class Additions:
     """What a registry is to have."""
 
-    versions: list[Version] = field(default_factory=list)
+    versions: list[SubjectVersion] = field(default_factory=list)
     configs: dict[str | None, records.Config] = field(default_factory=dict)
     modes: dict[str | None, str] = field(default_factory=dict)
     max_ids: dict[str, int] = field(default_factory=dict)
@@ -163,16 +163,16 @@ class Additions:
         self.modes |= other.modes
         self.max_ids |= other.max_ids
 
-    def check(self, state: State) -> None:
-        """Raises Refused if records would be decoded with other schemas than their own."""
+    def check(self, state: RegistryState) -> None:
+        """Raises CopyRefused if records would be decoded with other schemas than their own."""
         referred = {
             subject_version for each in self.versions for subject_version in each.schema.targets()
         }
-        firsts: dict[Id, Schema] = {}
+        firsts: dict[Id, StoredSchema] = {}
         for each in self.versions:
             first = firsts.setdefault(_id(each.schema), _find(state, each.schema) or each.schema)
             if not is_same(first, each.schema):
-                raise Refused(
+                raise CopyRefused(
                     f"schema id {each.schema.id} of {each.subject} is another schema in this "
                     "cluster's registry, so records would be decoded wrongly: restore into a "
                     "cluster without that id"
@@ -180,12 +180,12 @@ class Additions:
             there = state.version(each.subject, each.number)
             if there and (each.subject, each.number) in referred:
                 if not is_same(there.schema, each.schema):
-                    raise Refused(
+                    raise CopyRefused(
                         f"version {each.number} of {each.subject}, which schemas refer to, is "
                         "another schema in this cluster's registry"
                     )
 
-    def differences(self, state: State) -> Iterator[str]:
+    def differences(self, state: RegistryState) -> Iterator[str]:
         """Yield a sentence for each thing that a registry does not serve, after all was added."""
         taken = self._diverged_subjects(state)  # `lacking` has named these.
         for each in self.versions:
@@ -205,7 +205,7 @@ class Additions:
             for subject in [each for each in wanted if each not in present]:
                 yield f"the registry lacks {wanted[subject]} for {subject or 'all subjects'}"
 
-    def _diverged_subjects(self, state: State) -> set[str]:
+    def _diverged_subjects(self, state: RegistryState) -> set[str]:
         return {
             each.subject
             for each in self.versions
@@ -213,8 +213,8 @@ class Additions:
             if there.schema.id != each.schema.id
         }
 
-    def lacking(self, state: State, differs: Callable[[str], None]) -> Iterator[Record]:
-        """The records for what `state` lacks. Raises Refused."""
+    def lacking(self, state: RegistryState, differs: Callable[[str], None]) -> Iterator[Record]:
+        """The records for what `state` lacks. Raises CopyRefused."""
         self.check(state)
         versions = list(self._lacking_versions(state, differs))
         yield from versions
@@ -224,7 +224,9 @@ class Additions:
             if not versions and max_id > state.context(name).max_id:
                 yield records.id_marker(name, max_id)
 
-    def _lacking_versions(self, state: State, differs: Callable[[str], None]) -> Iterator[Record]:
+    def _lacking_versions(
+        self, state: RegistryState, differs: Callable[[str], None]
+    ) -> Iterator[Record]:
         """A subject that has gone another way there keeps its latest version: it only gets the
         schemas whose ids are missing, as soft-deleted versions."""
         referred = {
@@ -265,12 +267,12 @@ def _lacking(
             differs(f"the registry keeps {present[subject]} for {subject or 'all subjects'}")
 
 
-async def read_registry(client: Client, name: str = topic.DEFAULT) -> State:
+async def read_registry(client: Client, name: str = topic.DEFAULT) -> RegistryState:
     """The state of a cluster's registry, whose topic exists."""
     try:
         return await review.read(client, name, client.timeout_s)
-    except Refusal as error:
-        raise Unavailable(str(error)) from error
+    except RegistryRefusal as error:
+        raise CopyUnavailable(str(error)) from error
 
 
 async def add(
@@ -280,22 +282,22 @@ async def add(
     own = Client(client.network, client.routes.in_turn(), retry=writer.RETRY)
     try:
         with closing(own):
-            reader = Reader(client, name, nullcontext(), await topic.prepare(client, name))
-            writing = writer.Writer(own, reader, nullcontext())
+            reader = RegistryReader(client, name, nullcontext(), await topic.prepare(client, name))
+            writing = writer.RegistryWriter(own, reader, nullcontext())
             before: list[Record] = []
             while written := await writing.write(partial(_change, additions, differs)):
                 if written == before:
-                    raise Refused(f"the registry does not take {written[0].key!r}")
+                    raise CopyRefused(f"the registry does not take {written[0].key!r}")
                 before = written
-    except Refusal as error:
-        raise Unavailable(str(error)) from error
+    except RegistryRefusal as error:
+        raise CopyUnavailable(str(error)) from error
 
 
 def _change(
-    additions: Additions, differs: Callable[[str], None], state: State
-) -> writer.Change[list[Record]]:
+    additions: Additions, differs: Callable[[str], None], state: RegistryState
+) -> writer.RegistryChange[list[Record]]:
     some = list(_up_to(additions.lacking(state, differs), CHANGE_BYTES))
-    return writer.Change(some, some)
+    return writer.RegistryChange(some, some)
 
 
 def _up_to(found: Iterable[Record], size: int) -> Iterator[Record]:

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from metadata.settings import TOPIC_CONFIGS, ConfigDef
 from metadata.settings.errors import InvalidConfig
-from partitions.copy.model import Topic
+from partitions.copy.model import SourceTopic
 
 
 def follows_source(name: str) -> bool:
@@ -40,7 +40,7 @@ def accepted(
     return kept
 
 
-def of_topic(topic: Topic, defaults: Mapping[str, str]) -> dict[str, str]:
+def of_topic(topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
     """Its own settings, and the inherited ones for which the target has other `defaults`."""
     differing = {
         name: value

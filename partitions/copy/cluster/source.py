@@ -17,9 +17,9 @@ from partitions import wire
 from partitions.client import (
     Address,
     Client,
+    ClientConnection,
     ClientError,
-    Connection,
-    Leader,
+    LeaderDestination,
     TopicPartition,
     by_topic,
     offsets,
@@ -35,19 +35,19 @@ from partitions.copy.cluster.registry_topic import RegistryFinder
 from partitions.copy.comparison import is_purge, overtaken_text, purge_text
 from partitions.copy.continuity import diverged, truncated
 from partitions.copy.model import (
-    Cause,
-    Chunk,
     ClusterDescription,
+    CopiedGroup,
+    CopyChunk,
     CopyError,
-    Group,
-    Kind,
-    Position,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyPosition,
+    OffsetSpan,
     ReadBack,
-    Selection,
     SourcePartition,
-    Span,
-    Topic,
-    Wanted,
+    SourceTopic,
+    TopicSelection,
+    WantedRange,
     offsets_text,
     pages,
 )
@@ -66,7 +66,7 @@ Fetched = wire.fetch.PartitionData
 
 
 class ClusterSource:
-    """Implements `Source`."""
+    """Implements `CopySource`."""
 
     def __init__(
         self,
@@ -79,15 +79,15 @@ class ClusterSource:
         self._client = client
         self._wanted = wanted
         self._users = users
-        self._topics: dict[str, Topic] = {}
-        self._groups: list[Group] = []
+        self._topics: dict[str, SourceTopic] = {}
+        self._groups: list[CopiedGroup] = []
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
-        self._checked: dict[SourcePartition, tuple[Connection, int, int]] = {}
+        self._checked: dict[SourcePartition, tuple[ClientConnection, int, int]] = {}
         """The connection that has the log of a copy, and that copy's generation and end."""
 
     async def describe(self) -> ClusterDescription:
-        """See `Source`."""
+        """See `CopySource`."""
         found = await describe_cluster(
             self._client,
             self._wanted,
@@ -99,22 +99,22 @@ class ClusterSource:
         self._sees_all_groups = HIDDEN_GROUPS not in found.omitted
         self._topics = {topic.id: topic for topic in found.topics}
         self._checked = {p: c for p, c in self._checked.items() if p.topic_id in self._topics}
-        if isinstance(selection := self._wanted, Selection):
+        if isinstance(selection := self._wanted, TopicSelection):
             return replace(found, unnamed=[n for n in found.left_out if not selection.excludes(n)])
         return found
 
     async def hidden(self, names: Collection[str]) -> list[str]:
-        """See `Source`."""
+        """See `CopySource`."""
         return await hidden(self._client, filter(self._wanted, names))
 
     async def read(
-        self, wanted: Mapping[SourcePartition, Wanted], bytes_max: int
-    ) -> dict[SourcePartition, Chunk | Cause]:
-        """See `Source`. One fetch from each leader."""
+        self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int
+    ) -> dict[SourcePartition, CopyChunk | CopyFaultCause]:
+        """See `CopySource`. One fetch from each leader."""
         partitions = {
             self._partition(topic_partition): topic_partition for topic_partition in wanted
         }
-        connections: dict[TopicPartition, Connection] = {}
+        connections: dict[TopicPartition, ClientConnection] = {}
 
         async def fetch(
             leader: Address, own: list[TopicPartition]
@@ -131,17 +131,21 @@ class ClusterSource:
             connections.update(dict.fromkeys(own, connection))
             return fetched
 
-        found: dict[SourcePartition, Chunk | Cause] = {}
+        found: dict[SourcePartition, CopyChunk | CopyFaultCause] = {}
         for partition, fetched in (await self._client.per_leader(partitions, fetch)).items():
             topic_partition = partitions[partition]
             want, at = wanted[topic_partition], wanted[topic_partition].position
             try:
                 result = await self._result(partition, want, fetched)
             except (ClientError, KafkaError) as error:
-                kind = Kind.UNAVAILABLE if isinstance(error, ClientError) else Kind.DAMAGED
+                kind = (
+                    CopyFaultKind.UNAVAILABLE
+                    if isinstance(error, ClientError)
+                    else CopyFaultKind.DAMAGED
+                )
                 text = f"{offsets_text(at.offset, want.end)} cannot be read: {error}"
-                result = Cause(kind, at.offset, want.end, text)
-            if isinstance(result, Cause):
+                result = CopyFaultCause(kind, at.offset, want.end, text)
+            if isinstance(result, CopyFaultCause):
                 found[topic_partition] = result
             elif result and self._is_checked(topic_partition, at, connections[partition]):
                 self._checked[topic_partition] = connections[partition], at.generation, result.end
@@ -149,14 +153,14 @@ class ClusterSource:
         return found | await self._purges(found)
 
     async def _purges(
-        self, read: Mapping[SourcePartition, Chunk | Cause]
-    ) -> dict[SourcePartition, Cause]:
+        self, read: Mapping[SourcePartition, CopyChunk | CopyFaultCause]
+    ) -> dict[SourcePartition, CopyFaultCause]:
         """Find the deletions that no group suffers from. The cluster description's offsets are too
         old for that, because an application commits just before it purges."""
         overtaken = {
             topic_partition: cause
             for topic_partition, cause in read.items()
-            if isinstance(cause, Cause) and cause.kind is Kind.OVERTAKEN
+            if isinstance(cause, CopyFaultCause) and cause.kind is CopyFaultKind.OVERTAKEN
         }
         if not overtaken or not self._sees_all_groups:
             return {}
@@ -167,7 +171,9 @@ class ClusterSource:
                 own[partition].offset for own in groups.positions.values() if partition in own
             ]
             if is_purge(readers, end) and not groups.denied:
-                found[topic_partition] = Cause(Kind.PURGED, start, end, purge_text(start, end))
+                found[topic_partition] = CopyFaultCause(
+                    CopyFaultKind.PURGED, start, end, purge_text(start, end)
+                )
         return found
 
     async def _fetch(
@@ -215,8 +221,8 @@ class ClusterSource:
         return found
 
     async def _result(
-        self, partition: TopicPartition, wanted: Wanted, fetched: Fetched | ClientError
-    ) -> Chunk | Cause | None:
+        self, partition: TopicPartition, wanted: WantedRange, fetched: Fetched | ClientError
+    ) -> CopyChunk | CopyFaultCause | None:
         position = wanted.position
         if isinstance(fetched, ClientError):
             if fetched.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
@@ -227,17 +233,19 @@ class ClusterSource:
             return cause
         if position.offset >= wanted.end:
             is_there = fetched.high_watermark >= position.offset
-            empty = Chunk(position.offset, position.offset, b"", position.epoch)
+            empty = CopyChunk(position.offset, position.offset, b"", position.epoch)
             empty = empty._replace(last_batch=position.last_batch)
             return empty if is_there else await self._out_of_range(partition, position.offset)
         chunk = fetched_chunk(fetched, position.offset, wanted.end, position.epoch)
         return chunk if chunk.end > chunk.start else None
 
-    async def _out_of_range(self, partition: TopicPartition, offset: int) -> Cause | None:
+    async def _out_of_range(self, partition: TopicPartition, offset: int) -> CopyFaultCause | None:
         """None if the partition has the offset after all."""
         start = await self._offset(partition, offsets.EARLIEST)
         if offset < start:
-            return Cause(Kind.OVERTAKEN, offset, start, overtaken_text(offset, start))
+            return CopyFaultCause(
+                CopyFaultKind.OVERTAKEN, offset, start, overtaken_text(offset, start)
+            )
         end = await self._offset(partition, offsets.LATEST)
         return truncated(end, offset) if offset > end else None
 
@@ -251,8 +259,8 @@ class ClusterSource:
         return found.offset
 
     async def _diverged(
-        self, partition: TopicPartition, position: Position, data: memoryview
-    ) -> Cause | None:
+        self, partition: TopicPartition, position: CopyPosition, data: memoryview
+    ) -> CopyFaultCause | None:
         """Has the source lost copied records, and given their offsets to others (KIP-320)?"""
         if position.epoch < 0 or position.epoch == parse_header(data).leader_epoch:
             return None
@@ -264,7 +272,7 @@ class ClusterSource:
             replica_id=-1,
             topics=[schema.OffsetForLeaderTopic(topic=partition.topic, partitions=[part])],
         )
-        response = await self._client.request(Leader(*partition), request)
+        response = await self._client.request(LeaderDestination(*partition), request)
         ends = [each.end_offset for topic in response.topics for each in topic.partitions]
         if ends and 0 <= ends[0] < position.offset:
             return truncated(ends[0], position.offset)
@@ -275,17 +283,17 @@ class ClusterSource:
     # --- the check of a copy's end
 
     async def check(
-        self, positions: Mapping[SourcePartition, Position], read_back: ReadBack
-    ) -> dict[SourcePartition, Position | Cause]:
-        """See `Source`."""
+        self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
+    ) -> dict[SourcePartition, CopyPosition | CopyFaultCause]:
+        """See `CopySource`."""
         partitions = {self._partition(p): p for p, at in positions.items() if at.first < at.offset}
 
         async def connect(
             leader: Address, own: list[TopicPartition]
-        ) -> dict[TopicPartition, Connection]:
+        ) -> dict[TopicPartition, ClientConnection]:
             return dict.fromkeys(own, await self._client.connect(leader))
 
-        found: dict[SourcePartition, Position | Cause] = {}
+        found: dict[SourcePartition, CopyPosition | CopyFaultCause] = {}
         doubted = []
         for partition, connection in (await self._client.per_leader(partitions, connect)).items():
             topic_partition = partitions[partition]
@@ -306,23 +314,25 @@ class ClusterSource:
                 found[topic_partition] = result
         return found
 
-    def _is_checked(self, partition: SourcePartition, at: Position, connection: Connection) -> bool:
+    def _is_checked(
+        self, partition: SourcePartition, at: CopyPosition, connection: ClientConnection
+    ) -> bool:
         is_empty = at.first == at.offset
         return is_empty or self._checked.get(partition) == (connection, at.generation, at.offset)
 
     async def _check(
-        self, topic_partition: SourcePartition, at: Position, read_back: ReadBack
-    ) -> Position | Cause | CopyError:
+        self, topic_partition: SourcePartition, at: CopyPosition, read_back: ReadBack
+    ) -> CopyPosition | CopyFaultCause | CopyError:
         partition = self._partition(topic_partition)
 
         async def attempt(
             leader: Address, own: list[TopicPartition]
-        ) -> dict[TopicPartition, Position | Cause]:
+        ) -> dict[TopicPartition, CopyPosition | CopyFaultCause]:
             connection = await self._client.connect(leader)
             result = await self._compared(leader, topic_partition, at, read_back)
             if connection is not await self._client.connect(leader):
                 raise ClientError(_RECONNECTED, address=leader)
-            if isinstance(result, Position):
+            if isinstance(result, CopyPosition):
                 self._checked[topic_partition] = connection, at.generation, at.offset
             return {partition: result}
 
@@ -335,8 +345,12 @@ class ClusterSource:
         return _unchecked(at, result) if isinstance(result, ClientError) else result
 
     async def _compared(
-        self, leader: Address, topic_partition: SourcePartition, at: Position, read_back: ReadBack
-    ) -> Position | Cause:
+        self,
+        leader: Address,
+        topic_partition: SourcePartition,
+        at: CopyPosition,
+        read_back: ReadBack,
+    ) -> CopyPosition | CopyFaultCause:
         """The last batch is enough, if the source has it as it was. Else the records decide."""
         partition = self._partition(topic_partition)
         fetched = await self._fetch_one(leader, topic_partition, at.offset - 1, 1)
@@ -349,7 +363,7 @@ class ClusterSource:
         cause = await diverged(
             partial(self._read_one, leader, topic_partition),
             read_back(topic_partition, at),
-            Span(max(at.first, await self._offset(partition, offsets.EARLIEST)), at.offset),
+            OffsetSpan(max(at.first, await self._offset(partition, offsets.EARLIEST)), at.offset),
             is_compacted=self._topics[topic_partition.topic_id].tombstones_ms is not None,
             source_end=partial(self._offset, partition, offsets.LATEST, committed=True),
         )
@@ -369,7 +383,7 @@ class ClusterSource:
 
     async def _read_one(
         self, leader: Address, partition: SourcePartition, start: int, end: int
-    ) -> Chunk | Cause:
+    ) -> CopyChunk | CopyFaultCause:
         if fetched := await self._fetch_one(leader, partition, start, CHECK_BYTES):
             if (chunk := fetched_chunk(fetched, start, end)).end > start:
                 return chunk
@@ -383,7 +397,7 @@ class ClusterSource:
         )
 
 
-def _unchecked(at: Position, error: ClientError | KafkaError) -> Cause:
-    kind = Kind.UNAVAILABLE if isinstance(error, ClientError) else Kind.DAMAGED
+def _unchecked(at: CopyPosition, error: ClientError | KafkaError) -> CopyFaultCause:
+    kind = CopyFaultKind.UNAVAILABLE if isinstance(error, ClientError) else CopyFaultKind.DAMAGED
     text = f"its copy, which ends before offset {at.offset}, cannot be compared with it: {error}"
-    return Cause(kind, at.offset, -1, text)
+    return CopyFaultCause(kind, at.offset, -1, text)

@@ -18,17 +18,24 @@ from partitions.client import (
     configs,
     users,
 )
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy import entries
 from partitions.copy.cluster import describing, settings
-from partitions.copy.cluster.journal import INHERITED, Journal
-from partitions.copy.entries import Entry
+from partitions.copy.cluster.journal import INHERITED, MirrorJournal
+from partitions.copy.entries import ClusterEntry
 from partitions.copy.in_use import InUse
-from partitions.copy.model import AclBinding, ClusterDescription, Quota, Subject, User, pages
+from partitions.copy.model import (
+    AclBinding,
+    ClusterDescription,
+    CopiedUser,
+    CopySubject,
+    Quota,
+    pages,
+)
 from partitions.errors import ErrorCode
 
 T = TypeVar("T")
-Setting = Entry[tuple[str, str]]
+Setting = ClusterEntry[tuple[str, str]]
 
 HAS_MEMBERS: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP)
 
@@ -40,11 +47,11 @@ class StateWriter:
     def __init__(
         self,
         client: Client,
-        journal: Journal | None,
+        journal: MirrorJournal | None,
         *,
         acting: Collection[str],
         differs: Callable[[str], None],
-        in_use: Callable[[ClusterDescription, Subject], Awaitable[InUse]] | None = None,
+        in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
         """`differs` gets a sentence for each thing that is not as in the source. `in_use` is asked
         before each change, for what must stay as it is."""
@@ -55,7 +62,7 @@ class StateWriter:
         self._journal = journal
         self._acting = acting
         self._in_use = in_use
-        self._written: dict[Subject, Mapping[str, Entry[object]]] = {}
+        self._written: dict[CopySubject, Mapping[str, ClusterEntry[object]]] = {}
 
     def forget(self) -> None:
         """Look at the cluster again the next time, even if the source has not changed."""
@@ -75,10 +82,10 @@ class StateWriter:
     async def _reconcile(
         self,
         source: ClusterDescription,
-        subject: Subject,
-        wanted: Mapping[str, Entry[T]],
-        read: Callable[[], Awaitable[Mapping[str, Entry[T]]]],
-        write: Callable[[list[Entry[T]], list[Entry[T]]], Awaitable[None]],
+        subject: CopySubject,
+        wanted: Mapping[str, ClusterEntry[T]],
+        read: Callable[[], Awaitable[Mapping[str, ClusterEntry[T]]]],
+        write: Callable[[list[ClusterEntry[T]], list[ClusterEntry[T]]], Awaitable[None]],
     ) -> None:
         """`read` returns what the cluster has. `write` gets the entries to set and to remove."""
         is_unseen = subject in source.unseen and not wanted
@@ -122,7 +129,7 @@ class StateWriter:
             for key, entry in wanted.items()
             if (own := made.get(key)) and entry.value in own
             if (own == claims[key] if key in claims else key in equal)
-            if subject is not Subject.USER or len({*own}) == 1
+            if subject is not CopySubject.USER or len({*own}) == 1
         }
         await self._record(subject, claims | settled | dict.fromkeys(revoked))
         # What another copier has written meanwhile keeps its claim, so that it is removed later.
@@ -135,9 +142,9 @@ class StateWriter:
     async def _kept(
         self,
         source: ClusterDescription,
-        subject: Subject,
+        subject: CopySubject,
         keys: list[str],
-        present: Mapping[str, Entry[T]],
+        present: Mapping[str, ClusterEntry[T]],
     ) -> set[str]:
         """Name and return those of these keys that must not follow the source."""
         if not keys or self._in_use is None or self._journal is None:
@@ -175,8 +182,8 @@ class StateWriter:
                         f"{entry.name}={entry.value} is left out, because there are other topics"
                     )
                     del wanted[key]
-        write = partial(self._write_settings, ResourceType.BROKER)
-        await self._reconcile(source, Subject.SETTING, wanted, read, write)
+        write = partial(self._write_settings, ConfigOwnerType.BROKER)
+        await self._reconcile(source, CopySubject.SETTING, wanted, read, write)
 
     async def group_settings(self, source: ClusterDescription) -> None:
         """Write the settings of the source's groups."""
@@ -188,9 +195,9 @@ class StateWriter:
             group.name: self._accepted(f"group {group.name}", group.settings, group_definition)
             for group in source.groups
         }
-        write = partial(self._write_settings, ResourceType.GROUP)
+        write = partial(self._write_settings, ConfigOwnerType.GROUP)
         await self._reconcile(
-            source, Subject.GROUP_SETTING, entries.of_settings(accepted), read, write
+            source, CopySubject.GROUP_SETTING, entries.of_settings(accepted), read, write
         )
 
     def _accepted(
@@ -201,7 +208,7 @@ class StateWriter:
         )
 
     async def _write_settings(
-        self, kind: ResourceType, changes: list[Setting], removals: list[Setting]
+        self, kind: ConfigOwnerType, changes: list[Setting], removals: list[Setting]
     ) -> None:
         """A group's settings depend on each other. Those of the cluster are tried one by one."""
         values = {each.thing: each.value for each in changes} | dict.fromkeys(
@@ -220,28 +227,32 @@ class StateWriter:
         """Write the source's users, quotas and ACLs."""
         client = self._client
 
-        async def read_users() -> dict[str, Entry[User]]:
+        async def read_users() -> dict[str, ClusterEntry[CopiedUser]]:
             return entries.of_users(
-                [User(*each) for each in await users.export_credentials(client)]
+                [CopiedUser(*each) for each in await users.export_credentials(client)]
             )
 
-        async def read_quotas() -> dict[str, Entry[Quota]]:
+        async def read_quotas() -> dict[str, ClusterEntry[Quota]]:
             return entries.of_quotas(await describing.quotas(client))
 
-        async def read_acls() -> dict[str, Entry[AclBinding]]:
+        async def read_acls() -> dict[str, ClusterEntry[AclBinding]]:
             return entries.of_acls(await describing.list_acls(client))
 
         wanted_users = entries.of_users(source.users)
-        work = self._reconcile(source, Subject.USER, wanted_users, read_users, self._write_users)
+        work = self._reconcile(
+            source, CopySubject.USER, wanted_users, read_users, self._write_users
+        )
         await self.attempt("the users", work)
         quotas = entries.of_quotas(source.quotas)
-        work = self._reconcile(source, Subject.QUOTA, quotas, read_quotas, self._write_quotas)
+        work = self._reconcile(source, CopySubject.QUOTA, quotas, read_quotas, self._write_quotas)
         await self.attempt("the quotas", work)
         acls = entries.of_acls(source.acls)
-        work = self._reconcile(source, Subject.ACL, acls, read_acls, self._write_acls)
+        work = self._reconcile(source, CopySubject.ACL, acls, read_acls, self._write_acls)
         await self.attempt("the ACLs", work)
 
-    async def _write_users(self, changes: list[Entry[User]], removals: list[Entry[User]]) -> None:
+    async def _write_users(
+        self, changes: list[ClusterEntry[CopiedUser]], removals: list[ClusterEntry[CopiedUser]]
+    ) -> None:
         credentials = [users.Credential(*astuple(each.thing)) for each in changes]
         await users.import_credentials(self._client, credentials)
         schema = wire.alter_user_scram_credentials
@@ -253,7 +264,7 @@ class StateWriter:
             )
 
     async def _write_quotas(
-        self, changes: list[Entry[Quota]], removals: list[Entry[Quota]]
+        self, changes: list[ClusterEntry[Quota]], removals: list[ClusterEntry[Quota]]
     ) -> None:
         schema = wire.alter_client_quotas
         for removes, quotas in (False, changes), (True, removals):
@@ -268,7 +279,7 @@ class StateWriter:
                 await self._client.request(CONTROLLER, request, idempotent=True)
 
     async def _write_acls(
-        self, changes: list[Entry[AclBinding]], removals: list[Entry[AclBinding]]
+        self, changes: list[ClusterEntry[AclBinding]], removals: list[ClusterEntry[AclBinding]]
     ) -> None:
         for some in pages([each.thing for each in changes]):
             creations = [

@@ -29,28 +29,28 @@ from partitions.client import (
     results,
     topics,
 )
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy.batches import fetched_chunk
 from partitions.copy.cluster import copy_states, delay_topics, describing, settings
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope
 from partitions.copy.cluster.groups import GroupWriter, Offsets
-from partitions.copy.cluster.journal import Journal
+from partitions.copy.cluster.journal import MirrorJournal
 from partitions.copy.cluster.state import StateWriter
-from partitions.copy.comparison import Comparison, compare
+from partitions.copy.comparison import CopyComparison, compare
 from partitions.copy.in_use import InUse
 from partitions.copy.model import (
     JOURNAL,
-    Cause,
-    Chunk,
     ClusterDescription,
-    Fault,
-    Group,
-    Kind,
-    Position,
+    CopiedGroup,
+    CopyChunk,
+    CopyFault,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyPosition,
+    CopySubject,
     Read,
     SourcePartition,
-    Subject,
-    Topic,
+    SourceTopic,
     offsets_text,
     pages,
 )
@@ -65,7 +65,7 @@ _TOO_NEW: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC
 
 
 class ClusterTarget:
-    """Implements `Target`."""
+    """Implements `CopyTarget`."""
 
     keeps_generations = False
 
@@ -73,11 +73,11 @@ class ClusterTarget:
         self,
         client: Client,
         *,
-        journal: Journal | None = None,
+        journal: MirrorJournal | None = None,
         replication_factor: int | None = None,
         acting: Collection[str] = (),
         restore: RestoreScope | None = None,
-        in_use: Callable[[ClusterDescription, Subject], Awaitable[InUse]] | None = None,
+        in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
         """With a `journal`, what this has made follows the source, unless it is `in_use`. `acting`:
         the settings to copy although they act. `restore` goes into the copy states, which tells
@@ -93,7 +93,7 @@ class ClusterTarget:
         )
         self._groups = GroupWriter(client, self.state)
         self._recheck_s = 0.0
-        self._topics: dict[str, Topic] = {}
+        self._topics: dict[str, SourceTopic] = {}
         """Those that are being filled, by the source's id."""
         self._ids: dict[str, bytes] = {}
         """The ids that they have here."""
@@ -106,7 +106,7 @@ class ClusterTarget:
         """Note that something is not as in the source."""
         self.differences[text] = None
 
-    def copy_state(self, source: ClusterDescription, topic: Topic) -> CopyState:
+    def copy_state(self, source: ClusterDescription, topic: SourceTopic) -> CopyState:
         """Return the state that the copy of a topic has."""
         return CopyState(source.cluster_id, topic.id, self._restore)
 
@@ -120,7 +120,7 @@ class ClusterTarget:
         for text in await delay_topics.open_topics(self._client, names, targets):
             self.differs(text)
 
-    async def compare(self, source: ClusterDescription) -> Comparison:
+    async def compare(self, source: ClusterDescription) -> CopyComparison:
         """Read the cluster, and compare it with what it should have."""
         names = {topic.name for topic in source.topics}
         return compare(
@@ -140,15 +140,15 @@ class ClusterTarget:
                 for t in metadata.topics
                 if t.name and t.name not in {*INTERNAL_TOPICS, JOURNAL}
             }
-            entries = await describing.described(self._client, ResourceType.TOPIC, listed)
+            entries = await describing.described(self._client, ConfigOwnerType.TOPIC, listed)
             deleted = {name for name, own in entries.items() if not own}
             return {n: (listed[n], entries.get(n, {})) for n in listed if n not in deleted}
 
         return await self._client.retrying(attempt)
 
     def obstacle(
-        self, source: ClusterDescription, topic: Topic, entries: describing.Entries
-    ) -> Cause | None:
+        self, source: ClusterDescription, topic: SourceTopic, entries: describing.Entries
+    ) -> CopyFaultCause | None:
         """Why the topic with these settings, which has the name of `topic`, cannot be filled."""
         found = copy_states.text_in(entries)
         copy_state = copy_states.decode(found)
@@ -157,18 +157,18 @@ class ClusterTarget:
         text = (
             f"it is being filled from {found}" if found else "the target has a topic of this name"
         )
-        return Cause(Kind.EXISTS, 0, -1, text)
+        return CopyFaultCause(CopyFaultKind.EXISTS, 0, -1, text)
 
     async def begin(
-        self, source: ClusterDescription, positions: dict[SourcePartition, Position]
-    ) -> dict[str, Cause]:
-        """See `Target`."""
+        self, source: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
+    ) -> dict[str, CopyFaultCause]:
+        """See `CopyTarget`."""
         await imports.require(self._client)
         present = await self.existing()
         others = [name for name, (_, own) in present.items() if self._is_other(source, own)]
         await self.state.cluster_settings(source, has_others=bool({*others} - {source.registry}))
         defaults, brokers = await self.defaults()
-        refused: dict[str, Cause] = {}
+        refused: dict[str, CopyFaultCause] = {}
         absent = [topic for topic in source.topics if topic.name not in present]
         for topic in absent:
             if cause := await self.create(source, topic, defaults, brokers):
@@ -180,7 +180,9 @@ class ClusterTarget:
             if topic.id in refused:
                 continue
             if topic.name not in present:
-                refused[topic.id] = Cause(Kind.UNAVAILABLE, 0, -1, "it is not created yet")
+                refused[topic.id] = CopyFaultCause(
+                    CopyFaultKind.UNAVAILABLE, 0, -1, "it is not created yet"
+                )
             elif cause := self.obstacle(source, topic, present[topic.name][1]):
                 refused[topic.id] = cause
             else:
@@ -199,7 +201,7 @@ class ClusterTarget:
         )
 
     async def held(self) -> Collection[str]:
-        """See `Target`. A restore has one cycle only."""
+        """See `CopyTarget`. A restore has one cycle only."""
         return ()
 
     async def defaults(self) -> tuple[dict[str, str], int]:
@@ -217,7 +219,7 @@ class ClusterTarget:
         brokers = len((await self._client.request(CONTROLLER, describe)).brokers)
         return {entry.name: entry.value for entry in entries if entry.value is not None}, brokers
 
-    def settings_of(self, topic: Topic, defaults: Mapping[str, str]) -> dict[str, str]:
+    def settings_of(self, topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
         """The settings that its copy gets."""
         return settings.accepted(
             settings.of_topic(topic, defaults),
@@ -226,7 +228,7 @@ class ClusterTarget:
             lambda text: self.differs(f"topic {topic.name}: {text}"),
         )
 
-    def replicas_of(self, topic: Topic, brokers: int) -> int:
+    def replicas_of(self, topic: SourceTopic, brokers: int) -> int:
         """The replication factor that its copy gets."""
         if self._replication_factor is not None:
             return self._replication_factor
@@ -240,12 +242,12 @@ class ClusterTarget:
     async def create(
         self,
         source: ClusterDescription,
-        topic: Topic,
+        topic: SourceTopic,
         defaults: Mapping[str, str],
         brokers: int,
         *,
         validate_only: bool = False,
-    ) -> Cause | None:
+    ) -> CopyFaultCause | None:
         """Create a topic's copy, unless there is a topic of its name. Returns why it is refused."""
         copy_state = copy_states.encode(self.copy_state(source, topic))
         given = self.settings_of(topic, defaults) | {imports.SOURCE: copy_state}
@@ -266,19 +268,21 @@ class ClusterTarget:
                 return await self.create(
                     source, plain, defaults, brokers, validate_only=validate_only
                 )
-            return Cause(Kind.UNAVAILABLE, 0, -1, f"it cannot be created: {error.reason}")
+            return CopyFaultCause(
+                CopyFaultKind.UNAVAILABLE, 0, -1, f"it cannot be created: {error.reason}"
+            )
         return None
 
-    async def _creating(self, topic: Topic, given: Mapping[str, str]) -> None:
+    async def _creating(self, topic: SourceTopic, given: Mapping[str, str]) -> None:
         """A copy is about to be created with these settings. Only a mirror has to remember them."""
 
     async def _adopt(
         self,
-        topic: Topic,
+        topic: SourceTopic,
         listed: describing.Listed,
         entries: describing.Entries,
         defaults: Mapping[str, str],
-        positions: dict[SourcePartition, Position],
+        positions: dict[SourcePartition, CopyPosition],
     ) -> None:
         """Give a copy the partitions and settings that its source has now."""
         if self._ids.get(topic.id) != listed.topic_id:  # a copy that was deleted begins again
@@ -306,45 +310,45 @@ class ClusterTarget:
         self._topics[topic.id] = topic
 
     async def _change_settings(
-        self, topic: Topic, own: Mapping[str, str], changes: Mapping[str, str | None]
+        self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]
     ) -> None:
         """The `changes` would make the copy's `own` settings those of its source."""
         if changes:
             await self._alter(topic, changes)
 
-    async def _alter(self, topic: Topic, changes: Mapping[str, str | None]) -> bool:
+    async def _alter(self, topic: SourceTopic, changes: Mapping[str, str | None]) -> bool:
         """Return whether the cluster has accepted the changes."""
         refusals = self.state.refusals
-        change = configs.alter(self._client, ResourceType.TOPIC, {topic.name: changes})
+        change = configs.alter(self._client, ConfigOwnerType.TOPIC, {topic.name: changes})
         await self.state.attempt(f"the settings of topic {topic.name}", change)
         return self.state.refusals == refusals
 
-    async def _recheck(self, positions: dict[SourcePartition, Position]) -> None:
+    async def _recheck(self, positions: dict[SourcePartition, CopyPosition]) -> None:
         """Others may have changed the target, and a forced recovery may have cost it records."""
         self.state.forget()
         self._groups.forget()
         self._delay_states = {}
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p in positions]
         for some in pages(partitions, 1000):
-            ends = await self._append(dict.fromkeys(some, imports.Piece(0, b"", 0)))
+            ends = await self._append(dict.fromkeys(some, imports.ImportPiece(0, b"", 0)))
             for partition, filled in ends.items():
                 if isinstance(filled, imports.Filled) and filled.end != positions[partition].offset:
                     del positions[partition]
         self._recheck_s = self._client.network.now_s() + RECHECK_S
 
-    async def _find(self, positions: dict[SourcePartition, Position]) -> None:
+    async def _find(self, positions: dict[SourcePartition, CopyPosition]) -> None:
         """Ask where the copies end that are not known."""
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p not in positions]
         for some in pages(partitions, 1000):
-            ends = results(await self._append(dict.fromkeys(some, imports.Piece(0, b"", 0))))
+            ends = results(await self._append(dict.fromkeys(some, imports.ImportPiece(0, b"", 0))))
             begun = {partition: filled for partition, filled in ends.items() if filled.end}
             works = {
                 partition: self._position(partition, filled) for partition, filled in begun.items()
             }
             positions |= results(await self._client.gather(works))
 
-    async def _position(self, partition: SourcePartition, filled: imports.Filled) -> Position:
-        return Position(filled.log_start, filled.end, self._client.network.wall_ms())
+    async def _position(self, partition: SourcePartition, filled: imports.Filled) -> CopyPosition:
+        return CopyPosition(filled.log_start, filled.end, self._client.network.wall_ms())
 
     # --- records
 
@@ -354,7 +358,7 @@ class ClusterTarget:
         )
 
     async def _append(
-        self, pieces: Mapping[SourcePartition, imports.Piece]
+        self, pieces: Mapping[SourcePartition, imports.ImportPiece]
     ) -> dict[SourcePartition, imports.Filled | ClientError]:
         """A new topic or partition takes a moment to be known to all brokers."""
         network, found = self._client.network, dict[SourcePartition, imports.Filled | ClientError]()
@@ -383,11 +387,13 @@ class ClusterTarget:
                 return found
             await network.sleep(self._client.retry.backoff_s)
 
-    def read_back(self, partition: SourcePartition, position: Position) -> Read:
-        """See `Target`."""
+    def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
+        """See `CopyTarget`."""
         return partial(self._read, self._partition(partition))
 
-    async def _read(self, partition: TopicPartition, start: int, end: int) -> Chunk | Cause:
+    async def _read(
+        self, partition: TopicPartition, start: int, end: int
+    ) -> CopyChunk | CopyFaultCause:
         try:
             chunk = fetched_chunk(await records.fetch(self._client, partition, start), start, end)
         except ClientError as error:
@@ -396,23 +402,25 @@ class ClusterTarget:
             listed = await offsets.list_offsets(self._client, {partition: offsets.EARLIEST})
             if (first := results(listed)[partition].offset) <= start:
                 raise
-            return Cause(Kind.OVERTAKEN, start, first, "the copy begins later")
+            return CopyFaultCause(CopyFaultKind.OVERTAKEN, start, first, "the copy begins later")
         if chunk.end == start:
             raise ClientError.of(ErrorCode.OFFSET_NOT_AVAILABLE)
         return chunk
 
     async def write(
-        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
-    ) -> dict[SourcePartition, Cause]:
-        """See `Target`."""
-        calls: list[dict[SourcePartition, imports.Piece]] = []
+        self,
+        chunks: Mapping[SourcePartition, CopyChunk],
+        positions: Mapping[SourcePartition, CopyPosition],
+    ) -> dict[SourcePartition, CopyFaultCause]:
+        """See `CopyTarget`."""
+        calls: list[dict[SourcePartition, imports.ImportPiece]] = []
         size = CALL_BYTES
         for partition, chunk in chunks.items():
             if (size := size + len(chunk.batches)) > CALL_BYTES or not calls:
                 calls.append({})
                 size = len(chunk.batches)
             is_first = chunk.start == positions[partition].first
-            calls[-1][partition] = imports.Piece(
+            calls[-1][partition] = imports.ImportPiece(
                 offset=0 if is_first else chunk.start,
                 batches=chunk.batches,
                 end=chunk.end,
@@ -431,18 +439,18 @@ class ClusterTarget:
     async def finish(
         self,
         source: ClusterDescription,
-        positions: Mapping[SourcePartition, Position],
-        faults: list[Fault],
+        positions: Mapping[SourcePartition, CopyPosition],
+        faults: list[CopyFault],
     ) -> None:
-        """See `Target`."""
-        stopped = {fault.topic for fault in faults if fault.kind is not Kind.UNAVAILABLE}
+        """See `CopyTarget`."""
+        stopped = {fault.topic for fault in faults if fault.kind is not CopyFaultKind.UNAVAILABLE}
         self._topics = {id: each for id, each in self._topics.items() if each.name not in stopped}
         await self._write_delay_topics(
             [t for t in source.topics if t.id in self._delay_topics and t.id in self._topics],
             positions,
         )
         trims = {
-            partition: imports.Piece(at.offset, b"", at.offset, span.start)
+            partition: imports.ImportPiece(at.offset, b"", at.offset, span.start)
             for topic in self._topics.values()
             for partition, span in topic.spans()
             if span and (at := positions.get(partition))
@@ -456,7 +464,7 @@ class ClusterTarget:
         await self.state.security(source)
 
     async def _write_delay_topics(
-        self, topics: list[Topic], positions: Mapping[SourcePartition, Position]
+        self, topics: list[SourceTopic], positions: Mapping[SourcePartition, CopyPosition]
     ) -> None:
         """If a backup does not say which records are done, all of them count as done."""
         states = {}
@@ -480,7 +488,9 @@ class ClusterTarget:
         await delay_topics.write_states(self._client, new)
         self._delay_states = states
 
-    def _offsets(self, group: Group, positions: Mapping[SourcePartition, Position]) -> Offsets:
+    def _offsets(
+        self, group: CopiedGroup, positions: Mapping[SourcePartition, CopyPosition]
+    ) -> Offsets:
         """A group is never ahead of the records that are here."""
         found = {}
         for each in group.offsets:
@@ -492,6 +502,6 @@ class ClusterTarget:
         return found
 
 
-def _unwritten(chunk: Chunk, error: ClientError) -> Cause:
+def _unwritten(chunk: CopyChunk, error: ClientError) -> CopyFaultCause:
     text = f"the target does not take {offsets_text(chunk.start, chunk.end)}: {error}"
-    return Cause(Kind.UNAVAILABLE, chunk.start, chunk.end, text)
+    return CopyFaultCause(CopyFaultKind.UNAVAILABLE, chunk.start, chunk.end, text)

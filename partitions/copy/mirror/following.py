@@ -9,7 +9,7 @@ from typing import Final
 from msgspec import json
 
 from partitions.client import Client, ClientError, TopicPartition, configs, imports, offsets
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy.cluster import copy_states, describing
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.journal import (
@@ -22,11 +22,11 @@ from partitions.copy.cluster.journal import (
     PURGED,
     SELECTIONS,
     STATELESS,
-    Journal,
+    MirrorJournal,
 )
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.cluster.target import ClusterTarget
-from partitions.copy.copier import Copier, CopyCycle, Task, may_lack_tombstones
+from partitions.copy.copier import Copier, CopyCycle, PartitionCopyTask, may_lack_tombstones
 from partitions.copy.entries import of_description
 from partitions.copy.mirror import promoted, resuming
 from partitions.copy.mirror.groups import GroupFollower
@@ -35,17 +35,17 @@ from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
 from partitions.copy.model import (
     JOURNAL,
-    Cause,
-    Chunk,
     ClusterDescription,
+    CopyChunk,
+    CopyFault,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyPosition,
+    CopyRefused,
     Exists,
-    Fault,
-    Kind,
-    Position,
-    Refused,
-    Selection,
     SourcePartition,
-    Topic,
+    SourceTopic,
+    TopicSelection,
 )
 from partitions.internal_topics import INTERNAL_TOPICS
 
@@ -69,8 +69,8 @@ class MirrorTarget(ClusterTarget):
         acting: Collection[str],
         wanted: Callable[[str], bool],
     ) -> None:
-        """If `wanted` is a Selection, it is recorded as what was asked for."""
-        self.journal = Journal(client)
+        """If `wanted` is a TopicSelection, it is recorded as what was asked for."""
+        self.journal = MirrorJournal(client)
         super().__init__(
             client,
             journal=self.journal,
@@ -89,8 +89,8 @@ class MirrorTarget(ClusterTarget):
         """Remembers whether an open topic was promoted, by its ids in the source and here."""
 
     def obstacle(
-        self, source: ClusterDescription, topic: Topic, entries: describing.Entries
-    ) -> Cause | None:
+        self, source: ClusterDescription, topic: SourceTopic, entries: describing.Entries
+    ) -> CopyFaultCause | None:
         """Refuse a topic whose copy state says that it was stopped. A source that was truncated may
         grow again, so a stop has to outlast the process."""
         copy_state = copy_states.decode(copy_states.text_in(entries))
@@ -99,8 +99,11 @@ class MirrorTarget(ClusterTarget):
             and copy_state.stopped
             and copy_state[:2] == (source.cluster_id, topic.id)
         ):
-            return Cause(
-                Kind.DAMAGED, 0, -1, f"{copy_state.stopped}; delete the copy to begin again"
+            return CopyFaultCause(
+                CopyFaultKind.DAMAGED,
+                0,
+                -1,
+                f"{copy_state.stopped}; delete the copy to begin again",
             )
         if (
             copy_state
@@ -108,12 +111,12 @@ class MirrorTarget(ClusterTarget):
             and copy_state == CopyState(source.cluster_id, copy_state.topic_id)
         ):
             text = "the source's topic was deleted and made anew; delete the copy to begin again"
-            return Cause(Kind.RECREATED, 0, -1, text)
+            return CopyFaultCause(CopyFaultKind.RECREATED, 0, -1, text)
         return super().obstacle(source, topic, entries)
 
     async def begin(
-        self, source: ClusterDescription, positions: dict[SourcePartition, Position]
-    ) -> dict[str, Cause]:
+        self, source: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
+    ) -> dict[str, CopyFaultCause]:
         """Create or update the copies of the topics, and return why some cannot be written. After
         a promotion of all, this raises NothingToMirror before it changes even a setting."""
         await imports.require(self._client)
@@ -140,7 +143,7 @@ class MirrorTarget(ClusterTarget):
             copy_state = own.get(topic.name)
             if (
                 copy_state
-                and copy_state.stopped_by is Kind.OVERTAKEN
+                and copy_state.stopped_by is CopyFaultKind.OVERTAKEN
                 and copy_state.topic_id == topic.id
             ):
                 await self._go_on_if_purged(source, topic)
@@ -158,7 +161,7 @@ class MirrorTarget(ClusterTarget):
                 and topic.id in refused
                 and await self._is_promoted(topic, present[topic.name])
             ):
-                refused[topic.id] = Cause(Kind.PROMOTED, 0, -1, "it is promoted")
+                refused[topic.id] = CopyFaultCause(CopyFaultKind.PROMOTED, 0, -1, "it is promoted")
                 self.differs(f"topic {topic.name} is promoted, and no longer mirrored")
                 await self.journal.record(
                     OPENED, {present[topic.name].topic_id.hex(): [topic.name]}
@@ -189,11 +192,11 @@ class MirrorTarget(ClusterTarget):
                 await journal.record(OPENED, {id: [name] for id, name in found.promoted.items()})
             subjects = of_description(source) if has_copies else ()
             await journal.record(INHERITED, {key: [] for key in (*subjects, "")})
-        if isinstance(selection := self._wanted, Selection):
+        if isinstance(selection := self._wanted, TopicSelection):
             key = json.encode(sorted(selection.topics)).decode()
             await journal.record(SELECTIONS, {key: sorted(selection.excluded)})
 
-    async def _go_on_if_purged(self, source: ClusterDescription, topic: Topic) -> None:
+    async def _go_on_if_purged(self, source: ClusterDescription, topic: SourceTopic) -> None:
         """Earlier releases stopped at every purge, and groups may have moved on since a stop."""
         spans = {
             TopicPartition(topic.name, topic_partition.partition): span
@@ -206,9 +209,11 @@ class MirrorTarget(ClusterTarget):
             if end.offset < span.start and not is_purged(source, topic, topic_partition.partition):
                 return
         change = {imports.SOURCE: copy_states.encode(self.copy_state(source, topic))}
-        await configs.alter(self._client, ResourceType.TOPIC, {topic.name: change})
+        await configs.alter(self._client, ConfigOwnerType.TOPIC, {topic.name: change})
 
-    async def _position(self, topic_partition: SourcePartition, filled: imports.Filled) -> Position:
+    async def _position(
+        self, topic_partition: SourcePartition, filled: imports.Filled
+    ) -> CopyPosition:
         """Timestamps of records are their producers' own. So the journal says how old the copy of a
         compacted topic is."""
         position = await super()._position(topic_partition, filled)
@@ -229,8 +234,10 @@ class MirrorTarget(ClusterTarget):
         return self._ids[topic_partition.topic_id].hex(), topic_partition.partition
 
     async def write(
-        self, chunks: Mapping[SourcePartition, Chunk], positions: Mapping[SourcePartition, Position]
-    ) -> dict[SourcePartition, Cause]:
+        self,
+        chunks: Mapping[SourcePartition, CopyChunk],
+        positions: Mapping[SourcePartition, CopyPosition],
+    ) -> dict[SourcePartition, CopyFaultCause]:
         """Record first what a later process could not tell from the records."""
         now_ms, begun, doubts = self._client.network.wall_ms(), {}, {}
         for partition, chunk in chunks.items():
@@ -244,8 +251,8 @@ class MirrorTarget(ClusterTarget):
         return await super().write(chunks, positions)
 
     async def compare_keys(
-        self, positions: Mapping[SourcePartition, Position], skipped: Collection[str]
-    ) -> list[tuple[Topic, int, Cause]]:
+        self, positions: Mapping[SourcePartition, CopyPosition], skipped: Collection[str]
+    ) -> list[tuple[SourceTopic, int, CopyFaultCause]]:
         """Settle the doubts about partitions that are copied to their ends, except in the topics
         with these names."""
         found = []
@@ -276,18 +283,18 @@ class MirrorTarget(ClusterTarget):
         await self.journal.catch_up()
         return found
 
-    async def _creating(self, topic: Topic, given: Mapping[str, str]) -> None:
+    async def _creating(self, topic: SourceTopic, given: Mapping[str, str]) -> None:
         await self._settings.claim(topic, given)
 
     async def _change_settings(
-        self, topic: Topic, own: Mapping[str, str], changes: Mapping[str, str | None]
+        self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]
     ) -> None:
         for text in self._settings.kept(topic, own).values() if changes else ():
             self.differs(text)
         await self._settings.follow(topic, own, changes, partial(self._alter, topic))
 
     async def _write_delay_topics(
-        self, topics: list[Topic], positions: Mapping[SourcePartition, Position]
+        self, topics: list[SourceTopic], positions: Mapping[SourcePartition, CopyPosition]
     ) -> None:
         known = self.journal.section(DELAY_TOPICS)
         upgraded = [topic.id for topic in topics if any(topic.delay_states) and known.get(topic.id)]
@@ -298,7 +305,7 @@ class MirrorTarget(ClusterTarget):
             DELAY_TOPICS, {topic.id: [] for topic in topics if any(topic.delay_states)}
         )
 
-    async def _record_times(self, positions: Mapping[SourcePartition, Position]) -> None:
+    async def _record_times(self, positions: Mapping[SourcePartition, CopyPosition]) -> None:
         known, times = self.journal.section(CURRENT), {}
         for partition, at in positions.items():
             if (topic := self._topics.get(partition.topic_id)) and topic.tombstones_ms is not None:
@@ -307,7 +314,7 @@ class MirrorTarget(ClusterTarget):
                     times[_key(partition)] = [str(at.since_ms), str(at.offset)]
         await self.journal.record(CURRENT, times)
 
-    async def _is_promoted(self, topic: Topic, here: describing.Listed) -> bool:
+    async def _is_promoted(self, topic: SourceTopic, here: describing.Listed) -> bool:
         key = topic.id, here.topic_id
         if key not in self._is_copy:
             try:
@@ -328,8 +335,8 @@ class MirrorTarget(ClusterTarget):
     async def finish(
         self,
         source: ClusterDescription,
-        positions: Mapping[SourcePartition, Position],
-        faults: list[Fault],
+        positions: Mapping[SourcePartition, CopyPosition],
+        faults: list[CopyFault],
     ) -> None:
         """Write the groups, ACLs, quotas and users. The groups of a topic that was promoted during
         this cycle keep the offsets that they have here."""
@@ -343,13 +350,13 @@ class MirrorTarget(ClusterTarget):
             await self._groups.remove_deleted(source, self._topics)
             await self._record_times(positions)
 
-    async def stop(self, source: ClusterDescription, topic_id: str, fault: Fault) -> None:
+    async def stop(self, source: ClusterDescription, topic_id: str, fault: CopyFault) -> None:
         """Write to a topic's copy state why it is not continued."""
         if await imports.sources(self._client, [fault.topic]):
             reason = f"partition {fault.partition}: {fault.text}"
             copy_state = CopyState(source.cluster_id, topic_id, stopped=reason)
             change = {imports.SOURCE: copy_states.encode(copy_state)}
-            await configs.alter(self._client, ResourceType.TOPIC, {fault.topic: change})
+            await configs.alter(self._client, ConfigOwnerType.TOPIC, {fault.topic: change})
 
 
 class Mirror(Copier):
@@ -383,7 +390,7 @@ class Mirror(Copier):
         self._clients = source, target
 
     async def _copy(
-        self, tasks: dict[SourcePartition, Task], description: ClusterDescription
+        self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
         """Keys are compared after the records, and before anything counts on these."""
         await super()._copy(tasks, description)
@@ -392,9 +399,16 @@ class Mirror(Copier):
             self._report(topic, partition, cause)
 
     def _report(
-        self, topic: Topic, partition: int | None, cause: Cause, *, is_copied_anew: bool = False
+        self,
+        topic: SourceTopic,
+        partition: int | None,
+        cause: CopyFaultCause,
+        *,
+        is_copied_anew: bool = False,
     ) -> None:
-        if cause.kind is Kind.TOMBSTONES:  # Without the cure, a new copy may end in the same way.
+        if (
+            cause.kind is CopyFaultKind.TOMBSTONES
+        ):  # Without the cure, a new copy may end in the same way.
             cure = "raise delete.retention.ms in the source above the time that a copy takes"
             cause = cause._replace(text=f"{cause.text}; {cure}")
         super()._report(topic, partition, cause, is_copied_anew=is_copied_anew)
@@ -403,7 +417,9 @@ class Mirror(Copier):
         """Copy all that the source has now. The reason why a topic is stopped is written to its
         copy state, so the stop ends when the copy is deleted."""
         if not self.progress.cycles and await _is_one_cluster(*self._clients):
-            raise Refused("a cluster cannot be mirrored onto itself: the source is this cluster")
+            raise CopyRefused(
+                "a cluster cannot be mirrored onto itself: the source is this cluster"
+            )
         done = await super().cycle()
         for topic_id, fault in list(self.stopped.items()):
             if fault.partition is not None:

@@ -9,24 +9,31 @@ from msgspec.structs import replace
 
 from partitions.client import Client, ClientError, TopicPartition, imports, results
 from partitions.client.groups import descriptions, resets
-from partitions.client.groups.progress import Position
+from partitions.client.groups.progress import GroupPosition
 from partitions.copy.cluster import describing
 from partitions.copy.cluster.groups import GroupWriter, Offsets, Positions, commit, positions_of
-from partitions.copy.cluster.journal import OFFSETS, Journal
+from partitions.copy.cluster.journal import OFFSETS, MirrorJournal
 from partitions.copy.cluster.state import HAS_MEMBERS, StateWriter
-from partitions.copy.comparison import Finding, Verdict
-from partitions.copy.model import ClusterDescription, Committed, Group, Subject, Topic, pages
+from partitions.copy.comparison import ComparisonFinding, CopyVerdict
+from partitions.copy.model import (
+    ClusterDescription,
+    CopiedGroup,
+    CopiedOffset,
+    CopySubject,
+    SourceTopic,
+    pages,
+)
 from partitions.errors import ErrorCode
 
 _NOT_THE_MIRRORS: Final = (*HAS_MEMBERS, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _IN_USE: Final = (*HAS_MEMBERS, ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC)
 
 
-def _key(group: Group, committed: Committed) -> str:
+def _key(group: CopiedGroup, committed: CopiedOffset) -> str:
     return f"{committed.topic_id} {committed.partition} {group.name}"
 
 
-def _own_offset(recorded: Sequence[str], present: Position | None, wanted: int) -> int:
+def _own_offset(recorded: Sequence[str], present: GroupPosition | None, wanted: int) -> int:
     """Return the last offset that a group has committed in the target itself, or -1."""
     if present is None:
         return -1
@@ -40,16 +47,16 @@ class GroupFollower(GroupWriter):
     target."""
 
     def __init__(
-        self, client: Client, state: StateWriter, source: Client, journal: Journal
+        self, client: Client, state: StateWriter, source: Client, journal: MirrorJournal
     ) -> None:
         super().__init__(client, state)
         self._source = source
         self._journal = journal
 
-    def _recorded(self, group: Group, committed: Committed) -> list[str]:
+    def _recorded(self, group: CopiedGroup, committed: CopiedOffset) -> list[str]:
         return self._journal.section(OFFSETS).get(_key(group, committed), [])
 
-    async def _update(self, group: Group, wanted: Offsets) -> None:
+    async def _update(self, group: CopiedGroup, wanted: Offsets) -> None:
         present = await positions_of(self._client, group)
         if any(
             str(at.offset) not in self._recorded(group, wanted[p])
@@ -78,7 +85,7 @@ class GroupFollower(GroupWriter):
                 here and own < offset == each.offset and here.metadata != each.metadata
             )
             if here is None or here.offset != offset or has_new_metadata:
-                changes[partition] = Position(offset, each.metadata)
+                changes[partition] = GroupPosition(offset, each.metadata)
             if partition in changes or not recorded:
                 claims[key] = [str(own), str(here.offset if here else offset), str(offset)]
         await self._journal.record(OFFSETS, claims)
@@ -88,7 +95,9 @@ class GroupFollower(GroupWriter):
         written = [_key(group, wanted[partition]) for partition in changes]
         await self._journal.record(OFFSETS, {k: [claims[k][0], claims[k][-1]] for k in written})
 
-    async def remove_deleted(self, source: ClusterDescription, topics: Mapping[str, Topic]) -> None:
+    async def remove_deleted(
+        self, source: ClusterDescription, topics: Mapping[str, SourceTopic]
+    ) -> None:
         """Remove the offsets that the source no longer has in these topics, which are given by
         their ids. Those of a group that has committed in the target stay."""
         live = {_key(group, each) for group in source.groups for each in group.offsets}
@@ -103,18 +112,18 @@ class GroupFollower(GroupWriter):
         listed, failures = await descriptions.list_groups(self._client)
         if failures:  # the next cycle tries again
             return
-        shared = {each.group for each in listed if each.type == descriptions.Kind.SHARE}
+        shared = {each.group for each in listed if each.type == descriptions.GroupProtocol.SHARE}
         for some in pages(missing):
             works = {
                 name: self._state.attempt(
                     f"the deletion of group {name}",
-                    self._remove(Group(name, name in shared), missing[name]),
+                    self._remove(CopiedGroup(name, name in shared), missing[name]),
                 )
                 for name in some
             }
             results(await self._client.gather(works))
 
-    async def _remove(self, group: Group, keys: Mapping[TopicPartition, str]) -> None:
+    async def _remove(self, group: CopiedGroup, keys: Mapping[TopicPartition, str]) -> None:
         """A listing may be partial, so only the group's coordinator can confirm a deletion."""
         try:
             in_source = await describing.positions_by_name(self._source, group.name, group.is_share)
@@ -143,7 +152,7 @@ def _is_the_mirrors(recorded: Sequence[str], offset: int) -> bool:
 
 
 async def _delete(
-    client: Client, group: Group, partitions: Collection[TopicPartition], present: Positions
+    client: Client, group: CopiedGroup, partitions: Collection[TopicPartition], present: Positions
 ) -> None:
     """A share group can only lose the offsets of whole topics."""
     codes: Collection[int] = ()
@@ -158,8 +167,8 @@ async def _delete(
 
 
 def surplus(
-    source: ClusterDescription, copy: ClusterDescription, journal: Journal
-) -> Iterator[Finding]:
+    source: ClusterDescription, copy: ClusterDescription, journal: MirrorJournal
+) -> Iterator[ComparisonFinding]:
     """Name the offsets that only the copies of the source's topics have."""
     by_name = {topic.name: topic for topic in source.topics}
     topics = {each.id: by_name[each.name] for each in copy.topics if each.name in by_name}
@@ -171,13 +180,17 @@ def surplus(
                 continue
             text = f"group {group.name} has offset {each.offset} in {topic.name}-{each.partition}"
             if _is_the_mirrors(journal.section(OFFSETS).get(key, ()), each.offset):
-                yield Finding(Subject.GROUP, Verdict.DIFFERENT, f"{text}; the source lists none")
+                yield ComparisonFinding(
+                    CopySubject.GROUP, CopyVerdict.DIFFERENT, f"{text}; the source lists none"
+                )
             else:
-                yield Finding(Subject.GROUP, Verdict.NOTICE, f"{text} only here, and keeps it")
+                yield ComparisonFinding(
+                    CopySubject.GROUP, CopyVerdict.NOTICE, f"{text} only here, and keeps it"
+                )
 
 
 async def _unless_moved(
-    client: Client, group: Group, changes: Positions, before: Positions
+    client: Client, group: CopiedGroup, changes: Positions, before: Positions
 ) -> Positions:
     """Kafka has no conditional commit, so this looks once more just before it."""
     now = await positions_of(client, group) if changes else {}
@@ -193,14 +206,14 @@ async def renew(client: Client, topics: Collection[str]) -> None:
     """Commit the offsets in these topics once more. They do not expire while a topic is being
     filled, and would do so at once when it is opened."""
 
-    async def of_group(group: Group) -> None:
+    async def of_group(group: CopiedGroup) -> None:
         present = await positions_of(client, group)
         await commit(client, group, {p: at for p, at in present.items() if p.topic in topics})
 
     positions = (await describing.group_positions(client)).positions
     for some in pages([name for name, is_share in positions if not is_share]):
         for result in (
-            await client.gather({name: of_group(Group(name)) for name in some})
+            await client.gather({name: of_group(CopiedGroup(name)) for name in some})
         ).values():
             if isinstance(result, ClientError) and result.code not in _NOT_THE_MIRRORS:
                 raise result

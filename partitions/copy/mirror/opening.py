@@ -8,10 +8,10 @@ from contextlib import contextmanager
 from partitions.client import Client, ClientError, TopicPartition, delays, offsets, results
 from partitions.copy.cluster import copy_states, delay_topics, describing
 from partitions.copy.cluster.copy_states import CopyState
-from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, Journal
+from partitions.copy.cluster.journal import DELAY_TOPICS, OPENED, PROMOTED, STATELESS, MirrorJournal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.mirror import groups
-from partitions.copy.mirror.status import Partition
+from partitions.copy.mirror.status import MirroredPartition
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.model import JOURNAL, ClusterDescription, CopyError
 
@@ -71,7 +71,7 @@ class Opening:
     """Opens the mirrored topics that have these partitions. It can be repeated if it is killed."""
 
     def __init__(
-        self, target: Client, partitions: list[Partition], source: ClusterDescription | None
+        self, target: Client, partitions: list[MirroredPartition], source: ClusterDescription | None
     ) -> None:
         self.differences: list[str] = []
         """A sentence for each thing that does not go on exactly as in the source."""
@@ -122,7 +122,7 @@ class Opening:
     async def _update_journal(self, copies: Mapping[str, CopyState]) -> None:
         """Learn what the journal knows about delay topics and tombstones, and record the
         promotion."""
-        journal = Journal(self._target)
+        journal = MirrorJournal(self._target)
         listed = (await describing.latest_metadata(self._target)).topics
         ids = {topic.name: topic.topic_id.hex() for topic in listed}
         for cluster_id in sorted({copy_state.cluster_id for copy_state in copies.values()}):

@@ -7,11 +7,11 @@ from typing import NamedTuple
 
 from partitions.client import Client
 from partitions.copy.cluster import copy_states, describing
-from partitions.copy.cluster.journal import COPIES, INHERITED, OPENED, Journal
+from partitions.copy.cluster.journal import COPIES, INHERITED, OPENED, MirrorJournal
 from partitions.copy.cluster.target import ClusterTarget
 from partitions.copy.in_use import InUse
 from partitions.copy.mirror import tails
-from partitions.copy.model import ClusterDescription, Subject, Topic
+from partitions.copy.model import ClusterDescription, CopySubject, SourceTopic
 
 
 class OpenTopics(NamedTuple):
@@ -24,7 +24,9 @@ class OpenTopics(NamedTuple):
     reach it."""
 
 
-async def open_topics(target: Client, journal: Journal, source: ClusterDescription) -> OpenTopics:
+async def open_topics(
+    target: Client, journal: MirrorJournal, source: ClusterDescription
+) -> OpenTopics:
     """Ask after the source was described: if no topic is promoted then, the cluster description has
     nothing that happened after a promotion. The promoted topics of all sources count."""
     present = await ClusterTarget(target).existing()
@@ -47,13 +49,13 @@ async def open_topics(target: Client, journal: Journal, source: ClusterDescripti
 
 
 async def in_use(
-    target: Client, journal: Journal, source: ClusterDescription, subject: Subject
+    target: Client, journal: MirrorJournal, source: ClusterDescription, subject: CopySubject
 ) -> InUse:
     """Read as much of the target as is needed to judge the changes of one subject."""
     promoted, has_any = await open_topics(target, journal, source)
-    if not promoted or subject is Subject.SETTING:
+    if not promoted or subject is CopySubject.SETTING:
         return InUse(promoted.values(), has_open_topics=has_any)
-    if subject is Subject.GROUP_SETTING:
+    if subject is CopySubject.GROUP_SETTING:
         positions = (await describing.group_positions(target)).positions
         groups = {name: [each.topic for each in own] for (name, _), own in positions.items()}
         return InUse(promoted.values(), groups=groups)
@@ -62,7 +64,7 @@ async def in_use(
 
 async def in_use_as_described(
     target: Client,
-    journal: Journal,
+    journal: MirrorJournal,
     source: ClusterDescription,
     here: ClusterDescription,
     presumed: Collection[str],
@@ -82,13 +84,13 @@ async def in_use_as_described(
 class PromotedTopics:
     """Tells the promoted copies among a target's open topics from its own ones."""
 
-    def __init__(self, source: Client, target: Client, journal: Journal) -> None:
+    def __init__(self, source: Client, target: Client, journal: MirrorJournal) -> None:
         self._source = source
         self._target = target
         self._journal = journal
         self._copies_in_source: Mapping[str, list[str]] | None = None
 
-    async def has(self, topic: Topic, copy_id: str, partitions: int) -> bool:
+    async def has(self, topic: SourceTopic, copy_id: str, partitions: int) -> bool:
         """Is the open topic with this id the copy of `topic`, or of a deleted one of its name? One
         that an earlier release has promoted is not in the journal, and must have the source's last
         records."""
@@ -102,7 +104,7 @@ class PromotedTopics:
             and not await self._is_original(copy_id)
         )
 
-    def is_made_anew(self, topic: Topic, copy_id: str) -> bool:
+    def is_made_anew(self, topic: SourceTopic, copy_id: str) -> bool:
         """Is the open topic with this id the copy of another topic that the source once had?"""
         copies = self._journal.section(COPIES)
         return topic.id not in copies and [copy_id] in copies.values()
@@ -110,7 +112,7 @@ class PromotedTopics:
     async def _is_original(self, topic_id: str) -> bool:
         """When failing back, the records may be equal because the source has the copy."""
         if self._copies_in_source is None:
-            reverse = Journal(self._source)
+            reverse = MirrorJournal(self._source)
             await reverse.load((await self._target.metadata([])).cluster_id or "")
             self._copies_in_source = reverse.section(COPIES)
         return topic_id in self._copies_in_source

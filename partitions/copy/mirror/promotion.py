@@ -18,8 +18,20 @@ from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.opening import Opening, delay_topic_obstacles, split_delay_topics
-from partitions.copy.mirror.status import Partition, State, Status, status, unmatched_patterns
-from partitions.copy.model import DELIVERY_COUNTS, ClusterDescription, CopyError, Missing, pages
+from partitions.copy.mirror.status import (
+    MirroredPartition,
+    MirrorState,
+    MirrorStatus,
+    status,
+    unmatched_patterns,
+)
+from partitions.copy.model import (
+    DELIVERY_COUNTS,
+    BackupMissing,
+    ClusterDescription,
+    CopyError,
+    pages,
+)
 
 QUIET_S: Final = 2.0
 """The source counts as stopped when nothing in it has moved for this time."""
@@ -27,10 +39,10 @@ _WITHOUT_MEMBERS: Final = ("empty", "dead")
 _AT_ONCE: Final = 20
 
 
-class Outcome(NamedTuple):
+class PromotionOutcome(NamedTuple):
     """What a promotion has found."""
 
-    partitions: list[Partition]
+    partitions: list[MirroredPartition]
     obstacles: list[str]
     """A sentence for each way in which the copy is not, or may not be, the source's last state."""
     is_open: bool = False
@@ -44,7 +56,7 @@ class Outcome(NamedTuple):
     @property
     def is_stopped(self) -> bool:
         """Is the copy of a topic stopped, so that waiting would not help?"""
-        return any(each.state is State.STOPPED for each in self.partitions)
+        return any(each.state is MirrorState.STOPPED for each in self.partitions)
 
 
 class Promotion:
@@ -68,20 +80,22 @@ class Promotion:
         self.waits_for = ""
         """The first obstacle, for a line of progress."""
 
-    async def run(self, wait_s: float, *, force: bool = False, dry_run: bool = False) -> Outcome:
+    async def run(
+        self, wait_s: float, *, force: bool = False, dry_run: bool = False
+    ) -> PromotionOutcome:
         """Open the topics once nothing stands against it, within `wait_s`; with `force`, after one
         attempt in any case. A `dry_run` only compares. Raises ClientError and CopyError."""
         mirrored = await copy_states.mirrored(self._target)
         names = set(filter(self._wanted, mirrored))
         if not names:
-            raise Missing(
+            raise BackupMissing(
                 "this cluster has no such mirrored topics: they may be promoted already, or "
                 "`quorate mirror run` has not copied them yet"
             )
         if not force and (
             texts := await unmatched_patterns(self._target, self._source, self._wanted)
         ):
-            raise Missing(f"{texts[0]}, so nothing is promoted")
+            raise BackupMissing(f"{texts[0]}, so nothing is promoted")
         try:
             outcome = await self._wait(mirrored, 0 if force or dry_run else wait_s, dry_run)
         except (ClientError, CopyError) as error:
@@ -96,7 +110,7 @@ class Promotion:
 
     async def _wait(
         self, mirrored: Mapping[str, CopyState], wait_s: float, dry_run: bool
-    ) -> Outcome:
+    ) -> PromotionOutcome:
         source = self._source
         if source is None:
             raise CopyError("its address is not given")
@@ -125,7 +139,7 @@ class Promotion:
                 *_of_dead_letters(now, names, mirrored.keys() - names),
                 *_of_delay_topics(now),
             ]
-            outcome = Outcome(
+            outcome = PromotionOutcome(
                 now.partitions,
                 obstacles,
                 notices=tuple(dict.fromkeys(notices)),
@@ -137,7 +151,7 @@ class Promotion:
                 return outcome
             self.waits_for = obstacles[0]
 
-    async def _is_split(self, now: Status) -> bool:
+    async def _is_split(self, now: MirrorStatus) -> bool:
         """If both are wanted, a running mirror may be about to create the one that is missing."""
         assert now.description is not None
         split = await split_delay_topics(
@@ -145,7 +159,7 @@ class Promotion:
         )
         return not all(map(self._wanted, [*split, *split.values()]))
 
-    async def _without_source(self, names: Collection[str], why: str) -> Outcome:
+    async def _without_source(self, names: Collection[str], why: str) -> PromotionOutcome:
         found = (await status(self._target, None, names.__contains__)).partitions
         lost = [
             f"{each.topic}-{each.partition}: "
@@ -158,11 +172,13 @@ class Promotion:
         ]
         repeats = "groups continue at their last mirrored offsets, and may read records again"
         unmatched = await unmatched_patterns(self._target, None, self._wanted)
-        return Outcome(found, [why, *unmatched, *lost, repeats])
+        return PromotionOutcome(found, [why, *unmatched, *lost, repeats])
 
     # --- comparing
 
-    async def _obstacles(self, source: Client, before: Status, now: Status) -> list[str]:
+    async def _obstacles(
+        self, source: Client, before: MirrorStatus, now: MirrorStatus
+    ) -> list[str]:
         assert before.description is not None and now.description is not None
         earlier = {each[:2]: each.source_end for each in before.partitions}
         found = [
@@ -170,7 +186,7 @@ class Promotion:
             for each in now.partitions
             if (text := _unfinished(each, earlier.get(each[:2])))
         ]
-        current = [each for each in now.partitions if each.state is State.CURRENT]
+        current = [each for each in now.partitions if each.state is MirrorState.CURRENT]
         found += now.comparison.differences
         names = {each.topic for each in now.partitions}
         found += await delay_topic_obstacles(
@@ -192,7 +208,7 @@ class Promotion:
         return [f"group {name} still has members in the source" for name in reading]
 
     async def _tail(
-        self, source: Client, there: ClusterDescription, partition: Partition
+        self, source: Client, there: ClusterDescription, partition: MirroredPartition
     ) -> str | None:
         """Equal ends do not show equal records: a source may have lost some, and got others.
 
@@ -214,7 +230,7 @@ class Promotion:
         return f"{name}: the record at offset {differing[0]} differs" if differing else None
 
 
-def _of_delay_topics(now: Status) -> list[str]:
+def _of_delay_topics(now: MirrorStatus) -> list[str]:
     assert now.description is not None
     return [
         delay_topics.repeats_text(topic.name, topic.delay_target)
@@ -223,7 +239,7 @@ def _of_delay_topics(now: Status) -> list[str]:
     ]
 
 
-def _of_queues(now: Status) -> list[str]:
+def _of_queues(now: MirrorStatus) -> list[str]:
     """Name what share groups lose, because only their start offsets are mirrored."""
     assert now.description is not None
     topics, found = {topic.id: topic for topic in now.description.topics}, []
@@ -238,7 +254,9 @@ def _of_queues(now: Status) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def _of_dead_letters(now: Status, opened: Collection[str], closed: Collection[str]) -> list[str]:
+def _of_dead_letters(
+    now: MirrorStatus, opened: Collection[str], closed: Collection[str]
+) -> list[str]:
     """Name the queues that are opened without their dead-letter topics. One that no worker has
     read yet has no offsets, but its group has the topic's name."""
     assert now.description is not None
@@ -252,14 +270,14 @@ def _of_dead_letters(now: Status, opened: Collection[str], closed: Collection[st
     ]
 
 
-def _unfinished(partition: Partition, earlier_end: int | None) -> str | None:
+def _unfinished(partition: MirroredPartition, earlier_end: int | None) -> str | None:
     """Say what a comparison at one moment does not show."""
-    if partition.state is State.STOPPED:
+    if partition.state is MirrorState.STOPPED:
         return None
-    if partition.state is State.UNKNOWN:
+    if partition.state is MirrorState.UNKNOWN:
         return "a leader does not answer"
     if partition.source_end != earlier_end:
         return f"producers still write to the source; the copy ends at offset {partition.end}"
-    if partition.state is State.BEHIND and partition.end == partition.source_end:
+    if partition.state is MirrorState.BEHIND and partition.end == partition.source_end:
         return f"the source has an open transaction from offset {partition.end} on"
-    return "the copy is behind" if partition.state is State.BEHIND else None
+    return "the copy is behind" if partition.state is MirrorState.BEHIND else None

@@ -10,7 +10,7 @@ from partitions.records import split_batches
 async def last_batch(
     target: Client, partition: TopicPartition, filled: imports.Filled
 ) -> tuple[int, int] | None:
-    """Return what `Position.last_batch` needs, because the source's epochs are not stored."""
+    """Return what `CopyPosition.last_batch` needs, because the source's epochs are not stored."""
     for offset in range(filled.end - 1, max(filled.log_start, filled.end - 2) - 1, -1):
         fetched = await records.fetch(target, partition, offset, max_bytes=1)
         for header, batch in split_batches(fetched.records or b"")[:1]:

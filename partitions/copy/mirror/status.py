@@ -14,11 +14,11 @@ from partitions.client import Client, ClientError, TopicPartition, offsets
 from partitions.copy.cluster import copy_states, registry_topic
 from partitions.copy.cluster.copy_states import CopyState
 from partitions.copy.cluster.describing import HIDDEN_GROUPS, describe_cluster, user_names
-from partitions.copy.cluster.journal import COPIES, PROMOTED, PURGED, SELECTIONS, Journal
+from partitions.copy.cluster.journal import COPIES, PROMOTED, PURGED, SELECTIONS, MirrorJournal
 from partitions.copy.comparison import (
-    Comparison,
-    Finding,
-    Verdict,
+    ComparisonFinding,
+    CopyComparison,
+    CopyVerdict,
     compare,
     is_purge,
     overtaken_text,
@@ -27,10 +27,17 @@ from partitions.copy.comparison import (
 from partitions.copy.mirror import groups, promoted
 from partitions.copy.mirror.tombstones import Doubts
 from partitions.copy.mirror.topic_settings import TopicSettings
-from partitions.copy.model import ClusterDescription, Selection, Span, Subject, Topic, offsets_text
+from partitions.copy.model import (
+    ClusterDescription,
+    CopySubject,
+    OffsetSpan,
+    SourceTopic,
+    TopicSelection,
+    offsets_text,
+)
 
 
-class State(StrEnum):
+class MirrorState(StrEnum):
     """Says how the copy of a partition compares with its source."""
 
     CURRENT = "current"
@@ -40,12 +47,12 @@ class State(StrEnum):
     """The source was not asked, or a leader has not answered."""
 
 
-class Partition(NamedTuple):
+class MirroredPartition(NamedTuple):
     """Compares the end of a mirrored partition with that of its source."""
 
     topic: str
     partition: int
-    state: State
+    state: MirrorState
     end: int | None
     """The copy ends before this offset. It is None if the leader has not answered."""
     source_end: int | None = None
@@ -56,17 +63,19 @@ class Partition(NamedTuple):
     """Says why the copy is stopped, if it is."""
 
 
-class Status(NamedTuple):
+class MirrorStatus(NamedTuple):
     """The mirrored topics of a cluster."""
 
-    partitions: list[Partition]
+    partitions: list[MirroredPartition]
     description: ClusterDescription | None
     """Describes the same topics in the source. It is None if the source was not asked."""
-    comparison: Comparison
+    comparison: CopyComparison
     """Accounts for all that the source has."""
 
 
-async def status(target: Client, source: Client | None, wanted: Callable[[str], bool]) -> Status:
+async def status(
+    target: Client, source: Client | None, wanted: Callable[[str], bool]
+) -> MirrorStatus:
     """Compare the target with what is `wanted` of the source. The target is asked first, so a copy
     that is ahead has a source that lost records."""
     mirrored = await copy_states.mirrored(target)
@@ -77,7 +86,7 @@ async def status(target: Client, source: Client | None, wanted: Callable[[str], 
     ]
     found = await offsets.list_offsets(target, dict.fromkeys(topic_partitions, offsets.LATEST))
     ends = {p: None if isinstance(at, ClientError) else at.offset for p, at in found.items()}
-    there, findings = None, list[Finding]()
+    there, findings = None, list[ComparisonFinding]()
     reasons = {name: copy_state.stopped for name, copy_state in own.items()}
     if source is not None:
         audit = _Audit(source, target, wanted, mirrored)
@@ -90,20 +99,20 @@ async def status(target: Client, source: Client | None, wanted: Callable[[str], 
             ends.setdefault(TopicPartition(name, number), 0 if name in own else None)
     partitions = [_partition(p, ends[p], topics, reasons[p.topic]) for p in sorted(ends)]
     stopped = [
-        Finding(Subject.TOPIC, Verdict.DIFFERENT, f"{n}: {why}")
+        ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{n}: {why}")
         for n, why in reasons.items()
         if why
     ]
     for text in await unmatched_patterns(target, source, wanted):
-        findings.append(Finding(None, Verdict.DIFFERENT, text))
-    return Status(partitions, there, Comparison(stopped + findings))
+        findings.append(ComparisonFinding(None, CopyVerdict.DIFFERENT, text))
+    return MirrorStatus(partitions, there, CopyComparison(stopped + findings))
 
 
 async def unmatched_patterns(
     target: Client, source: Client | None, wanted: Callable[[str], bool]
 ) -> list[str]:
     """Return a sentence for each pattern of `--topic` that matches nothing in either cluster."""
-    if not isinstance(wanted, Selection):
+    if not isinstance(wanted, TopicSelection):
         return []
     names: list[str] = []
     for client in (target, source):
@@ -129,12 +138,12 @@ class _Audit:
         self._target = target
         self._wanted = wanted
         self._mirrored = mirrored
-        self._journal = Journal(target)
+        self._journal = MirrorJournal(target)
         self._promoted = promoted.PromotedTopics(source, target, self._journal)
 
-    async def run(self) -> tuple[ClusterDescription, list[Finding]]:
+    async def run(self) -> tuple[ClusterDescription, list[ComparisonFinding]]:
         """Return the source's description, with the topics that are still to be promoted."""
-        here = await describe_cluster(self._target, Selection(), with_users=True)
+        here = await describe_cluster(self._target, TopicSelection(), with_users=True)
         there = await describe_cluster(self._source, self._wanted, with_users=True)
         await self._journal.load(there.cluster_id)
         there = self._as_asked_for(there)
@@ -143,7 +152,7 @@ class _Audit:
         for name, copy_state in self._mirrored.items():
             if self._wanted(name) or name in topics:
                 self.reasons[name] = _why_stopped(copy_state, there, topics.get(name))
-        presumed: list[Topic] = []
+        presumed: list[SourceTopic] = []
         for topic in there.topics:
             if (copy := copies.get(topic.name)) is None:
                 continue
@@ -166,7 +175,7 @@ class _Audit:
 
     async def _compare(
         self, there: ClusterDescription, here: ClusterDescription, presumed: list[str]
-    ) -> list[Finding]:
+    ) -> list[ComparisonFinding]:
         """Compare what the mirror still follows. What it must leave alone is a notice."""
         journal, copies = self._journal, {topic.name: topic for topic in here.topics}
         in_use = await promoted.in_use_as_described(self._target, journal, there, here, presumed)
@@ -175,21 +184,26 @@ class _Audit:
             kept: dict[str, str] = {}
             if copy := copies.get(topic.name):
                 kept = TopicSettings(journal).kept(topic, copy.settings)
-                findings += [Finding(Subject.TOPIC, Verdict.NOTICE, t) for t in kept.values()]
+                findings += [
+                    ComparisonFinding(CopySubject.TOPIC, CopyVerdict.NOTICE, t)
+                    for t in kept.values()
+                ]
                 doubts = Doubts(journal).texts(topic.name, copy.id, len(copy.partitions))
-                findings += [Finding(Subject.PARTITION, Verdict.BEHIND, t) for t in doubts]
+                findings += [
+                    ComparisonFinding(CopySubject.PARTITION, CopyVerdict.BEHIND, t) for t in doubts
+                ]
             followed = {key: value for key, value in topic.settings.items() if key not in kept}
             topics.append(replace(topic, settings=followed))
-        made = {subject: journal.section(subject) for subject in Subject}
+        made = {subject: journal.section(subject) for subject in CopySubject}
         return findings + compare(replace(there, topics=topics), here, made, in_use).findings
 
     def _as_asked_for(self, there: ClusterDescription) -> ClusterDescription:
         """What every run of the mirror has left out is not missing, unless it is named now."""
         runs = [
-            Selection(json.decode(patterns), excluded)
+            TopicSelection(json.decode(patterns), excluded)
             for patterns, excluded in self._journal.section(SELECTIONS).items()
         ]
-        names_topics = isinstance(self._wanted, Selection) and bool(self._wanted.topics)
+        names_topics = isinstance(self._wanted, TopicSelection) and bool(self._wanted.topics)
 
         def is_left_out(name: str) -> bool:
             if not runs or name in self._mirrored or (names_topics and self._wanted(name)):
@@ -207,24 +221,24 @@ class _Audit:
         )
 
     def _of_deleted_records(
-        self, there: ClusterDescription, topic: Topic, copy: Topic
-    ) -> Iterator[Finding]:
+        self, there: ClusterDescription, topic: SourceTopic, copy: SourceTopic
+    ) -> Iterator[ComparisonFinding]:
         """Name the purges. Other records that went before they were copied stop the topic."""
         for text in self._journal.section(PURGED).get(topic.id, ()):
-            yield Finding(Subject.PARTITION, Verdict.NOTICE, text)
+            yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
         for number, (span, copied) in enumerate(
             zip(topic.partitions, copy.partitions, strict=False)
         ):
             if span and copied and 0 < copied.end < span.start and is_purged(there, topic, number):
                 text = f"{topic.name}-{number}: {purge_text(copied.end, span.start)}"
-                yield Finding(Subject.PARTITION, Verdict.NOTICE, text)
+                yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
             elif span and copied and 0 < copied.end < span.start:
                 text = overtaken_text(copied.end, span.start)
-                yield Finding(
-                    Subject.PARTITION, Verdict.DIFFERENT, f"{topic.name}-{number}: {text}"
+                yield ComparisonFinding(
+                    CopySubject.PARTITION, CopyVerdict.DIFFERENT, f"{topic.name}-{number}: {text}"
                 )
 
-    def _of_promoted(self, topic: Topic) -> Finding:
+    def _of_promoted(self, topic: SourceTopic) -> ComparisonFinding:
         ends = map(int, self._journal.section(PROMOTED).get(topic.id, ()))
         for number, (span, end) in enumerate(zip(topic.partitions, ends, strict=False)):
             if span and 0 <= end < span.end:
@@ -232,20 +246,20 @@ class _Audit:
                     f"{topic.name}-{number}: it was promoted without {offsets_text(end, span.end)} "
                     "of the source; save those records, and --exclude it"
                 )
-                return Finding(Subject.TOPIC, Verdict.DIFFERENT, text)
-        return Finding(Subject.TOPIC, Verdict.EQUAL)
+                return ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, text)
+        return ComparisonFinding(CopySubject.TOPIC, CopyVerdict.EQUAL)
 
-    async def _of_unexported_users(self, there: ClusterDescription) -> list[Finding]:
+    async def _of_unexported_users(self, there: ClusterDescription) -> list[ComparisonFinding]:
         """Kafka gives out the names of its users, but not their credentials."""
         lacking: Collection[str] = ()
-        if Subject.USER in there.unseen:
+        if CopySubject.USER in there.unseen:
             with suppress(ClientError):  # the cluster description has said that they are left out
                 lacking = await user_names(self._source) - await user_names(self._target)
         texts = [f"user {name} cannot be copied: create it here" for name in sorted(lacking)]
-        return [Finding(Subject.USER, Verdict.NOTICE, text) for text in texts]
+        return [ComparisonFinding(CopySubject.USER, CopyVerdict.NOTICE, text) for text in texts]
 
 
-def is_purged(source: ClusterDescription, topic: Topic, partition: int) -> bool:
+def is_purged(source: ClusterDescription, topic: SourceTopic, partition: int) -> bool:
     """Are all groups of a partition past the records that the source has deleted?"""
     span = topic.partitions[partition]
     if span is None or source.denied or HIDDEN_GROUPS in source.omitted:
@@ -255,7 +269,7 @@ def is_purged(source: ClusterDescription, topic: Topic, partition: int) -> bool:
     return is_purge(own, span.start)
 
 
-def _with_topics(source: ClusterDescription, topics: list[Topic]) -> ClusterDescription:
+def _with_topics(source: ClusterDescription, topics: list[SourceTopic]) -> ClusterDescription:
     ids = {topic.id for topic in topics}
     own = [
         replace(group, offsets=[each for each in group.offsets if each.topic_id in ids])
@@ -264,35 +278,46 @@ def _with_topics(source: ClusterDescription, topics: list[Topic]) -> ClusterDesc
     return replace(source, topics=topics, groups=own)
 
 
-def _of_promoted_and_made_anew(topic: Topic) -> Finding:
+def _of_promoted_and_made_anew(topic: SourceTopic) -> ComparisonFinding:
     """A client that was not moved may have created the topic again, and written to it."""
     text = f"{topic.name} is promoted, and the source has made a new topic of this name"
     if any(span and span.start < span.end for span in topic.partitions):
         text += ", whose records are not copied; save them, and delete it there or --exclude it"
-        return Finding(Subject.TOPIC, Verdict.DIFFERENT, text)
-    return Finding(Subject.TOPIC, Verdict.NOTICE, f"{text}, which is not mirrored")
+        return ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, text)
+    return ComparisonFinding(
+        CopySubject.TOPIC, CopyVerdict.NOTICE, f"{text}, which is not mirrored"
+    )
 
 
-def _of_presumed_copies(there: ClusterDescription, here: ClusterDescription) -> Iterator[Finding]:
+def _of_presumed_copies(
+    there: ClusterDescription, here: ClusterDescription
+) -> Iterator[ComparisonFinding]:
     """Equal last records do not show that the groups have moved too."""
     for each in compare(there, here).findings if there.topics else ():
-        if each.subject is Subject.GROUP and each.verdict in (Verdict.BEHIND, Verdict.DIFFERENT):
+        if each.subject is CopySubject.GROUP and each.verdict in (
+            CopyVerdict.BEHIND,
+            CopyVerdict.DIFFERENT,
+        ):
             text = f"{each.text}; an open topic is not mirrored: set the offset, or --exclude it"
-            yield Finding(Subject.GROUP, Verdict.DIFFERENT, text)
+            yield ComparisonFinding(CopySubject.GROUP, CopyVerdict.DIFFERENT, text)
 
 
-def _of_registry(there: ClusterDescription, here: ClusterDescription) -> Iterator[Finding]:
+def _of_registry(
+    there: ClusterDescription, here: ClusterDescription
+) -> Iterator[ComparisonFinding]:
     if there.registry != here.registry and any(t.name == there.registry for t in there.topics):
         has_others = any(topic.name == here.registry for topic in here.topics)
         text = (
             f"the schemas are in {there.registry}, but this cluster looks for them in "
             f"{here.registry}: set {registry_topic.SETTING}={there.registry}"
         )
-        yield Finding(Subject.TOPIC, Verdict.DIFFERENT if has_others else Verdict.NOTICE, text)
+        yield ComparisonFinding(
+            CopySubject.TOPIC, CopyVerdict.DIFFERENT if has_others else CopyVerdict.NOTICE, text
+        )
 
 
 def _why_stopped(
-    copy_state: CopyState, source: ClusterDescription, topic: Topic | None
+    copy_state: CopyState, source: ClusterDescription, topic: SourceTopic | None
 ) -> str | None:
     if copy_state.stopped:
         return copy_state.stopped
@@ -308,20 +333,26 @@ def _why_stopped(
 def _partition(
     topic_partition: TopicPartition,
     end: int | None,
-    topics: Mapping[str, Topic],
+    topics: Mapping[str, SourceTopic],
     reason: str | None,
-) -> Partition:
+) -> MirroredPartition:
     spans = topics[topic_partition.topic].partitions if topic_partition.topic in topics else []
-    span: Span | None = (
+    span: OffsetSpan | None = (
         spans[topic_partition.partition] if topic_partition.partition < len(spans) else None
     )
     if reason is not None:
-        return Partition(*topic_partition, State.STOPPED, end, reason=reason)
+        return MirroredPartition(*topic_partition, MirrorState.STOPPED, end, reason=reason)
     if span is None or end is None:
-        return Partition(*topic_partition, State.UNKNOWN, end, None if span is None else span.end)
+        return MirroredPartition(
+            *topic_partition, MirrorState.UNKNOWN, end, None if span is None else span.end
+        )
     if end > span.end:
         reason = f"the source ends at offset {span.end}, before the copy: it has lost records"
-        return Partition(*topic_partition, State.STOPPED, end, span.end, reason=reason)
+        return MirroredPartition(
+            *topic_partition, MirrorState.STOPPED, end, span.end, reason=reason
+        )
     watermark = topics[topic_partition.topic].watermarks.get(topic_partition.partition, span.end)
-    state = State.CURRENT if end == watermark else State.BEHIND
-    return Partition(*topic_partition, state, end, span.end, watermark - max(end, span.start))
+    state = MirrorState.CURRENT if end == watermark else MirrorState.BEHIND
+    return MirroredPartition(
+        *topic_partition, state, end, span.end, watermark - max(end, span.start)
+    )

@@ -6,7 +6,7 @@ from typing import Final
 
 from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.copy.batches import chunk_of, whole
-from partitions.copy.model import Topic, Unavailable
+from partitions.copy.model import CopyUnavailable, SourceTopic
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, split_batches
 
@@ -14,7 +14,7 @@ TAIL_OFFSETS: Final = 2
 """So many offsets at a partition's end are compared, because the very last may be a marker's."""
 
 
-async def has_the_last_records(source: Client, target: Client, topic: Topic) -> bool:
+async def has_the_last_records(source: Client, target: Client, topic: SourceTopic) -> bool:
     """Does the target have the last records of each partition, at their offsets? A topic without
     records proves nothing, so the answer is no."""
     is_shown = False
@@ -40,7 +40,7 @@ async def between(
         while start < end:
             some, start = await read_some(client, partition, start, end)
             found |= {each.offset: each for each in some}
-    except Unavailable:
+    except CopyUnavailable:
         return None
     except ClientError as error:
         if error.code is not ErrorCode.OFFSET_OUT_OF_RANGE:
@@ -63,7 +63,7 @@ async def read_some(
         batches = split_batches(chunk.batches)
         found = [each for _, batch in batches for each in iter_records(batch, errors="replace")]
     except KafkaError as error:
-        raise Unavailable(f"{unreadable}: {error}") from error
+        raise CopyUnavailable(f"{unreadable}: {error}") from error
     if chunk.end == start:
-        raise Unavailable(unreadable)
+        raise CopyUnavailable(unreadable)
     return found, chunk.end

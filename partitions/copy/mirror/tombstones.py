@@ -11,10 +11,10 @@ from collections.abc import Mapping
 from typing import Final
 
 from partitions.client import Client, ClientError, TopicPartition, offsets, results
-from partitions.copy.cluster.journal import DOUBTS, Journal
+from partitions.copy.cluster.journal import DOUBTS, MirrorJournal
 from partitions.copy.continuity import KEYS_MAX
 from partitions.copy.mirror import tails
-from partitions.copy.model import Cause, Kind, Unavailable
+from partitions.copy.model import CopyFaultCause, CopyFaultKind, CopyUnavailable
 
 _PASSES_MAX: Final = 10
 """So often a comparison reads on to the source's new end."""
@@ -28,7 +28,7 @@ class TooManyKeys(Exception):
 class Doubts:
     """The partitions whose keys must be compared. They are known by the ids of their copies."""
 
-    def __init__(self, journal: Journal) -> None:
+    def __init__(self, journal: MirrorJournal) -> None:
         self._journal = journal
 
     async def add(self, ends: Mapping[tuple[str, int], int]) -> None:
@@ -57,7 +57,7 @@ class Doubts:
 
     async def settle(
         self, source: Client, target: Client, topic_partition: TopicPartition, copy_id: str
-    ) -> Cause | None:
+    ) -> CopyFaultCause | None:
         """Compare the keys, and end the doubt. Returns why the copy is not known to be right."""
         key = _key(copy_id, topic_partition.partition)
         if (recorded := self._journal.section(DOUBTS).get(key)) is None:
@@ -66,13 +66,15 @@ class Doubts:
         try:
             if count := await deleted_keys(source, target, topic_partition):
                 text = f"the copy has {count} key(s) whose tombstones the source has removed"
-                return Cause(Kind.TOMBSTONES, 0, end, text)
+                return CopyFaultCause(CopyFaultKind.TOMBSTONES, 0, end, text)
         except TooManyKeys:
             if _PRECAUTION not in recorded:
                 text = f"the copy may lack tombstones, and over {KEYS_MAX:,} keys are not compared"
-                return Cause(Kind.TOMBSTONES, 0, end, text)
-        except (ClientError, Unavailable) as error:
-            return Cause(Kind.UNAVAILABLE, 0, end, f"its keys cannot be compared now: {error}")
+                return CopyFaultCause(CopyFaultKind.TOMBSTONES, 0, end, text)
+        except (ClientError, CopyUnavailable) as error:
+            return CopyFaultCause(
+                CopyFaultKind.UNAVAILABLE, 0, end, f"its keys cannot be compared now: {error}"
+            )
         await self._journal.catch_up()
         if self._journal.section(DOUBTS).get(key) == recorded:  # else another copier has a new one
             await self._journal.record(DOUBTS, {key: None})
@@ -85,7 +87,7 @@ def _key(copy_id: str, partition: int) -> str:
 
 async def deleted_keys(source: Client, target: Client, partition: TopicPartition) -> int:
     """Count the keys that have a value in the copy, and no record in the source. Both clusters may
-    compact meanwhile. Raises TooManyKeys, ClientError and Unavailable."""
+    compact meanwhile. Raises TooManyKeys, ClientError and CopyUnavailable."""
     start = await _offset(source, partition, offsets.EARLIEST)
     keys = await _keys_with_values(target, partition, start)
     # A record that is compacted before it is read has a successor, perhaps beyond the former end.

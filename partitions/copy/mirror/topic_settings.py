@@ -12,8 +12,8 @@ from msgspec import json
 
 from metadata.settings import TOPIC_CONFIGS
 from partitions.copy.cluster import settings
-from partitions.copy.cluster.journal import TOPIC_SETTINGS, Journal
-from partitions.copy.model import Topic
+from partitions.copy.cluster.journal import TOPIC_SETTINGS, MirrorJournal
+from partitions.copy.model import SourceTopic
 
 Settings = Mapping[str, str]
 
@@ -21,10 +21,10 @@ Settings = Mapping[str, str]
 class TopicSettings:
     """Lets the settings of copies follow their sources, except those that were changed here."""
 
-    def __init__(self, journal: Journal) -> None:
+    def __init__(self, journal: MirrorJournal) -> None:
         self._journal = journal
 
-    def kept(self, topic: Topic, own: Settings) -> dict[str, str]:
+    def kept(self, topic: SourceTopic, own: Settings) -> dict[str, str]:
         """Return a sentence for each of the operator's settings that is not as in the source.
         `own` are the settings of the copy."""
         theirs = topic.effective
@@ -36,7 +36,7 @@ class TopicSettings:
             and not _is_same(key, own.get(key), theirs.get(key))
         }
 
-    async def claim(self, topic: Topic, given: Settings) -> None:
+    async def claim(self, topic: SourceTopic, given: Settings) -> None:
         """Record that the copy may have these settings, also if another copier writes others."""
         await self._record(
             topic, [*self._recorded(topic), {k: given[k] for k in filter(_is_copied, given)}]
@@ -44,7 +44,7 @@ class TopicSettings:
 
     async def follow(
         self,
-        topic: Topic,
+        topic: SourceTopic,
         own: Settings,
         changes: Mapping[str, str | None],
         write: Callable[[Mapping[str, str | None]], Awaitable[bool]],
@@ -70,7 +70,7 @@ class TopicSettings:
         else:  # From now on, the former value would be the operator's.
             await self._record(topic, [after if is_accepted else before])
 
-    def _foreign(self, topic: Topic, own: Settings) -> set[str]:
+    def _foreign(self, topic: SourceTopic, own: Settings) -> set[str]:
         made = self._made(topic, own)
         return {
             key
@@ -78,18 +78,18 @@ class TopicSettings:
             if not any(_is_same(key, own.get(key), each.get(key)) for each in made)
         }
 
-    def _made(self, topic: Topic, own: Settings) -> list[Settings]:
+    def _made(self, topic: SourceTopic, own: Settings) -> list[Settings]:
         """Earlier releases have recorded nothing. What equals the source counts as their work."""
         if recorded := self._recorded(topic):
             return recorded
         theirs = topic.effective
         return [{key: value for key, value in own.items() if _is_same(key, value, theirs.get(key))}]
 
-    def _recorded(self, topic: Topic) -> list[Settings]:
+    def _recorded(self, topic: SourceTopic) -> list[Settings]:
         texts = self._journal.section(TOPIC_SETTINGS).get(topic.id, ())
         return [json.decode(text, type=dict[str, str]) for text in texts]
 
-    async def _record(self, topic: Topic, made: Iterable[Settings]) -> list[Settings]:
+    async def _record(self, topic: SourceTopic, made: Iterable[Settings]) -> list[Settings]:
         texts = {json.encode(each, order="sorted").decode(): each for each in made}
         await self._journal.record(TOPIC_SETTINGS, {topic.id: list(texts)})
         return list(texts.values())

@@ -18,7 +18,7 @@ Start reading at `due_index`.
 
 from __future__ import annotations
 
-from partitions.delays.index.due_index import Counts, Due, DueIndex, Indexes, Waiting
+from partitions.delays.index.due_index import Counts, Due, DueIndex, Indexes, WaitingRecord
 from partitions.delays.index.limits import IndexLimits
 
-__all__ = ["Counts", "Due", "DueIndex", "IndexLimits", "Indexes", "Waiting"]
+__all__ = ["Counts", "Due", "DueIndex", "IndexLimits", "Indexes", "WaitingRecord"]

@@ -12,9 +12,9 @@ from typing import NamedTuple, TypeVar
 
 from partitions.delays.batches import ORIGIN_BYTES, record_of
 from partitions.delays.index.limits import IndexLimits
-from partitions.delays.index.log_reader import LogReader
-from partitions.delays.index.run import Damaged, Found
-from partitions.delays.index.upkeep import Shared, Upkeep
+from partitions.delays.index.log_reader import DelayLogReader
+from partitions.delays.index.run import Found, RunDamaged
+from partitions.delays.index.upkeep import IndexResources, Upkeep
 from partitions.delays.progress import (
     FIRST_KEY,
     LAST_KEY,
@@ -33,7 +33,7 @@ from raftlog.seams import Reactor
 T = TypeVar("T")
 
 
-class Waiting(NamedTuple):
+class WaitingRecord(NamedTuple):
     """A record that is not done."""
 
     due_ms: int
@@ -56,7 +56,7 @@ class Waiting(NamedTuple):
 class Due(NamedTuple):
     """The next records to deliver, in order."""
 
-    records: list[Waiting]
+    records: list[WaitingRecord]
     before: DeliveryProgress
     horizon: int
     has_more: bool
@@ -91,7 +91,7 @@ class Indexes:
     ) -> None:
         """`files` are those of the logs, with a remover. Clients have to leave `reserve_bytes` of
         the disk free."""
-        self._shared = Shared(files, reactor, limits or IndexLimits(), reserve_bytes)
+        self._shared = IndexResources(files, reactor, limits or IndexLimits(), reserve_bytes)
 
     @property
     def memory_bytes(self) -> int:
@@ -133,7 +133,7 @@ class DueIndex:
         """The stable offset and the time of a call of `due` that the index was behind."""
         self._known_ms = -1
         """The index has all records that were stable at this time."""
-        self._covering: tuple[DeliveryProgress, list[Waiting]] | None = None
+        self._covering: tuple[DeliveryProgress, list[WaitingRecord]] | None = None
         """The argument of a `covered` that waits for the disk, and what it has found."""
 
     @property
@@ -167,14 +167,14 @@ class DueIndex:
         `advance`. None if the index has to read the log first: ask again at `on_change`."""
         return self._read(lambda end: self._due(end, now_ms, max_records, max_bytes))
 
-    def covered(self, progress: DeliveryProgress) -> list[Waiting] | None:
+    def covered(self, progress: DeliveryProgress) -> list[WaitingRecord] | None:
         """The records of an earlier `due`, perhaps another leader's, given the progress after
         them. `advance` must have been told the progress before them, and no later one."""
         return self._read(lambda end: self._covered(end, progress))
 
     def listed(
         self, after: Key | None, max_records: int, max_bytes: int, cancelled: Collection[int] = ()
-    ) -> list[Waiting] | None:
+    ) -> list[WaitingRecord] | None:
         """The next waiting records after the key `after`, in order. It may be fewer than there
         are, but none only at the end."""
         start = after or FIRST_KEY
@@ -192,12 +192,12 @@ class DueIndex:
         """All records below this offset are done or cancelled."""
         return self._read(lambda end: self._first_waiting_offset(end, cancelled))
 
-    def stored_at(self, offset: int) -> Waiting | None:
+    def stored_at(self, offset: int) -> WaitingRecord | None:
         """Return the committed record at an offset, also if it is done or a copy. This reads its
         batch from the log, and raises CorruptLog if that is damaged."""
         if not self._log.log_start_offset <= offset < self._log.end:
             return None
-        reader = LogReader(self._log, offset, with_copies=True)
+        reader = DelayLogReader(self._log, offset, with_copies=True)
         with self._log.nowait():
             reader.fetch(self._log.end, 1)
         return next((_record(*entry) for entry in reader.take(1, 1) if entry[1] == offset), None)
@@ -209,7 +209,7 @@ class DueIndex:
             try:
                 with self._log.nowait():
                     return read(end)
-            except Damaged as damage:
+            except RunDamaged as damage:
                 self._upkeep.discard(damage)
         self._asked, self._known_ms = None, -1
         return None
@@ -243,7 +243,7 @@ class DueIndex:
         )
         return Due(records, before, horizon, has_more) if records or until_ms == now_ms else None
 
-    def _covered(self, end: int, progress: DeliveryProgress) -> list[Waiting] | None:
+    def _covered(self, end: int, progress: DeliveryProgress) -> list[WaitingRecord] | None:
         if end < progress.horizon:
             return None
         if self._covering is None or self._covering[0] != progress:
@@ -291,16 +291,16 @@ class DueIndex:
         return min([at for _, at, _ in upkeep.recent.entries if at not in cancelled], default=end)
 
 
-def _record(due_ms: int, offset: int, stored: bytes) -> Waiting:
-    return Waiting(due_ms, offset, stored[ORIGIN_BYTES:], stored[:ORIGIN_BYTES])
+def _record(due_ms: int, offset: int, stored: bytes) -> WaitingRecord:
+    return WaitingRecord(due_ms, offset, stored[ORIGIN_BYTES:], stored[:ORIGIN_BYTES])
 
 
 def _take(
     found: Iterator[Found], until_ms: int, max_records: int, max_bytes: int
-) -> tuple[list[Waiting], bool]:
+) -> tuple[list[WaitingRecord], bool]:
     """Return the first records, or as many of them as need no wait for the disk, and whether more
     may follow."""
-    records: list[Waiting] = []
+    records: list[WaitingRecord] = []
     try:
         for due, offset, number, body_of in found:
             if due > until_ms:

@@ -13,7 +13,7 @@ from raftlog.logs import get_logger
 logger = get_logger()
 
 
-class LogReader:
+class DelayLogReader:
     """Goes through a log in turns, which may end inside a batch."""
 
     def __init__(self, log: PartitionLog, offset: int, *, with_copies: bool = False) -> None:

@@ -8,20 +8,20 @@ from collections.abc import Sequence
 from partitions.delays.batches import Entry
 from partitions.delays.index.limits import IndexLimits
 from partitions.delays.index.recent import bodies_bytes, sort_by_due
-from partitions.delays.index.run import Run
+from partitions.delays.index.run import IndexRun
 from partitions.delays.index.run_format import Extent, RunWriter
 from partitions.delays.progress import DeliveryProgress
 
 
-def joint_extent(runs: Sequence[Run], level: int) -> Extent:
+def joint_extent(runs: Sequence[IndexRun], level: int) -> Extent:
     """The extent of a run that replaces these neighbours."""
     return runs[-1].extent._replace(low=runs[0].extent.low, level=level)
 
 
-def mergeable(runs: Sequence[Run], count: int) -> Sequence[Run]:
+def mergeable(runs: Sequence[IndexRun], count: int) -> Sequence[IndexRun]:
     """The last `count` runs that are written, follow each other, and have one level; or none."""
-    found: Sequence[Run] = ()
-    alike: list[Run] = []
+    found: Sequence[IndexRun] = ()
+    alike: list[IndexRun] = []
     for run in runs:
         last = alike[-1].extent if alike else None
         if last is not None and (last.high, last.level) != (run.extent.low, run.extent.level):
@@ -33,7 +33,7 @@ def mergeable(runs: Sequence[Run], count: int) -> Sequence[Run]:
 
 
 class _Source:
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: IndexRun) -> None:
         self.run = run
         self.number = 0
         """The run's next record to read."""
@@ -45,7 +45,7 @@ class _Source:
 class Merge:
     """A merge that has begun. It holds at most two chunks of each run."""
 
-    def __init__(self, runs: Sequence[Run], path: str, limits: IndexLimits) -> None:
+    def __init__(self, runs: Sequence[IndexRun], path: str, limits: IndexLimits) -> None:
         self.runs = runs
         self.path = path
         self.extent = joint_extent(runs, runs[0].extent.level + 1)

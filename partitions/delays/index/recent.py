@@ -55,7 +55,7 @@ class Recent:
         return bisect_left(self.entries, (key[0], key[1] + 1, b""))
 
     def waiting(self, after: Key, below: int, cancelled: Container[int] = ()) -> Iterator[Found]:
-        """As `Run.waiting`."""
+        """As `IndexRun.waiting`."""
         entries, body = self.entries, self._body
         for number in range(self.count_to(after), len(entries)):
             due, offset, _ = entries[number]

@@ -17,11 +17,11 @@ from crc32c import crc32c
 from partitions.delays.batches import Entry
 from partitions.delays.index.run_format import (
     HEADER_BYTES,
-    Chunk,
     Extent,
     FileRange,
-    Keys,
-    Page,
+    PageKeys,
+    RunChunk,
+    RunPage,
     decode_directory,
     decode_header,
 )
@@ -40,7 +40,7 @@ _stop_of = attrgetter("stop")
 _last_of = attrgetter("last")
 
 
-class Damaged(Exception):
+class RunDamaged(Exception):
     """The file of a run is missing, unreadable, or not as it was written."""
 
     def __init__(self, path: str, reason: str) -> None:
@@ -48,10 +48,10 @@ class Damaged(Exception):
         self.path = path
 
 
-class Run:
+class IndexRun:
     """The records of a range of offsets, numbered in the order of their keys."""
 
-    def __init__(self, files: FileCache, path: str, extent: Extent, pages: list[Page]) -> None:
+    def __init__(self, files: FileCache, path: str, extent: Extent, pages: list[RunPage]) -> None:
         self.path = path
         self.extent = extent
         self.count = pages[-1].stop if pages else 0
@@ -79,11 +79,11 @@ class Run:
         None for pages whose records are known to be all done or cancelled."""
 
     @classmethod
-    def load(cls, files: FileCache, path: str) -> Run:
+    def load(cls, files: FileCache, path: str) -> IndexRun:
         """Read the header and the directory of a file."""
         header = decode_header(_read(files, path, HEADER_BYTES, 0))
         if header is None:
-            raise Damaged(path, "it has no intact header")
+            raise RunDamaged(path, "it has no intact header")
         extent, file_range = header
         data = _checked(
             path, file_range, _read(files, path, file_range.length, file_range.position)
@@ -196,7 +196,7 @@ class Run:
             count, least = count + more, min(least, lowest)
         return count, least
 
-    def _tally_page(self, page: Page, progress: DeliveryProgress) -> tuple[int, int]:
+    def _tally_page(self, page: RunPage, progress: DeliveryProgress) -> tuple[int, int]:
         highest, lowest = progress.done_below(page.first), progress.done_below(page.last)
         if page.greatest < lowest:
             return 0, UNBOUNDED
@@ -234,7 +234,7 @@ class Run:
         return least
 
     def _first_in(
-        self, page: Page, progress: DeliveryProgress, cancelled: Collection[int]
+        self, page: RunPage, progress: DeliveryProgress, cancelled: Collection[int]
     ) -> Key | None:
         keys = self._keys(page)
         for offset, due in sorted(zip(keys.offsets, keys.dues, strict=True)):
@@ -245,14 +245,14 @@ class Run:
     def _page_of(self, number: int) -> int:
         return bisect_right(self._pages, number, key=_stop_of)
 
-    def _keys(self, page: Page) -> Keys:
+    def _keys(self, page: RunPage) -> PageKeys:
         name = self._id, page.start
-        return self._files.tables.get(name, lambda: Keys(page, self._bytes(page.file_range)))
+        return self._files.tables.get(name, lambda: PageKeys(page, self._bytes(page.file_range)))
 
-    def _chunk(self, page: Page, keys: Keys, at: int) -> Chunk:
+    def _chunk(self, page: RunPage, keys: PageKeys, at: int) -> RunChunk:
         size, file_range = keys.chunk(at)
         start = keys.chunk_stops[at - 1] if at else page.start
-        return Chunk(start, keys.chunk_stops[at], size, self._bytes(file_range))
+        return RunChunk(start, keys.chunk_stops[at], size, self._bytes(file_range))
 
     def _bytes(self, file_range: FileRange) -> bytes:
         if self.unwritten is not None:
@@ -261,14 +261,14 @@ class Run:
         return _checked(self.path, file_range, data)
 
 
-def _count_to(keys: Keys, key: Key) -> int:
+def _count_to(keys: PageKeys, key: Key) -> int:
     """The number of the page's records up to `key`, inclusive."""
     low = bisect_left(keys.dues, key[0])
     return bisect_right(keys.offsets, key[1], low, bisect_right(keys.dues, key[0], low))
 
 
 def _stretches(
-    page: Page, keys: Keys, progress: DeliveryProgress, start: int
+    page: RunPage, keys: PageKeys, progress: DeliveryProgress, start: int
 ) -> Iterator[tuple[int, int, int]]:
     """Divide the page's records from `start` on at the cursors: (start, stop, the offset below
     which they are done). Stretches that are all done are left out."""
@@ -285,10 +285,12 @@ def _read(files: FileCache, path: str, length: int, position: int) -> bytes:
     try:
         return files.read(path, length, position)
     except CorruptLog as error:
-        raise Damaged(path, "it is missing or unreadable") from error
+        raise RunDamaged(path, "it is missing or unreadable") from error
 
 
 def _checked(path: str, file_range: FileRange, data: bytes) -> bytes:
     if len(data) != file_range.length or crc32c(data) != file_range.crc:
-        raise Damaged(path, f"the {file_range.length} bytes at {file_range.position} have changed")
+        raise RunDamaged(
+            path, f"the {file_range.length} bytes at {file_range.position} have changed"
+        )
     return data

@@ -9,7 +9,7 @@ from functools import partial
 
 from partitions.delays.index.run_format import SUFFIX
 from partitions.storage.files import FileCache
-from partitions.storage.removal import Garbage
+from partitions.storage.removal import UnusedFiles
 from raftlog.errors import DiskFailed
 from raftlog.seams import Reactor
 from raftlog.tasks import Call
@@ -68,7 +68,7 @@ class RunFiles:
         """Remove files, after the writes that have begun."""
         for path in paths:
             self._files.forget(path)
-        garbage = Garbage(paths)
+        garbage = UnusedFiles(paths)
         garbage.may_go = True
         assert self._files.remover is not None
         self._files.remover.add(garbage)

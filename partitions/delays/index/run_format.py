@@ -4,7 +4,7 @@
     for each page:
         chunks  the ends of some bodies, and those bodies; LZ4
         keys    the due times and offsets of the page's records, and the file ranges of its chunks
-    directory   a `Page` for each page
+    directory   a `RunPage` for each page
 
 A file range has its bytes' CRC, so all that is read is checked up to the header. Numbers are
 in the machine's byte order; elsewhere the version does not match, and the run is rebuilt.
@@ -57,7 +57,7 @@ class Extent(NamedTuple):
     """How often its records were merged."""
 
 
-class Page(NamedTuple):
+class RunPage(NamedTuple):
     """What memory has about some records that follow each other by key."""
 
     first: Key
@@ -71,10 +71,10 @@ class Page(NamedTuple):
     file_range: FileRange
 
 
-class Keys:
+class PageKeys:
     """The decoded keys of a page."""
 
-    def __init__(self, page: Page, data: bytes) -> None:
+    def __init__(self, page: RunPage, data: bytes) -> None:
         numbers, count = array("q", data), page.stop - page.start
         self.dues = numbers[:count]
         self.offsets = numbers[count : 2 * count]
@@ -89,7 +89,7 @@ class Keys:
         return size, FileRange(position, length, crc)
 
 
-class Chunk:
+class RunChunk:
     """The decompressed bodies of the run's records number `start` to `stop` - 1."""
 
     def __init__(self, start: int, stop: int, size: int, data: bytes) -> None:
@@ -125,10 +125,12 @@ def decode_header(data: bytes) -> tuple[Extent, FileRange] | None:
     return Extent(*numbers[:4]), FileRange(*numbers[4:])
 
 
-def decode_directory(data: bytes) -> list[Page]:
+def decode_directory(data: bytes) -> list[RunPage]:
     """The pages of a run."""
     return [
-        Page(row[:2], row[2:4], row[4], row[5], row[6], row[7], FileRange(row[8], row[9], row[10]))
+        RunPage(
+            row[:2], row[2:4], row[4], row[5], row[6], row[7], FileRange(row[8], row[9], row[10])
+        )
         for row in _PAGE.iter_unpack(data)
     ]
 
@@ -137,7 +139,7 @@ class RunWriter:
     """Encodes entries that come in the order of their keys."""
 
     def __init__(self, limits: IndexLimits) -> None:
-        self.pages: list[Page] = []
+        self.pages: list[RunPage] = []
         self.size = HEADER_BYTES
         """Of the file so far."""
         self.taken = HEADER_BYTES
@@ -208,7 +210,7 @@ class RunWriter:
         self._count += len(dues)
         first, last = (dues[0], offsets[0]), (dues[-1], offsets[-1])
         self.pages.append(
-            Page(first, last, min(offsets), max(offsets), start, self._count, file_range)
+            RunPage(first, last, min(offsets), max(offsets), start, self._count, file_range)
         )
         dues.clear()
         offsets.clear()

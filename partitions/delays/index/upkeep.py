@@ -14,10 +14,10 @@ from collections.abc import Awaitable, Callable, Sequence
 from enum import Enum, auto
 
 from partitions.delays.index.limits import IndexLimits
-from partitions.delays.index.log_reader import LogReader
+from partitions.delays.index.log_reader import DelayLogReader
 from partitions.delays.index.merge import Merge, joint_extent, mergeable
 from partitions.delays.index.recent import Recent
-from partitions.delays.index.run import Damaged, Run
+from partitions.delays.index.run import IndexRun, RunDamaged
 from partitions.delays.index.run_files import RunFiles
 from partitions.delays.index.run_format import Extent, RunWriter
 from partitions.delays.progress import LAST_KEY, NO_PROGRESS, UNBOUNDED, DeliveryProgress
@@ -43,7 +43,7 @@ class _Phase(Enum):
     CLOSED = auto()
 
 
-class Shared:
+class IndexResources:
     """What the indexes of a broker have in common: memory, and the right to merge."""
 
     def __init__(
@@ -99,13 +99,13 @@ class Upkeep:
     def __init__(
         self,
         *,
-        shared: Shared,
+        shared: IndexResources,
         log: PartitionLog,
         stable_offset: Callable[[], int],
         on_change: Callable[[], None],
         on_corrupt: Callable[[CorruptLog], None],
     ) -> None:
-        self.runs: list[Run] = []
+        self.runs: list[IndexRun] = []
         self.recent = Recent(0)
         self.done = NO_PROGRESS
         """The records that are delivered, or below the log's start."""
@@ -118,7 +118,7 @@ class Upkeep:
         self._on_change = on_change
         self._on_corrupt = on_corrupt
         self._files = RunFiles(shared.files, shared.reactor, log.path)
-        self._reader = LogReader(log, 0)
+        self._reader = DelayLogReader(log, 0)
         self._gap_end = UNBOUNDED
         """The offset of the run after the reader."""
         self._whole_at = 0
@@ -164,7 +164,7 @@ class Upkeep:
         if self._phase is _Phase.OPEN and self._reader.offset <= start:
             self._seek()
 
-    def discard(self, damage: Damaged) -> None:
+    def discard(self, damage: RunDamaged) -> None:
         """Read the records of a damaged run from the log again."""
         text = "a file of the index of delayed records is rebuilt from the log"
         logger.warning(text, path=damage.path, reason=str(damage))
@@ -180,7 +180,7 @@ class Upkeep:
         self._abandon_merge()
         for path in [*self._files.found, *[run.path for run in self.runs]]:
             self._shared.files.forget(path)
-        self.runs, self.recent, self._reader = [], Recent(0), LogReader(self._log, 0)
+        self.runs, self.recent, self._reader = [], Recent(0), DelayLogReader(self._log, 0)
         self._account()
 
     # --- the task that reads and merges
@@ -211,7 +211,7 @@ class Upkeep:
             wait = blocked.wait
             # A read that has failed is simply tried again by the next step.
             return Call(lambda done: wait(lambda error: done(None)))
-        except Damaged as damage:
+        except RunDamaged as damage:
             self.discard(damage)
         except CorruptLog as error:
             self.close()
@@ -246,7 +246,7 @@ class Upkeep:
             self._account()
             self.wake()
 
-    async def _write_run(self, run: Run) -> None:
+    async def _write_run(self, run: IndexRun) -> None:
         assert run.unwritten is not None
         # A run stops where followers do, because deliveries need it. An empty one frees the files
         # that it replaces.
@@ -271,7 +271,7 @@ class Upkeep:
             self._merge = None
             self._shared.end_merge()
             self._remove(merge.runs)
-            self._insert(Run(self._shared.files, merge.path, merge.extent, writer.pages))
+            self._insert(IndexRun(self._shared.files, merge.path, merge.extent, writer.pages))
 
     async def _succeeds(self, operation: Awaitable[None]) -> bool:
         """Await a file operation. Return False if the index was closed meanwhile, or, after a
@@ -301,8 +301,8 @@ class Upkeep:
         paths = self._files.found
         while paths:
             try:
-                self.runs.append(Run.load(self._shared.files, paths[-1]))
-            except Damaged:
+                self.runs.append(IndexRun.load(self._shared.files, paths[-1]))
+            except RunDamaged:
                 self._files.remove(paths[-1:])
             paths.pop()
         # A crash may have left both a run and those that it replaces.
@@ -332,7 +332,7 @@ class Upkeep:
                 self._gap_end = run.extent.low
                 break
             offset = max(offset, run.extent.high)
-        self.recent, self._reader = Recent(offset), LogReader(self._log, offset)
+        self.recent, self._reader = Recent(offset), DelayLogReader(self._log, offset)
         self._whole_at, self._told_end = self._stable_offset(), None
         self.wake()
 
@@ -367,36 +367,36 @@ class Upkeep:
             self._seek()
         self._account()
 
-    def _add(self, writer: RunWriter, extent: Extent) -> Run:
+    def _add(self, writer: RunWriter, extent: Extent) -> IndexRun:
         """A new run is read from memory until its file is written."""
         header = writer.finish(extent)
-        run = Run(self._shared.files, self._files.new_path(), extent, writer.pages)
+        run = IndexRun(self._shared.files, self._files.new_path(), extent, writer.pages)
         run.unwritten = header + writer.take()
         self._insert(run)
         self._write_wanted.set()
         self.wake()
         return run
 
-    def _insert(self, run: Run) -> None:
+    def _insert(self, run: IndexRun) -> None:
         self.runs.append(run)
         self.runs.sort(key=lambda each: each.extent.low)
 
     # --- fewer runs
 
-    def _detach(self, runs: Sequence[Run]) -> list[str]:
+    def _detach(self, runs: Sequence[IndexRun]) -> list[str]:
         """Stop using these runs. Returns the paths of their files."""
         if self._merge is not None and any(run in self._merge.runs for run in runs):
             self._abandon_merge()
         self.runs = [run for run in self.runs if run not in runs]
         return [path for run in runs for path in (run.path, *run.replaces)]
 
-    def _remove(self, runs: Sequence[Run]) -> None:
+    def _remove(self, runs: Sequence[IndexRun]) -> None:
         self._files.remove(self._detach(runs))
 
     def _replace_finished(self) -> None:
         """Neighbours whose records are done become one empty run, which spares a start their part
         of the log."""
-        groups: list[list[Run]] = []
+        groups: list[list[IndexRun]] = []
         for run in self.runs:
             is_merged = self._merge is not None and run in self._merge.runs
             if run.is_finished(self.done) and not is_merged:

@@ -13,13 +13,13 @@ import fastavro
 from fastavro.schema import SchemaParseException, UnknownType
 
 from partitions.registry.formats import avro_data, avro_types, json_text, limits
-from partitions.registry.formats.avro_rules import Rules
+from partitions.registry.formats.avro_rules import AvroRules
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
-from partitions.registry.formats.schema import Decoded, Schema
+from partitions.registry.formats.schema import DecodedValue, ParsedSchema
 
 
-class AvroSchema(Schema):
+class AvroSchema(ParsedSchema):
     schema_type = "AVRO"
 
     def __init__(
@@ -28,10 +28,10 @@ class AvroSchema(Schema):
         known: dict[str, avro_types.Type] = {}
         for name, referenced in references.items():
             try:
-                avro_types.Reader(known, False, budget).read(_load(referenced))
+                avro_types.AvroSchemaReader(known, False, budget).read(_load(referenced))
             except InvalidSchema as error:
                 raise type(error)(f"The reference {brief(name)}: {error}") from None
-        reader = avro_types.Reader(known, not stored, budget)
+        reader = avro_types.AvroSchemaReader(known, not stored, budget)
         self.root = reader.read(_load(text))
         self._named = named = known.keys() - reader.defined.keys()
         self.canonical = json_text.compact(avro_types.write(self.root, "canonical", budget, named))
@@ -72,12 +72,12 @@ class AvroSchema(Schema):
         return json_text.compact(json.loads(self.canonical), sort_keys=True)
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(Rules(sides), self.root, writer.root, sides.budget)
+        return compare(AvroRules(sides), self.root, writer.root, sides.budget)
 
-    def _decode(self, payload: bytes) -> Decoded:
+    def _decode(self, payload: bytes) -> DecodedValue:
         if self.root.kind == "bytes":  # Confluent's serializers write these without a length.
             payload = self._with_length(payload)
-        return Decoded(avro_data.decode(self.root, payload), self.root.name or None)
+        return DecodedValue(avro_data.decode(self.root, payload), self.root.name or None)
 
     def _encode(self, text: bytes, message: str | None) -> bytes:
         converter = avro_data.Converter(limits.Budget("Encoding it"))

@@ -58,10 +58,10 @@ def is_uuid(one: Type) -> bool:
 
 
 def decode(root: Type, payload: bytes) -> object:
-    return Decoder(payload).whole(root)
+    return AvroDataDecoder(payload).whole(root)
 
 
-class Decoder:
+class AvroDataDecoder:
     def __init__(self, payload: bytes) -> None:
         self._payload = payload
         self._values_left = _VALUES_MAX + _VALUES_PER_BYTE_MAX * len(payload)

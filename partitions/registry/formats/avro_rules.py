@@ -18,7 +18,7 @@ _PROMOTIONS: Final = {
 
 
 @dataclass(frozen=True)
-class Rules:
+class AvroRules:
     sides: Sides
 
     def __call__(self, reader: Type, writer: Type) -> Steps[Type]:

@@ -32,7 +32,7 @@ class Type:
     source: dict[str, Any] = field(default_factory=dict)
     name: str = ""  # This is the full name of a record, an enum or a fixed.
     aliases: list[str] = field(default_factory=list)
-    fields: list[Field] = field(default_factory=list)
+    fields: list[AvroField] = field(default_factory=list)
     symbols: list[str] = field(default_factory=list)
     inner: list[Type] = field(default_factory=list)  # These are branches, items or values.
     size: int = 0
@@ -64,14 +64,14 @@ class Type:
 
 
 @dataclass(eq=False, slots=True)
-class Field:
+class AvroField:
     name: str
     type: Type
     aliases: list[str]
     source: dict[str, Any]
 
 
-class Reader:
+class AvroSchemaReader:
     """Reads one document. It may use the `known` types, and adds its own to them."""
 
     def __init__(self, known: dict[str, Type], checks_names: bool, budget: Budget) -> None:
@@ -155,7 +155,7 @@ class Reader:
             if isinstance(new.size, bool) or not 0 <= new.size < 2**31:
                 raise InvalidSchema(f"{where} has an invalid size.")
 
-    def _field(self, source: Any, record: Type, namespace: str) -> Field:
+    def _field(self, source: Any, record: Type, namespace: str) -> AvroField:
         where = f"A field of {brief(record.name)}"
         if not isinstance(source, dict):
             raise InvalidSchema(f"{where} is not an object.")
@@ -165,7 +165,9 @@ class Reader:
         if str(source.get("order", "ignore")).lower() not in ("ascending", "descending", "ignore"):
             raise InvalidSchema(f"{where} has an order other than ascending, descending or ignore.")
         inner = self.read(_required(source, "type", object, where), namespace, where)
-        return Field(name, inner, list(dict.fromkeys(_strings(source, "aliases", where))), source)
+        return AvroField(
+            name, inner, list(dict.fromkeys(_strings(source, "aliases", where))), source
+        )
 
     def _check_names(self, names: Iterable[str], where: str) -> None:
         for name in names:
@@ -262,7 +264,7 @@ class _Writer:
         document |= self._properties(one.source, reserved)
         return document | self._aliases(one.aliases, namespace)
 
-    def _field(self, one: Field, namespace: str) -> dict[str, Any]:
+    def _field(self, one: AvroField, namespace: str) -> dict[str, Any]:
         document = {"name": one.name, "type": self.type(one.type, namespace)}
         if self.style == "bare":
             return document

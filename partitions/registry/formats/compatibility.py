@@ -10,7 +10,7 @@ from typing import Final
 from partitions.registry.formats.comparison import Break, Sides
 from partitions.registry.formats.errors import brief
 from partitions.registry.formats.limits import Budget
-from partitions.registry.formats.schema import Schema
+from partitions.registry.formats.schema import ParsedSchema
 
 LEVELS: Final = (
     "NONE",
@@ -34,7 +34,11 @@ class Incompatibility:
 
 
 def check(
-    level: str, new: Schema, earlier: Iterable[tuple[int, Schema]], *, lenient: bool = False
+    level: str,
+    new: ParsedSchema,
+    earlier: Iterable[tuple[int, ParsedSchema]],
+    *,
+    lenient: bool = False,
 ) -> list[Incompatibility]:
     """What breaks with the newest of the `earlier` versions that has a conflict at this level.
 
@@ -66,7 +70,7 @@ def check(
     return []
 
 
-def _breaks(reader: Schema, writer: Schema, sides: Sides) -> list[Break]:
+def _breaks(reader: ParsedSchema, writer: ParsedSchema, sides: Sides) -> list[Break]:
     if reader.schema_type == writer.schema_type:
         return reader.breaks(writer, sides)
     cause = f"is {writer.schema_type} in {sides.writer} and {reader.schema_type} in {sides.reader}"

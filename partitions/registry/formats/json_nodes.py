@@ -34,20 +34,22 @@ KEYWORDS: Final = {
 
 
 @dataclass(eq=False, slots=True)
-class Node:
+class JsonSchemaNode:
     kind: str  # It is a type, a combination, or any, nothing, enum, const, not, if or ref.
     pointer: str
     source: dict[str, Any] = field(default_factory=dict)
-    parts: list[Node] = field(default_factory=list)  # These are alternatives, or a tuple's items.
-    properties: dict[str, Node] = field(default_factory=dict)
-    patterns: dict[str, Node] = field(default_factory=dict)
-    dependents: dict[str, Node] = field(default_factory=dict)
-    items: Node | None = None
-    additional: Node | None = None
-    unevaluated: Node | None = None
+    parts: list[JsonSchemaNode] = field(
+        default_factory=list
+    )  # These are alternatives, or a tuple's items.
+    properties: dict[str, JsonSchemaNode] = field(default_factory=dict)
+    patterns: dict[str, JsonSchemaNode] = field(default_factory=dict)
+    dependents: dict[str, JsonSchemaNode] = field(default_factory=dict)
+    items: JsonSchemaNode | None = None
+    additional: JsonSchemaNode | None = None
+    unevaluated: JsonSchemaNode | None = None
 
     @property
-    def target(self) -> Node:
+    def target(self) -> JsonSchemaNode:
         return self.parts[0] if self.kind == "ref" else self
 
     def get(self, keyword: str, kind: Any) -> Any:
@@ -61,10 +63,10 @@ class Builder:
         self._draft = draft
         self._is_modern = is_modern  # Since 2019-09, the keywords beside a $ref count.
         self._budget = budget
-        self._nodes: dict[int, Node] = {}
-        self._refs: list[tuple[Node, str, Resolver[Any]]] = []
+        self._nodes: dict[int, JsonSchemaNode] = {}
+        self._refs: list[tuple[JsonSchemaNode, str, Resolver[Any]]] = []
 
-    def build(self, document: Any, resolver: Resolver[Any]) -> Node:
+    def build(self, document: Any, resolver: Resolver[Any]) -> JsonSchemaNode:
         root = self._node(document, "#", resolver, enters=False)
         for node, ref, scope in self._refs:  # The list grows meanwhile.
             node.parts.append(self._follow(ref, node.pointer, scope))
@@ -79,10 +81,12 @@ class Builder:
                 link.parts[0] = last
         return root
 
-    def _follow(self, ref: str, pointer: str, resolver: Resolver[Any]) -> Node:
+    def _follow(self, ref: str, pointer: str, resolver: Resolver[Any]) -> JsonSchemaNode:
         self._budget.look()
         if urlsplit(ref).hostname == "json-schema.org":
-            return Node("const", ref, {"const": ref})  # A meta-schema is compatible with itself.
+            return JsonSchemaNode(
+                "const", ref, {"const": ref}
+            )  # A meta-schema is compatible with itself.
         try:
             found = resolver.lookup(ref)
         except Unresolvable:
@@ -95,11 +99,11 @@ class Builder:
 
     def _node(
         self, source: Any, pointer: str, resolver: Resolver[Any], enters: bool = True
-    ) -> Node:
+    ) -> JsonSchemaNode:
         self._budget.step()
         pointer = pointer if len(pointer) < 400 else "..." + pointer[-300:]
         if isinstance(source, bool):
-            return Node("any" if source else "nothing", pointer)
+            return JsonSchemaNode("any" if source else "nothing", pointer)
         if not isinstance(source, dict):
             raise InvalidSchema(
                 f"What is at {brief(pointer)} is no schema: not an object or boolean."
@@ -107,33 +111,43 @@ class Builder:
         if id(source) not in self._nodes:
             if enters:
                 resolver = resolver.in_subresource(self._draft.create_resource(source))
-            parts = self._parts(source, pointer, resolver) or [Node("any", pointer, source)]
-            whole = parts[0] if len(parts) == 1 else Node("allOf", pointer, source, parts)
+            parts = self._parts(source, pointer, resolver) or [
+                JsonSchemaNode("any", pointer, source)
+            ]
+            whole = parts[0] if len(parts) == 1 else JsonSchemaNode("allOf", pointer, source, parts)
             self._nodes[id(source)] = whole
         return self._nodes[id(source)]
 
-    def _parts(self, source: dict[str, Any], pointer: str, resolver: Resolver[Any]) -> list[Node]:
+    def _parts(
+        self, source: dict[str, Any], pointer: str, resolver: Resolver[Any]
+    ) -> list[JsonSchemaNode]:
         parts = []
         if isinstance(source.get("$ref"), str):
-            parts.append(Node("ref", pointer, source))
+            parts.append(JsonSchemaNode("ref", pointer, source))
             self._refs.append((parts[0], source["$ref"], resolver))
             if not self._is_modern:
                 return parts
-        parts += [Node(kind, pointer, source) for kind in ("enum", "const") if kind in source]
+        parts += [
+            JsonSchemaNode(kind, pointer, source) for kind in ("enum", "const") if kind in source
+        ]
         for kind in COMBINATIONS:
             if isinstance(source.get(kind), list):
                 parts.append(
-                    Node(kind, pointer, source, self._each(source, kind, pointer, resolver))
+                    JsonSchemaNode(
+                        kind, pointer, source, self._each(source, kind, pointer, resolver)
+                    )
                 )
         if "not" in source:
             parts.append(
-                Node("not", pointer, source, [self._node(source["not"], pointer, resolver)])
+                JsonSchemaNode(
+                    "not", pointer, source, [self._node(source["not"], pointer, resolver)]
+                )
             )
         return parts + self._typed_parts(source, pointer, resolver)
 
     def _typed_parts(
         self, source: dict[str, Any], pointer: str, resolver: Resolver[Any]
-    ) -> list[Node]:
+    ) -> list[JsonSchemaNode]:
         implied = [kind for kind, words in KEYWORDS.items() if source.keys() & words.split()]
         stated = source.get("type", [])
         kinds = stated if isinstance(stated, list) else [stated]
@@ -143,21 +157,21 @@ class Builder:
             )
         parts = [self._typed(kind, source, pointer, resolver) for kind in dict.fromkeys(kinds)]
         if parts and isinstance(stated, list):
-            parts = [Node("anyOf", pointer, source, parts)]
+            parts = [JsonSchemaNode("anyOf", pointer, source, parts)]
         others = [kind for kind in implied if not kinds or kind == "if"]
         return parts + [self._typed(kind, source, pointer, resolver) for kind in others]
 
     def _typed(
         self, kind: str, source: dict[str, Any], pointer: str, resolver: Resolver[Any]
-    ) -> Node:
-        node = Node(kind, pointer, source)
+    ) -> JsonSchemaNode:
+        node = JsonSchemaNode(kind, pointer, source)
 
-        def one(keyword: str) -> Node | None:
+        def one(keyword: str) -> JsonSchemaNode | None:
             if keyword not in source or (keyword.startswith("uneval") and not self._is_modern):
                 return None
             return self._node(source[keyword], f"{pointer}/{keyword}", resolver)
 
-        def named(keyword: str) -> dict[str, Node]:
+        def named(keyword: str) -> dict[str, JsonSchemaNode]:
             return {
                 name: self._node(inner, f"{pointer}/{keyword}/{name}", resolver)
                 for name, inner in (node.get(keyword, dict) or {}).items()
@@ -193,7 +207,7 @@ class Builder:
 
     def _each(
         self, source: dict[str, Any], keyword: str, pointer: str, resolver: Resolver[Any]
-    ) -> list[Node]:
+    ) -> list[JsonSchemaNode]:
         return [
             self._node(inner, f"{pointer}/{keyword}/{index}", resolver)
             for index, inner in enumerate(source.get(keyword, ()))

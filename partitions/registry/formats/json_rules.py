@@ -19,7 +19,7 @@ import regex
 
 from partitions.registry.formats.comparison import Break, Sides, Steps
 from partitions.registry.formats.errors import InvalidSchema, OverLimit, brief
-from partitions.registry.formats.json_nodes import COMBINATIONS, Node
+from partitions.registry.formats.json_nodes import COMBINATIONS, JsonSchemaNode
 from partitions.registry.formats.json_text import compact
 from partitions.registry.formats.limits import Budget
 
@@ -37,10 +37,10 @@ _PATTERN_SECONDS_MAX: Final = 2
 
 
 @dataclass(frozen=True)
-class Rules:
+class JsonRules:
     sides: Sides
 
-    def __call__(self, reader: Node, writer: Node) -> Steps[Node]:
+    def __call__(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
         if "ref" in (reader.kind, writer.kind):
             return list((yield reader.target, writer.target))
         if writer.kind == "nothing" or reader.kind == "any":
@@ -60,14 +60,16 @@ class Rules:
             found.append(self._only("NOT_TYPE_EXTENDED", reader, "excludes some values"))
         return found
 
-    def _type_changed(self, reader: Node, writer: Node) -> list[Break]:
+    def _type_changed(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> list[Break]:
         if reader.source.get("connect.type") == writer.source.get("connect.type") == "bytes":
             return []  # Kafka Connect has described its decimals in two ways.
         is_narrowed = (reader.kind, writer.kind) == ("integer", "number")
         kind = "TYPE_NARROWED" if is_narrowed else "TYPE_CHANGED"
         return [self._changed(kind, reader, "is", _described(reader), _described(writer))]
 
-    def _one_combination(self, reader: Node, writer: Node) -> Steps[Node]:
+    def _one_combination(
+        self, reader: JsonSchemaNode, writer: JsonSchemaNode
+    ) -> Steps[JsonSchemaNode]:
         if reader.kind in COMBINATIONS:
             is_enough = reader.kind != "allOf" or len(reader.parts) == 1
             pairs = [(part, writer) for part in reader.parts if is_enough]
@@ -83,7 +85,9 @@ class Rules:
                 nearest = list(found)
         return nearest or self._type_changed(reader, writer)
 
-    def _combinations(self, reader: Node, writer: Node) -> Steps[Node]:
+    def _combinations(
+        self, reader: JsonSchemaNode, writer: JsonSchemaNode
+    ) -> Steps[JsonSchemaNode]:
         ours, theirs = self._distinct(reader), self._distinct(writer)
         if not (
             reader.kind in (writer.kind, "anyOf")
@@ -111,9 +115,9 @@ class Rules:
         cause = f"has parts in {self.sides.writer} that no part of its {reader.kind} accepts"
         return [*nearest, Break("COMBINED_TYPE_SUBSCHEMAS_CHANGED", reader.pointer, cause)]
 
-    def _distinct(self, node: Node) -> list[Node]:
+    def _distinct(self, node: JsonSchemaNode) -> list[JsonSchemaNode]:
         """The parts, with each repeated one once."""
-        parts: dict[Hashable, Node] = {}
+        parts: dict[Hashable, JsonSchemaNode] = {}
         for part in node.parts:
             self.sides.budget.step()
             is_own = part.source is node.source  # It stands for keywords of the node itself.
@@ -142,7 +146,7 @@ class Rules:
                 taken[left], free = free, taken.get(left)
         return len(owners)
 
-    def _bounds(self, reader: Node, writer: Node) -> Iterator[Break]:
+    def _bounds(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         for keyword in _BOUNDS.get(reader.kind, ()):
             ours, theirs = _bound(reader, keyword), _bound(writer, keyword)
             name, is_upper = re.sub("(?=[A-Z])", "_", keyword).upper(), "max" in keyword.lower()
@@ -152,7 +156,7 @@ class Rules:
                 kind = f"{name}_{'DECREASED' if is_upper else 'INCREASED'}"
                 yield self._changed(kind, reader, f"has {keyword}", ours, theirs)
 
-    def _values(self, reader: Node, writer: Node) -> Iterator[Break]:
+    def _values(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         if reader.kind in ("enum", "const"):
             ours, theirs = _permitted(reader), _permitted(writer)
             if lost := [value for key, value in theirs.items() if key not in ours]:
@@ -168,7 +172,7 @@ class Rules:
         elif reader.kind in ("number", "integer"):
             yield from self._multiples(reader, writer)
 
-    def _multiples(self, reader: Node, writer: Node) -> Iterator[Break]:
+    def _multiples(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         ours, theirs = (one.get("multipleOf", (int, float)) for one in (reader, writer))
         if ours and not theirs:
             yield self._only("MULTIPLE_OF_ADDED", reader, f"is a multiple of {ours}")
@@ -176,7 +180,7 @@ class Rules:
             kind = "MULTIPLE_OF_EXPANDED" if ratio.numerator == 1 else "MULTIPLE_OF_CHANGED"
             yield self._changed(kind, reader, "is a multiple of", ours, theirs)
 
-    def _object(self, reader: Node, writer: Node) -> Steps[Node]:
+    def _object(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
         found = [*self._required(reader, writer), *self._dependencies(reader, writer)]
         for name, ours in reader.properties.items():
             self.sides.budget.step()
@@ -195,7 +199,7 @@ class Rules:
                 found.append(self._only("DEPENDENCY_SCHEMA_ADDED", reader, f"depends on {name}"))
         return found + (yield from self._further(reader, writer, "PROPERTIES"))
 
-    def _required(self, reader: Node, writer: Node) -> Iterator[Break]:
+    def _required(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         written = _names(writer.source.get("required"))
         for name in _names(reader.source.get("required")):
             ours = reader.properties.get(name)
@@ -211,7 +215,7 @@ class Rules:
                     f"REQUIRED_PROPERTY_ADDED_TO_{model}_CONTENT_MODEL", ours.pointer, cause
                 )
 
-    def _dependencies(self, reader: Node, writer: Node) -> Iterator[Break]:
+    def _dependencies(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Iterator[Break]:
         ours, theirs = (
             (one.get("dependencies", dict) or {}) | (one.get("dependentRequired", dict) or {})
             for one in (reader, writer)
@@ -223,7 +227,7 @@ class Rules:
                 demand = f"requires {', '.join(sorted(more))} along with {name}"
                 yield self._only(f"DEPENDENCY_ARRAY_{kind}", reader, demand)
 
-    def _array(self, reader: Node, writer: Node) -> Steps[Node]:
+    def _array(self, reader: JsonSchemaNode, writer: JsonSchemaNode) -> Steps[JsonSchemaNode]:
         found: list[Break] = []
         if reader.items and writer.items:
             found += yield reader.items, writer.items
@@ -239,7 +243,9 @@ class Rules:
             found.append(self._only("UNIQUE_ITEMS_ADDED", reader, "has unique items"))
         return found + (yield from self._further(reader, writer, "ITEMS"))
 
-    def _added(self, ours: Node, writer: Node, name: str, what: str) -> Steps[Node]:
+    def _added(
+        self, ours: JsonSchemaNode, writer: JsonSchemaNode, name: str, what: str
+    ) -> Steps[JsonSchemaNode]:
         """A property or item that only the reader names."""
         is_forgiven = self.sides.lenient and what == "PROPERTY"
         if _is_open(writer):
@@ -256,7 +262,9 @@ class Rules:
             found.append(Break(kind, ours.pointer, cause))
         return found
 
-    def _removed(self, reader: Node, theirs: Node, name: str, what: str) -> Steps[Node]:
+    def _removed(
+        self, reader: JsonSchemaNode, theirs: JsonSchemaNode, name: str, what: str
+    ) -> Steps[JsonSchemaNode]:
         """A property or item that only the writer names."""
         if _is_open(reader) or theirs.kind == "nothing":
             return []
@@ -273,7 +281,9 @@ class Rules:
             found.append(Break(kind, theirs.pointer, cause))
         return found
 
-    def _further(self, reader: Node, writer: Node, what: str) -> Steps[Node]:
+    def _further(
+        self, reader: JsonSchemaNode, writer: JsonSchemaNode, what: str
+    ) -> Steps[JsonSchemaNode]:
         found: list[Break] = []
         for name, ours, theirs in (
             ("ADDITIONAL", reader.additional, writer.additional),
@@ -290,22 +300,24 @@ class Rules:
                 found.append(self._only(kind, reader, demand))
         return found
 
-    def _only(self, kind: str, node: Node, demand: str) -> Break:
+    def _only(self, kind: str, node: JsonSchemaNode, demand: str) -> Break:
         cause = f"{brief(demand)} in {self.sides.reader}, but not in {self.sides.writer}"
         return Break(kind, node.pointer, cause)
 
-    def _changed(self, kind: str, node: Node, verb: str, ours: object, theirs: object) -> Break:
+    def _changed(
+        self, kind: str, node: JsonSchemaNode, verb: str, ours: object, theirs: object
+    ) -> Break:
         cause = f"{verb} {brief(theirs)} in {self.sides.writer}, but {brief(ours)} in "
         return Break(kind, node.pointer, cause + self.sides.reader)
 
 
-def _described(node: Node) -> str:
+def _described(node: JsonSchemaNode) -> str:
     if node.kind in COMBINATIONS:
         return f"{node.kind}({', '.join(part.target.kind for part in node.parts[:20])})"
     return "anything" if node.kind == "any" else node.kind
 
 
-def _bound(node: Node, keyword: str) -> Any:
+def _bound(node: JsonSchemaNode, keyword: str) -> Any:
     value = node.get(keyword, (int, float))
     if isinstance(value, bool):  # In draft 4 it says whether the plain bound is exclusive.
         return (
@@ -321,7 +333,7 @@ def _names(value: object) -> dict[str, None]:
     return dict.fromkeys(name for name in names if isinstance(name, str))
 
 
-def _permitted(node: Node) -> dict[Hashable, object]:
+def _permitted(node: JsonSchemaNode) -> dict[Hashable, object]:
     values = [node.source["const"]] if node.kind == "const" else node.get("enum", list) or []
     return {
         value if type(value) in (int, float) else compact(value, sort_keys=True): value
@@ -329,16 +341,16 @@ def _permitted(node: Node) -> dict[Hashable, object]:
     }
 
 
-def _further_schema(node: Node) -> Node | None:
+def _further_schema(node: JsonSchemaNode) -> JsonSchemaNode | None:
     further = [one for one in (node.additional, node.unevaluated) if one and one.kind != "any"]
     return further[0] if further else None
 
 
-def _is_open(node: Node) -> bool:
+def _is_open(node: JsonSchemaNode) -> bool:
     return not node.patterns and not _further_schema(node)
 
 
-def _covering(node: Node, name: str, budget: Budget) -> Node | None:
+def _covering(node: JsonSchemaNode, name: str, budget: Budget) -> JsonSchemaNode | None:
     """The schema that a partially open object or array has for what it does not name."""
     for pattern, schema in node.patterns.items():
         budget.look()

@@ -21,8 +21,8 @@ from partitions.registry.formats import json_flaws, json_text, limits
 from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
 from partitions.registry.formats.json_nodes import Builder
-from partitions.registry.formats.json_rules import Rules, matches
-from partitions.registry.formats.schema import Decoded, Schema
+from partitions.registry.formats.json_rules import JsonRules, matches
+from partitions.registry.formats.schema import DecodedValue, ParsedSchema
 
 
 class _Draft(NamedTuple):
@@ -43,7 +43,7 @@ _MALFORMED: Final = (AttributeError, TypeError, ValueError)
 _INAPPLICABLE: Final = (Unresolvable, UnknownType, re.error, InvalidSchema, ArithmeticError)
 
 
-class JsonSchema(Schema):
+class JsonSchema(ParsedSchema):
     schema_type = "JSON"
 
     def __init__(
@@ -77,10 +77,10 @@ class JsonSchema(Schema):
         return self.normalized
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(Rules(sides), self.root, writer.root, sides.budget)
+        return compare(JsonRules(sides), self.root, writer.root, sides.budget)
 
-    def _decode(self, payload: bytes) -> Decoded:
-        return Decoded(json_text.load_value(payload, json_text.finite), None)
+    def _decode(self, payload: bytes) -> DecodedValue:
+        return DecodedValue(json_text.load_value(payload, json_text.finite), None)
 
     def _encode(self, text: bytes, message: str | None) -> bytes:
         value = json_text.load_value(text, json_text.finite)

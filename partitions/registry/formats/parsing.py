@@ -1,4 +1,4 @@
-"""From a text to a `Schema`: the limits of size, the choice of the format, and a cache."""
+"""From a text to a `ParsedSchema`: the limits of size, the choice of the format, and a cache."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Final
 
 from partitions.registry.formats import limits
 from partitions.registry.formats.errors import InvalidSchema, MissingLibrary, OverLimit, brief
-from partitions.registry.formats.schema import Schema
+from partitions.registry.formats.schema import ParsedSchema
 
 TYPES: Final = ("AVRO", "PROTOBUF", "JSON")
 _PACKAGES: Final = {
@@ -33,17 +33,17 @@ _Key = tuple[str, str, tuple[tuple[str, str], ...], bool]
 class _Cache:
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._entries: OrderedDict[_Key, tuple[Schema, int]] = OrderedDict()
+        self._entries: OrderedDict[_Key, tuple[ParsedSchema, int]] = OrderedDict()
         self._characters = 0
 
-    def get(self, key: _Key) -> Schema | None:
+    def get(self, key: _Key) -> ParsedSchema | None:
         with self._lock:
             if key not in self._entries:
                 return None
             self._entries.move_to_end(key)
             return self._entries[key][0]
 
-    def put(self, key: _Key, schema: Schema) -> None:
+    def put(self, key: _Key, schema: ParsedSchema) -> None:
         characters = max(_CHARACTERS_MIN, len(key[1]) + sum(len(text) for _, text in key[2]))
         with self._lock:
             if key not in self._entries and characters <= _CACHED_CHARACTERS_MAX:
@@ -85,7 +85,7 @@ def parse(
     references: Mapping[str, str] | None = None,
     *,
     stored: bool = False,
-) -> Schema:
+) -> ParsedSchema:
     """`references` has the texts of all direct and indirect references, each after its own.
 
     A `stored` schema was accepted by some registry, and is spared the checks that only new ones
@@ -130,7 +130,9 @@ def _check_sizes(text: str, references: Mapping[str, str], stored: bool) -> None
             raise OverLimit(f"{what.format(amount)}, more than the limit of {limit:,}.")
 
 
-def _parse(schema_type: str, text: str, references: Mapping[str, str], stored: bool) -> Schema:
+def _parse(
+    schema_type: str, text: str, references: Mapping[str, str], stored: bool
+) -> ParsedSchema:
     budget = limits.Budget("Parsing the schema")
     if schema_type == "AVRO":
         from partitions.registry.formats.avro import AvroSchema

@@ -22,7 +22,7 @@ from partitions.registry.formats.comparison import Break, Sides, compare
 from partitions.registry.formats.errors import InvalidData, InvalidSchema, brief
 from partitions.registry.formats.protobuf_text import Printer, json_name
 from partitions.registry.formats.protoc import DESCRIPTOR
-from partitions.registry.formats.schema import Decoded, Schema
+from partitions.registry.formats.schema import DecodedValue, ParsedSchema
 
 _OWN_NAME: Final = "default"  # Confluent's registry calls every file so.
 _GOOGLE: Final = {
@@ -64,7 +64,7 @@ class _Compiled:
         self._bytes = 0
 
     def get(
-        self, source: protoc.Source, text: str, files: _Files, budget: limits.Budget
+        self, source: protoc.ProtoSource, text: str, files: _Files, budget: limits.Budget
     ) -> FileDescriptorProto:
         key = (text.encode(), *(file.SerializeToString() for file in files.values()))
         with self._lock:
@@ -98,7 +98,7 @@ class _Loader:
     def load(self, text: str) -> FileDescriptorProto:
         if _BASE64.fullmatch(text.strip()):
             text = self._as_text(text.strip())  # So whatever is stored is known to compile.
-        source = protoc.Source(text)
+        source = protoc.ProtoSource(text)
         return _compiled.get(source, text, self._closure(source.imports), self._budget)
 
     def pool(self, file: FileDescriptorProto) -> DescriptorPool:
@@ -176,7 +176,7 @@ def _defines_options(file: FileDescriptorProto) -> bool:
     )
 
 
-class ProtobufSchema(Schema):
+class ProtobufSchema(ParsedSchema):
     schema_type = "PROTOBUF"
 
     def __init__(self, text: str, references: Mapping[str, str], budget: limits.Budget) -> None:
@@ -198,7 +198,7 @@ class ProtobufSchema(Schema):
         return base64.b64encode(protoc.for_libraries(self._file).SerializeToString()).decode()
 
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
-        return compare(protobuf_rules.Rules(sides), self._root, writer._root, sides.budget)
+        return compare(protobuf_rules.ProtobufRules(sides), self._root, writer._root, sides.budget)
 
     @cached_property
     def _indexes(self) -> dict[str, tuple[int, ...]]:
@@ -231,7 +231,7 @@ class ProtobufSchema(Schema):
     def _new(self, name: str) -> Message:
         return message_factory.GetMessageClass(self.descriptor(name))()
 
-    def _decode(self, payload: bytes) -> Decoded:
+    def _decode(self, payload: bytes) -> DecodedValue:
         name, position = self.message_at(payload)
         return self._read(name, payload[position:])
 
@@ -260,7 +260,7 @@ class ProtobufSchema(Schema):
             raise InvalidData(f"The schema has no message with the indexes {brief(path, 60)}.")
         return name, position
 
-    def _read(self, name: str, data: bytes) -> Decoded:
+    def _read(self, name: str, data: bytes) -> DecodedValue:
         message = self._new(name)
         try:
             message.ParseFromString(data)
@@ -272,7 +272,7 @@ class ProtobufSchema(Schema):
             )
         except (DecodeError, json_format.Error, TypeError, ValueError) as error:
             raise InvalidData(f"It cannot be read as {name}: {brief(error)}") from None
-        return Decoded(value, name)
+        return DecodedValue(value, name)
 
     def _encode(self, text: bytes, message: str | None) -> bytes:
         name = message or next(iter(self._indexes), "")

@@ -34,14 +34,14 @@ _FAMILIES: Final = {
 
 
 @dataclass(eq=False)
-class Message:
+class ProtobufMessage:
     """A message, or a file as the message without a name that contains the others."""
 
     name: str  # It is without the package.
     proto: DescriptorProto
     file: FileDescriptorProto
-    types: dict[str, Message]  # These are all messages of the schema and its imports.
-    nested: dict[str, Message] = field(default_factory=dict)
+    types: dict[str, ProtobufMessage]  # These are all messages of the schema and its imports.
+    nested: dict[str, ProtobufMessage] = field(default_factory=dict)
 
     def oneof(self, member: Field) -> str | None:
         if member.HasField("oneof_index") and not member.proto3_optional:
@@ -66,26 +66,26 @@ class Message:
         return f"the field {self.name}.{member.name} (number {member.number})"
 
 
-def index(file: FileDescriptorProto, imported: Iterable[FileDescriptorProto]) -> Message:
-    types: dict[str, Message] = {}
+def index(file: FileDescriptorProto, imported: Iterable[FileDescriptorProto]) -> ProtobufMessage:
+    types: dict[str, ProtobufMessage] = {}
 
-    def add(parent: Message, protos: Iterable[DescriptorProto]) -> Message:
+    def add(parent: ProtobufMessage, protos: Iterable[DescriptorProto]) -> ProtobufMessage:
         package = f".{parent.file.package}" if parent.file.package else ""
         for proto in protos:
             name = f"{parent.name}.{proto.name}".removeprefix(".")
-            message = add(Message(name, proto, parent.file, types), proto.nested_type)
+            message = add(ProtobufMessage(name, proto, parent.file, types), proto.nested_type)
             parent.nested[proto.name] = types[f"{package}.{name}"] = message
         return parent
 
-    roots = [Message("", DescriptorProto(), one, types) for one in (*imported, file)]
+    roots = [ProtobufMessage("", DescriptorProto(), one, types) for one in (*imported, file)]
     return [add(root, root.file.message_type) for root in roots][-1]
 
 
 @dataclass(frozen=True)
-class Rules:
+class ProtobufRules:
     sides: Sides
 
-    def __call__(self, reader: Message, writer: Message) -> Steps[Message]:
+    def __call__(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Steps[ProtobufMessage]:
         found = [*self._presence(reader, writer), *self._oneofs(reader, writer)]
         if not reader.name and reader.file.package != writer.file.package:
             packages = reader.file.package or "none", writer.file.package or "none"
@@ -106,8 +106,8 @@ class Rules:
         return found
 
     def _field(
-        self, reader: Message, ours: Field, writer: Message, theirs: Field
-    ) -> Steps[Message]:
+        self, reader: ProtobufMessage, ours: Field, writer: ProtobufMessage, theirs: Field
+    ) -> Steps[ProtobufMessage]:
         location = "" if reader.proto.options.map_entry else reader.location(ours)
         names = type_name(ours).removeprefix("."), type_name(theirs).removeprefix(".")
         kind = reader.kind(ours)
@@ -130,7 +130,7 @@ class Rules:
             ]
         return []
 
-    def _presence(self, reader: Message, writer: Message) -> Iterator[Break]:
+    def _presence(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Iterator[Break]:
         ours = {one.number for one in reader.proto.field}
         theirs = {one.number for one in writer.proto.field}
         for one in reader.proto.field:
@@ -149,7 +149,7 @@ class Rules:
                 cause = f"is required, and missing in {self.sides.reader}"
                 yield Break("REQUIRED_FIELD_REMOVED", writer.location(one), cause)
 
-    def _oneofs(self, reader: Message, writer: Message) -> Iterator[Break]:
+    def _oneofs(self, reader: ProtobufMessage, writer: ProtobufMessage) -> Iterator[Break]:
         """Fields that a writer can set together must not exclude each other for the reader."""
         origins = {one.number: writer.oneof(one) or one.number for one in writer.proto.field}
         members: dict[str, list[Field]] = {}

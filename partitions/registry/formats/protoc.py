@@ -86,7 +86,7 @@ sys.exit(status)
 """
 
 
-class Source:
+class ProtoSource:
     """The text of a .proto file, and the names that it imports."""
 
     def __init__(self, text: str) -> None:

@@ -9,12 +9,12 @@ from partitions.registry.formats.comparison import Break, Sides
 from partitions.registry.formats.errors import InvalidData, OverLimit
 
 
-class Decoded(NamedTuple):
+class DecodedValue(NamedTuple):
     value: object  # It consists of JSON's types.
     name: str | None  # This is the name of the record or message, if it has one.
 
 
-class Schema(ABC):
+class ParsedSchema(ABC):
     """A schema with its references. It does not change, so threads may share it."""
 
     schema_type: ClassVar[str]
@@ -39,7 +39,7 @@ class Schema(ABC):
     def breaks(self, writer: Self, sides: Sides) -> list[Break]:
         """Why a reader with this schema cannot read all that `writer` permits."""
 
-    def decode(self, payload: bytes) -> Decoded:
+    def decode(self, payload: bytes) -> DecodedValue:
         """Reads what follows the schema's id in a key or value."""
         try:
             return self._decode(payload)
@@ -62,7 +62,7 @@ class Schema(ABC):
         return []
 
     @abstractmethod
-    def _decode(self, payload: bytes) -> Decoded: ...
+    def _decode(self, payload: bytes) -> DecodedValue: ...
 
     @abstractmethod
     def _encode(self, text: bytes, message: str | None) -> bytes: ...

@@ -10,22 +10,28 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from partitions.security.sasl.exchange import Accepted, Blocking, Exchange, SaslFailed, always
+from partitions.security.sasl.exchange import (
+    Authenticated,
+    BlockingCheck,
+    Exchange,
+    SaslFailed,
+    always,
+)
 
 if TYPE_CHECKING:
-    from partitions.security.sasl.json_web_tokens import Keys
+    from partitions.security.sasl.json_web_tokens import IssuerKeys
 
 LIFETIME_MS_MAX: Final = 100 * 365 * 86_400_000
 """Java's clients count it in nanoseconds, with 64 bits."""
 
 
-class Mechanism(NamedTuple):
+class EnabledMechanism(NamedTuple):
     """An enabled mechanism of a listener."""
 
     start: Callable[[], Exchange]
     lifetime_ms_max: int = 0
     """connections.max.reauth.ms; 0: clients need not re-authenticate."""
-    keys: Keys | None = None
+    keys: IssuerKeys | None = None
     """Those of OAUTHBEARER, to be fetched by the host."""
 
 
@@ -33,14 +39,14 @@ class Mechanism(NamedTuple):
 class SaslRules:
     """How the clients of a listener authenticate."""
 
-    mechanisms: Mapping[str, Mechanism] = field(default_factory=dict)
+    mechanisms: Mapping[str, EnabledMechanism] = field(default_factory=dict)
     request_bytes_max: int = 524_288
     """sasl.server.max.receive.size"""
     failure_delay_us: int = 100_000
     """connection.failed.authentication.delay.ms"""
 
 
-class Step(NamedTuple):
+class SaslStep(NamedTuple):
     """The answer to one message."""
 
     answer: bytes | None
@@ -53,7 +59,7 @@ class Step(NamedTuple):
 class _Failed:
     """After a failure there is no second attempt on the same connection."""
 
-    def respond(self, message: bytes) -> Accepted:
+    def respond(self, message: bytes) -> Authenticated:
         raise SaslFailed("the authentication has failed before")
 
 
@@ -90,28 +96,28 @@ class Authentication:
         self._exchange = found.start()
         return True
 
-    def respond(self, message: bytes, wall_ms: int) -> Step | Blocking:
+    def respond(self, message: bytes, wall_ms: int) -> SaslStep | BlockingCheck:
         """The answer to the client's next message. Blocking: pass its result to `proceed`."""
         if self._exchange is None:
             raise SaslFailed("the client has not chosen a mechanism")
         self._current, self._exchange = self._exchange, _FAILED  # until it has not
         result = self._current.respond(message)
-        return result if isinstance(result, Blocking) else self.proceed(result, wall_ms)
+        return result if isinstance(result, BlockingCheck) else self.proceed(result, wall_ms)
 
-    def proceed(self, result: bytes | Accepted, wall_ms: int) -> Step:
+    def proceed(self, result: bytes | Authenticated, wall_ms: int) -> SaslStep:
         """The answer to the client, from that of the mechanism."""
         if isinstance(result, bytes):
             self._exchange = self._current
-            return Step(result)
+            return SaslStep(result)
         if self.user not in (None, result.user):
             raise SaslFailed(f"the user was {self.user} before", result.user)
         if not result.is_valid():
             raise SaslFailed("the user's credentials have just changed", result.user)
         self._exchange = None
         self.user, self.is_valid = result.user, result.is_valid
-        return Step(result.answer, done=True, lifetime_ms=self._lifetime_ms(result, wall_ms))
+        return SaslStep(result.answer, done=True, lifetime_ms=self._lifetime_ms(result, wall_ms))
 
-    def _lifetime_ms(self, accepted: Accepted, wall_ms: int) -> int | None:
+    def _lifetime_ms(self, accepted: Authenticated, wall_ms: int) -> int | None:
         limits = []
         if most := self.rules.mechanisms[self.mechanism].lifetime_ms_max:
             limits.append(min(most, LIFETIME_MS_MAX))

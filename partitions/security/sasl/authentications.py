@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING, Final, Protocol
 from metadata.cluster.image import MetadataImage
 from partitions.pending import Pending
 from partitions.security.authorizer import Principal
-from partitions.security.sasl.authentication import Authentication, SaslRules, Step
-from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
+from partitions.security.sasl.authentication import Authentication, SaslRules, SaslStep
+from partitions.security.sasl.exchange import Authenticated, BlockingCheck, NotReady, SaslFailed
 from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
 
 if TYPE_CHECKING:
-    from partitions.security.sasl.json_web_tokens import Keys
+    from partitions.security.sasl.json_web_tokens import IssuerKeys
 
 PLACE: Final = "login"
 AUTHENTICATION_US_MAX: Final = 30_000_000
@@ -31,12 +31,12 @@ CHECK_DELAY_US: Final = 1_000_000
 """Changes of credentials within this time are checked together."""
 
 
-Done = Callable[[bytes | Accepted | SaslFailed | NotReady], None]
-Outcome = Step | SaslFailed | NotReady
+Done = Callable[[bytes | Authenticated | SaslFailed | NotReady], None]
+Outcome = SaslStep | SaslFailed | NotReady
 
 
-class Connection(Protocol):
-    """The connection of an authentication; a `partitions.server.session.Session`."""
+class SaslConnection(Protocol):
+    """The connection of an authentication; a `partitions.server.session.KafkaSession`."""
 
     connection_id: int
     listener: str
@@ -59,14 +59,14 @@ class OpenAuthentication:
 
     __slots__ = ("authentication", "connection", "timeout")
 
-    def __init__(self, connection: Connection, authentication: Authentication) -> None:
+    def __init__(self, connection: SaslConnection, authentication: Authentication) -> None:
         self.connection = connection
         self.authentication = authentication
         self.timeout: Timeout | None = None
         """The end of the time for authentication, or of the session."""
 
 
-def _not_started(check: Blocking, done: Done) -> None:
+def _not_started(check: BlockingCheck, done: Done) -> None:
     done(NotReady("the broker is starting"))
 
 
@@ -84,7 +84,7 @@ class Authentications:
         self._credentials: object = None
         """Those that all authentications were last checked with."""
         self._checks = False
-        self.run_blocking: Callable[[Blocking, Done], None] = _not_started
+        self.run_blocking: Callable[[BlockingCheck, Done], None] = _not_started
         """Runs a check in a thread, and calls back with its result; set by the host."""
 
     @property
@@ -92,12 +92,12 @@ class Authentications:
         """The names of those whose clients have to authenticate."""
         return list(self._listeners)
 
-    def key_sets(self) -> list[Keys]:
+    def key_sets(self) -> list[IssuerKeys]:
         """The keys that the host has to fetch."""
         mechanisms = [m for rules in self._listeners.values() for m in rules.mechanisms.values()]
         return [mechanism.keys for mechanism in mechanisms if mechanism.keys is not None]
 
-    def begin(self, connection: Connection) -> SaslRules | None:
+    def begin(self, connection: SaslConnection) -> SaslRules | None:
         """The rules for a new connection; None if its listener has no authentication."""
         rules = self._listeners.get(connection.listener)
         if rules is not None:
@@ -117,11 +117,11 @@ class Authentications:
         """The messages of the authentication that has just begun have no request header."""
         self._open[connection_id].connection.expect_bare_tokens()
 
-    def respond(self, connection_id: int, message: bytes) -> Step | Pending[Outcome]:
+    def respond(self, connection_id: int, message: bytes) -> SaslStep | Pending[Outcome]:
         """The answer to the next message of an authentication; raises SaslFailed, NotReady."""
         opened = self._open[connection_id]
         step = opened.authentication.respond(message, self._reactor.wall_ms())
-        if isinstance(step, Step):
+        if isinstance(step, SaslStep):
             return self._advance(opened, step)
         pending: Pending[Outcome] = Pending()
         self.run_blocking(step, lambda result: self._proceed(opened, result, pending))
@@ -130,7 +130,7 @@ class Authentications:
     def _proceed(
         self,
         opened: OpenAuthentication,
-        result: bytes | Accepted | SaslFailed | NotReady,
+        result: bytes | Authenticated | SaslFailed | NotReady,
         pending: Pending[Outcome],
     ) -> None:
         if self._open.get(opened.connection.connection_id) is not opened:
@@ -154,7 +154,7 @@ class Authentications:
         boundary_of(self._reactor).contain(PLACE, error)
         return NotReady(f"the authentication could not be checked: {type(error).__name__}")
 
-    def _advance(self, opened: OpenAuthentication, step: Step) -> Step:
+    def _advance(self, opened: OpenAuthentication, step: SaslStep) -> SaslStep:
         if step.done:
             assert opened.authentication.user is not None
             opened.connection.authenticated(Principal("User", opened.authentication.user))

@@ -29,7 +29,7 @@ class NotReady(Exception):
     """The broker cannot check credentials at the moment: clients should connect again."""
 
 
-class Accepted(NamedTuple):
+class Authenticated(NamedTuple):
     """The client has proved who it is."""
 
     user: str
@@ -41,15 +41,15 @@ class Accepted(NamedTuple):
     """Would the same credentials still be accepted?"""
 
 
-class Blocking(NamedTuple):
+class BlockingCheck(NamedTuple):
     """A check that waits for others, such as an LDAP server: the host runs it in a thread."""
 
-    run: Callable[[], bytes | Accepted]
+    run: Callable[[], bytes | Authenticated]
     """The answer to the client's message, or the result. Raises SaslFailed, NotReady."""
 
 
 class Exchange(Protocol):
     """One authentication with one mechanism, from the first message to the result."""
 
-    def respond(self, message: bytes) -> bytes | Accepted | Blocking:
+    def respond(self, message: bytes) -> bytes | Authenticated | BlockingCheck:
         """The answer to the client's next message, or the result. Raises SaslFailed, NotReady."""

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from partitions.security.sasl.exchange import Accepted, Blocking, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, BlockingCheck, SaslFailed
 
 NO_PROTECTION: Final = b"\1\0\0\0"
 """The only choice, and the size of protected messages."""
 
 
-class Context(Protocol):
+class GssapiContext(Protocol):
     """One client's side of Kerberos. All methods may block, and raise SaslFailed."""
 
     complete: bool
@@ -37,17 +37,17 @@ class Context(Protocol):
 class GssapiExchange:
     """One authentication, which takes three or four messages."""
 
-    def __init__(self, context: Context, user: Callable[[str], str | None]) -> None:
+    def __init__(self, context: GssapiContext, user: Callable[[str], str | None]) -> None:
         """`user`: the name of a principal's user, None if it may not authenticate."""
         self._context = context
         self._user = user
         self._offered = False
 
-    def respond(self, message: bytes) -> Blocking:
+    def respond(self, message: bytes) -> BlockingCheck:
         """The answer to the client's next message."""
-        return Blocking(lambda: self._proceed(message))
+        return BlockingCheck(lambda: self._proceed(message))
 
-    def _proceed(self, message: bytes) -> bytes | Accepted:
+    def _proceed(self, message: bytes) -> bytes | Authenticated:
         if self._offered:
             return self._finish(self._context.unwrap(message))
         if not self._context.complete:
@@ -59,7 +59,7 @@ class GssapiExchange:
         self._offered = True
         return self._context.wrap(NO_PROTECTION)
 
-    def _finish(self, choice: bytes) -> Accepted:
+    def _finish(self, choice: bytes) -> Authenticated:
         """The choice may also name another user, which is ignored, as in Kafka: clients send all
         kinds of names."""
         principal = self._context.principal()
@@ -72,4 +72,4 @@ class GssapiExchange:
             raise SaslFailed(reason, principal) from None
         if user is None:
             raise SaslFailed("no rule of sasl.kerberos.principal.to.local.rules fits", principal)
-        return Accepted(user, answer=None)
+        return Authenticated(user, answer=None)

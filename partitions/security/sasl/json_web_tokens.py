@@ -16,7 +16,7 @@ from joserfc.errors import JoseError
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 from joserfc.jws import JWSRegistry
 
-from partitions.security.sasl.exchange import Accepted, NotReady, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, NotReady, SaslFailed
 
 _SIGNS_WITH: Final = {
     "RSA": ("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
@@ -58,7 +58,7 @@ class TokenRules(NamedTuple):
     scope_claim: str = "scope"
 
 
-class Keys:
+class IssuerKeys:
     """The public keys of the tokens' issuer, which the host fetches."""
 
     def __init__(self, url: str, refresh_ms: int, retry_ms: int, retry_ms_max: int) -> None:
@@ -127,7 +127,7 @@ def _decoded(text: bytes) -> bytes:
     return b64decode(text + b"=" * (-len(text) % 4), b"-_", validate=True)
 
 
-def _signed_claims(token: bytes, keys: Keys) -> dict[str, Any]:
+def _signed_claims(token: bytes, keys: IssuerKeys) -> dict[str, Any]:
     """The claims of a token whose signature is right."""
     head, body, signature = map(_decoded, token.split(b"."))
     header = json.loads(head)
@@ -144,7 +144,7 @@ def _signed_claims(token: bytes, keys: Keys) -> dict[str, Any]:
     return claims
 
 
-def check_token(token: bytes, keys: Keys, rules: TokenRules, wall_ms: int) -> Accepted:
+def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int) -> Authenticated:
     """The user of a valid token; raises SaslFailed."""
     if len(token) > TOKEN_BYTES_MAX:
         raise SaslFailed(f"a token of {len(token)} bytes")
@@ -162,7 +162,7 @@ def check_token(token: bytes, keys: Keys, rules: TokenRules, wall_ms: int) -> Ac
     missing = rules.scopes - _scopes(claims.get(rules.scope_claim))
     if missing:
         raise SaslFailed(f"the token lacks the scope {min(missing)}", user)
-    return Accepted(user, expires_ms=expires_ms)
+    return Authenticated(user, expires_ms=expires_ms)
 
 
 def _claims(rules: TokenRules, wall_ms: int) -> jwt.JWTClaimsRegistry:

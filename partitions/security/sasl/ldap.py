@@ -13,7 +13,7 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final
 
-from partitions.security.sasl.exchange import WRONG, Accepted, Blocking, SaslFailed
+from partitions.security.sasl.exchange import WRONG, Authenticated, BlockingCheck, SaslFailed
 from partitions.security.sasl.ldap_entries import Check, spelling
 from partitions.security.sasl.plain import user_and_password
 
@@ -33,7 +33,7 @@ class LdapUsers:
         self._accepted: OrderedDict[bytes, int] = OrderedDict()
         """Until when, by a hash of user and password."""
 
-    def check(self, name: str, password: bytes) -> Accepted | Blocking:
+    def check(self, name: str, password: bytes) -> Authenticated | BlockingCheck:
         """Raises SaslFailed if it is clear without the server."""
         user = spelling(name)
         if not user.isprintable() or "" in user.split(" "):
@@ -44,10 +44,10 @@ class LdapUsers:
             raise SaslFailed("the password is not UTF-8", user)
         secret = hashlib.blake2b(user.encode() + b"\0" + password, key=self._key).digest()
         if self._accepted.get(secret, 0) > self._now_us():
-            return Accepted(user)
-        return Blocking(lambda: self._ask(user, password, secret))
+            return Authenticated(user)
+        return BlockingCheck(lambda: self._ask(user, password, secret))
 
-    def _ask(self, user: str, password: bytes, secret: bytes) -> Accepted:
+    def _ask(self, user: str, password: bytes, secret: bytes) -> Authenticated:
         """Runs in a thread."""
         if not self._is_right(user, password):
             raise SaslFailed("the LDAP server refuses the user or password", user)
@@ -55,7 +55,7 @@ class LdapUsers:
         self._accepted[secret] = self._now_us() + REMEMBERED_US
         if len(self._accepted) > REMEMBERED_MAX:
             self._accepted.popitem(last=False)
-        return Accepted(user)
+        return Authenticated(user)
 
 
 class LdapExchange:
@@ -64,6 +64,6 @@ class LdapExchange:
     def __init__(self, users: LdapUsers) -> None:
         self._users = users
 
-    def respond(self, message: bytes) -> Accepted | Blocking:
+    def respond(self, message: bytes) -> Authenticated | BlockingCheck:
         """Check the user and password in the message."""
         return self._users.check(*user_and_password(message))

@@ -17,7 +17,7 @@ Check = Callable[[str, bytes], bool]
 """Is this the user's password? Blocks; raises SaslFailed, and NotReady without an answer."""
 
 
-class Search(NamedTuple):
+class LdapSearch(NamedTuple):
     """How to search for a user."""
 
     base: str
@@ -28,13 +28,13 @@ class Search(NamedTuple):
     password: str | None = None
 
 
-class Directory(Protocol):
+class LdapDirectory(Protocol):
     """An LDAP server. Its methods block, and raise NotReady without an answer."""
 
     def bind(self, dn: str, password: bytes) -> bool:
         """Does the server accept this DN and password?"""
 
-    def search(self, search: Search, user: str) -> list[str]:
+    def search(self, search: LdapSearch, user: str) -> list[str]:
         """The DNs of the user's entries, at most two."""
 
 
@@ -43,7 +43,7 @@ def spelling(name: str) -> str:
     return unicodedata.normalize("NFC", name.lower())
 
 
-def by_dn(directory: Directory, template: str) -> Check:
+def by_dn(directory: LdapDirectory, template: str) -> Check:
     """`template`: the DN of every user, or a name of Active Directory, with `{}` for the name.
 
     Names are ASCII: a server may take `josé` for `jose`, and only a search shows which one exists.
@@ -63,7 +63,7 @@ def by_dn(directory: Directory, template: str) -> Check:
     return check
 
 
-def by_search(directory: Directory, search: Search) -> Check:
+def by_search(directory: LdapDirectory, search: LdapSearch) -> Check:
     """A user is the only entry that the search finds."""
 
     def check(user: str, password: bytes) -> bool:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-from partitions.security.sasl.exchange import ACTS_AS, Accepted, SaslFailed
+from partitions.security.sasl.exchange import ACTS_AS, Authenticated, SaslFailed
 
 _MESSAGE: Final = re.compile(
     rb"n,(?:a=(?P<acts_as>[^,\x00\x01]+))?,\x01(?P<pairs>(?:[A-Za-z]+=[^\x00\x01]*\x01)+)\x01"
@@ -21,11 +21,11 @@ _TOKEN: Final = re.compile(rb"(?:^|\x01)auth=bearer +([^ \x01]+)\x01", re.IGNORE
 class OauthBearerExchange:
     """One authentication, which is a single message."""
 
-    def __init__(self, check: Callable[[bytes], Accepted]) -> None:
+    def __init__(self, check: Callable[[bytes], Authenticated]) -> None:
         """`check`: the user of a token, or SaslFailed."""
         self._check = check
 
-    def respond(self, message: bytes) -> Accepted:
+    def respond(self, message: bytes) -> Authenticated:
         """Check the token in the message."""
         found = _MESSAGE.fullmatch(message)
         token = None if found is None else _TOKEN.search(found["pairs"])

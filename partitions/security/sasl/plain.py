@@ -6,7 +6,7 @@ import hmac
 from collections.abc import Mapping
 from typing import Final
 
-from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Accepted, SaslFailed
+from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Authenticated, SaslFailed
 
 NAME_BYTES_MAX: Final = 1024
 """Of user names and passwords."""
@@ -31,11 +31,11 @@ class PlainExchange:
         """`passwords` by user."""
         self._passwords = passwords
 
-    def respond(self, message: bytes) -> Accepted:
+    def respond(self, message: bytes) -> Authenticated:
         """Check the user and password in the message."""
         user, password = user_and_password(message)
         expected = self._passwords.get(user)
         same = hmac.compare_digest(password, (expected or "").encode())
         if not (user and expected and same):  # as in Kafka, neither may be empty
             raise SaslFailed(UNKNOWN if expected is None else WRONG, user)
-        return Accepted(user)
+        return Authenticated(user)

@@ -16,8 +16,8 @@ from typing import Final, NamedTuple
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import ScramCredential
-from metadata.cluster.scram_credentials import NOBODY, Mechanism
-from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Accepted, SaslFailed
+from metadata.cluster.scram_credentials import NOBODY, ScramMechanism
+from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Authenticated, SaslFailed
 
 MESSAGE_BYTES_MAX: Final = 8192
 """Names have at most 1,000 characters."""
@@ -43,7 +43,7 @@ class ScramExchange:
     """One authentication: two messages of the client, two answers."""
 
     def __init__(
-        self, mechanism: Mechanism, image: Callable[[], MetadataImage], nonce: str
+        self, mechanism: ScramMechanism, image: Callable[[], MetadataImage], nonce: str
     ) -> None:
         """`image` has the users; `nonce`: random printable characters, but no comma."""
         self._mechanism = mechanism
@@ -54,7 +54,7 @@ class ScramExchange:
         """The messages so far, as both sides sign them."""
         self._keys: _Keys | None = None
 
-    def respond(self, message: bytes) -> bytes | Accepted:
+    def respond(self, message: bytes) -> bytes | Authenticated:
         """The answer to the first message, and the result after the second one."""
         text = _text(message)
         return self._first(text) if self._keys is None else self._final(text, self._keys)
@@ -89,7 +89,7 @@ class ScramExchange:
         made_up = ScramCredential(salt, nobody.iterations, drawn[32:], drawn[32:])
         return _Keys(user, known or made_up, exists=known is not None)
 
-    def _final(self, text: str, keys: _Keys) -> Accepted:
+    def _final(self, text: str, keys: _Keys) -> Authenticated:
         found = _FINAL.fullmatch(text)
         if found is None:
             raise SaslFailed("the last message is malformed")
@@ -104,7 +104,7 @@ class ScramExchange:
             raise SaslFailed(WRONG if keys.exists else UNKNOWN, keys.user)
         signature = hmac.digest(credential.server_key, signed, self._mechanism.hash)
         key, image = (keys.user, int(self._mechanism)), self._image
-        return Accepted(
+        return Authenticated(
             keys.user,
             b"v=" + b64encode(signature),
             is_valid=lambda: image().credentials.get(key) == credential,

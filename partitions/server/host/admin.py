@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 import trio
 
 from partitions.ops import http
-from partitions.ops.endpoints import Answer, refusal
+from partitions.ops.endpoints import AdminResponse, refusal
 from raftlog.boundary import Boundary
 from raftlog.host import Complaints
 from raftlog.host.accepting import Newcomers, accept
@@ -41,7 +41,7 @@ class AdminPort:
     def __init__(
         self,
         sock: socket.socket,
-        respond: Callable[[http.Request], Awaitable[Answer]],
+        respond: Callable[[http.HttpRequest], Awaitable[AdminResponse]],
         lines: Complaints,
         request_s: float = REQUEST_S,
         tls: TlsContext | None = None,
@@ -91,10 +91,10 @@ class AdminPort:
         finally:
             plain.socket.close()
 
-    async def _response(self, request: http.Request | http.Refused) -> bytes:
+    async def _response(self, request: http.HttpRequest | http.HttpRefused) -> bytes:
         """The complete response; an exception becomes an error response."""
         try:
-            if isinstance(request, http.Refused):
+            if isinstance(request, http.HttpRefused):
                 answer = refusal(request)
             else:
                 answer = await self._respond(request)
@@ -104,7 +104,7 @@ class AdminPort:
                 await trio.lowlevel.checkpoint()
         except Exception as error:
             self._boundary.contain(PLACE, error)
-            answer = refusal(http.Refused(500, "see the broker's log"))
+            answer = refusal(http.HttpRefused(500, "see the broker's log"))
             body = list(answer.body)
         more = {"Allow": "GET"} if answer.status == 405 else {}
         size = sum(map(len, body))
@@ -112,7 +112,7 @@ class AdminPort:
         return b"".join([head, *body])
 
 
-async def _receive(stream: Connection) -> http.Request | http.Refused | None:
+async def _receive(stream: Connection) -> http.HttpRequest | http.HttpRefused | None:
     """The request, or why it is refused; None if the client leaves before it is complete."""
     data = bytearray()
     try:
@@ -122,7 +122,7 @@ async def _receive(stream: Connection) -> http.Request | http.Refused | None:
                 return None
             data += more
         return http.parse(bytes(data[:length]))
-    except http.Refused as error:
+    except http.HttpRefused as error:
         return error
 
 

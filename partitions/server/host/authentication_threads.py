@@ -9,7 +9,7 @@ from typing import Final, NoReturn
 import trio
 
 from partitions.security.sasl.authentications import Authentications, Done
-from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, BlockingCheck, NotReady, SaslFailed
 from raftlog.host.threads import in_thread
 from raftlog.seams import Reactor
 
@@ -22,8 +22,8 @@ async def run_checks(authentications: Authentications, reactor: Reactor) -> NoRe
     """Run them until cancelled."""
     threads = trio.CapacityLimiter(THREADS_MAX)
 
-    async def run(check: Blocking, done: Done) -> None:
-        result: bytes | Accepted | SaslFailed | NotReady
+    async def run(check: BlockingCheck, done: Done) -> None:
+        result: bytes | Authenticated | SaslFailed | NotReady
         result = NotReady(f"the authentication could not be checked within {CHECK_S:g} s")
         with trio.move_on_after(CHECK_S):
             try:
@@ -31,7 +31,7 @@ async def run_checks(authentications: Authentications, reactor: Reactor) -> NoRe
             except OSError as error:
                 result = NotReady(f"the authentication could not be checked: {error.strerror}")
             else:
-                if isinstance(found, bytes | Accepted | SaslFailed | NotReady):
+                if isinstance(found, bytes | Authenticated | SaslFailed | NotReady):
                     result = found
                 else:
                     result = authentications.not_checked(found)
@@ -42,7 +42,7 @@ async def run_checks(authentications: Authentications, reactor: Reactor) -> NoRe
         await trio.sleep_forever()
 
 
-def _result(check: Blocking) -> bytes | Accepted | Exception:
+def _result(check: BlockingCheck) -> bytes | Authenticated | Exception:
     try:
         return check.run()
     except Exception as error:

@@ -9,7 +9,7 @@ from functools import partial
 
 import trio
 
-from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
+from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
 from partitions.storage.compaction.messages import MESSAGE_BYTES_MAX, decode_result, encode_job
 from partitions.storage.compaction.process import NO_FSYNC
 from raftlog import launcher
@@ -49,21 +49,25 @@ class CompactionProcesses:
             task_status.started()
             await trio.sleep_forever()
 
-    def start(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+    def start(
+        self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
+    ) -> None:
         """Run a job, then `done` on the event loop."""
         self._nursery.start_soon(self._serve, job, done)
 
-    async def _serve(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+    async def _serve(
+        self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
+    ) -> None:
         try:
             # a hundred thousand aborted transactions take half a second
             message = await in_thread(partial(encode_job, job))
             process = self._idle.pop() if self._idle else await self._open()
             result = await _ask(process, message, _limit_s(job))
         except (OSError, ValueError) as error:
-            result = Failure(f"the compaction process cannot be used: {error}", False)
+            result = CompactionFailure(f"the compaction process cannot be used: {error}", False)
         except Exception as error:
             self.boundary.contain("duty compaction", error)
-            result = Failure(f"an unexpected {type(error).__name__}", False)
+            result = CompactionFailure(f"an unexpected {type(error).__name__}", False)
         else:
             if process.returncode is None:
                 self._idle.append(process)
@@ -95,7 +99,9 @@ def _limit_s(job: CompactionJob) -> float:
     return START_S + 2 * size * rounds / min(SLOWEST_BYTES_PER_SECOND, job.bytes_per_second)
 
 
-async def _ask(process: trio.Process, message: bytes, limit_s: float) -> Compacted | Failure:
+async def _ask(
+    process: trio.Process, message: bytes, limit_s: float
+) -> CompactionResult | CompactionFailure:
     """Send a job and wait for its result. A process without a valid one is killed."""
     try:
         with trio.fail_after(limit_s):
@@ -104,10 +110,10 @@ async def _ask(process: trio.Process, message: bytes, limit_s: float) -> Compact
         process.kill()
         await process.wait()
         reason = str(error) or f"no result after {limit_s:.0f} s"
-        return Failure(f"the compaction process was killed: {reason}", False)
+        return CompactionFailure(f"the compaction process was killed: {reason}", False)
 
 
-async def _exchange(process: trio.Process, message: bytes) -> Compacted | Failure:
+async def _exchange(process: trio.Process, message: bytes) -> CompactionResult | CompactionFailure:
     assert process.stdin is not None
     assert process.stdout is not None
     frames = FrameSplitter(MESSAGE_BYTES_MAX)
@@ -117,4 +123,4 @@ async def _exchange(process: trio.Process, message: bytes) -> Compacted | Failur
             for frame in frames.feed(data):
                 return decode_result(bytes(frame))
     status = await process.wait()
-    return Failure(f"the compaction process ended with status {status}", False)
+    return CompactionFailure(f"the compaction process ended with status {status}", False)

@@ -60,7 +60,7 @@ class ConnectionLimits:
     """quota.window.num * quota.window.size.seconds"""
 
 
-class Connections:
+class ServerConnections:
     """The clients of all listeners."""
 
     def __init__(self, reactor: Reactor, limits: ConnectionLimits) -> None:

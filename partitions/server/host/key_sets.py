@@ -18,7 +18,7 @@ from raftlog.backoff import Backoff
 from raftlog.host.threads import in_thread
 
 if TYPE_CHECKING:
-    from partitions.security.sasl.json_web_tokens import Keys
+    from partitions.security.sasl.json_web_tokens import IssuerKeys
 
 log = structlog.get_logger()
 
@@ -60,14 +60,14 @@ def _read(answer: IO[bytes]) -> bytes:
     return data
 
 
-async def fetch_keys(key_sets: Sequence[Keys]) -> None:
+async def fetch_keys(key_sets: Sequence[IssuerKeys]) -> None:
     """Keep all of them up to date, until cancelled."""
     async with trio.open_nursery() as nursery:
         for keys in key_sets:
             nursery.start_soon(_refresh, keys)
 
 
-async def _refresh(keys: Keys) -> NoReturn:
+async def _refresh(keys: IssuerKeys) -> NoReturn:
     backoff = Backoff(keys.retry_ms, keys.retry_ms_max)
     while True:
         try:

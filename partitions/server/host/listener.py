@@ -12,12 +12,12 @@ import trio
 from partitions.api import SessionServices
 from partitions.ops.requests import RequestCounters
 from partitions.security import ANONYMOUS, Principal
-from partitions.server.host.connections import Connections
-from partitions.server.host.stalled_clients import Progress, StallDetector
+from partitions.server.host.connections import ServerConnections
+from partitions.server.host.stalled_clients import ConnectionProgress, StallDetector
 from partitions.server.host.tls import ClientTls
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
-from partitions.server.session import Session, SessionStatistics
+from partitions.server.session import KafkaSession, SessionStatistics
 from raftlog import system
 from raftlog.boundary import boundary_of
 from raftlog.errors import PeerFault
@@ -34,12 +34,12 @@ class Pump:
 
     def __init__(self, reactor: TrioReactor) -> None:
         self._reactor = reactor
-        self._ready: list[Connection] = []
+        self._ready: list[AcceptedConnection] = []
         self.run_pass: RunPass = reactor.run_pass
         """Handles received bytes and flushes the engine at once: writes go to the disk and to peers
         without a task switch. That saves a sixth of the latency with one request in flight."""
 
-    def add(self, connection: Connection) -> None:
+    def add(self, connection: AcceptedConnection) -> None:
         """Write `connection`'s output at the end of this pass."""
         if not self._ready:
             self._reactor.call_soon(self._run)
@@ -51,12 +51,12 @@ class Pump:
             connection.pump_guarded()
 
 
-class Shared(NamedTuple):
+class ListenerResources(NamedTuple):
     """Objects shared by all listeners of a broker."""
 
     request_budget: RequestBudget
     pump: Pump
-    connections: Connections
+    connections: ServerConnections
     stalls: StallDetector
     complaints: Complaints
 
@@ -102,7 +102,7 @@ class Hangups:
         self._watch.close()
 
 
-class Connection:
+class AcceptedConnection:
     """A client's socket and its session."""
 
     __slots__ = (
@@ -119,9 +119,9 @@ class Connection:
     def __init__(
         self,
         sock: socket.socket,
-        make_session: Callable[[Callable[[], None]], Session],
+        make_session: Callable[[Callable[[], None]], KafkaSession],
         limits: SessionLimits,
-        shared: Shared,
+        shared: ListenerResources,
         hangups: Hangups,
     ) -> None:
         self._complaints = shared.complaints
@@ -189,10 +189,10 @@ class Connection:
         """The session's statistics."""
         return self.session.statistics()
 
-    def progress(self) -> Progress:
+    def progress(self) -> ConnectionProgress:
         """The session's progress, for `stalled_clients`."""
         now = self.session.statistics()
-        return Progress(
+        return ConnectionProgress(
             now.requests,
             now.granted_bytes,
             now.received_bytes + self.stream.kept_bytes,
@@ -235,7 +235,7 @@ class Connection:
         self.session.close()
 
 
-class Listener:
+class KafkaListener:
     """A named listener, bound to one address."""
 
     def __init__(
@@ -244,7 +244,7 @@ class Listener:
         sock: socket.socket,
         services: SessionServices,
         limits: SessionLimits,
-        shared: Shared,
+        shared: ListenerResources,
         counters: RequestCounters | None = None,
         tls: ClientTls | None = None,
     ) -> None:
@@ -287,8 +287,8 @@ class Listener:
             nursery.start_soon(self._serve, sock, peer, number)
 
     async def _serve(self, sock: socket.socket, peer: str, number: int) -> None:
-        def make_session(on_output: Callable[[], None]) -> Session:
-            return Session(
+        def make_session(on_output: Callable[[], None]) -> KafkaSession:
+            return KafkaSession(
                 self._services,
                 connection_id=number,
                 peer=peer,
@@ -307,7 +307,9 @@ class Listener:
                 if secured is None:
                     return
                 sock, principal = secured
-            connection = Connection(sock, make_session, self._limits, self._shared, self._hangups)
+            connection = AcceptedConnection(
+                sock, make_session, self._limits, self._shared, self._hangups
+            )
             connection.session.principal = principal
             forget = self._shared.connections.watch(connection)
             forget_too = self._shared.stalls.watch(connection)

@@ -18,12 +18,12 @@ import trio
 
 from metadata.cluster.decisions import Capacity
 from metadata.cluster.image import ImageDelta, MetadataImage
-from metadata.cluster.records import Listener as ListenerRecord
+from metadata.cluster.records import AdvertisedListener
 from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import leaves_peers_open, protects_peers
 from metadata.settings.topics import BATCH_BYTES_MAX, INT32
-from partitions.broker.broker import Broker, Host
+from partitions.broker.broker import Broker, BrokerHost
 from partitions.broker.component_settings import quota_windows
 from partitions.broker.control_plane import Addresses
 from partitions.broker.leadership_log import LeadershipLog
@@ -31,18 +31,18 @@ from partitions.broker.operations import sources_of
 from partitions.broker.stop_permission import ask_to_stop
 from partitions.object_stores.threads import ObjectStoreThreads
 from partitions.ops import stopping
-from partitions.ops.endpoints import Answer, answer, stop_answer, text_answer
-from partitions.ops.http import Request
+from partitions.ops.endpoints import AdminResponse, answer, stop_answer, text_answer
+from partitions.ops.http import HttpRequest
 from partitions.ops.requests import RequestCounters
 from partitions.ops.sources import ConnectionStatistics, Sources
-from partitions.replicas.redundancy import Risk
+from partitions.replicas.redundancy import StopRisk
 from partitions.server.host.admin import AdminPort
 from partitions.server.host.authentication_threads import run_checks
 from partitions.server.host.compaction import CompactionProcesses
-from partitions.server.host.connections import ConnectionLimits, Connections
+from partitions.server.host.connections import ConnectionLimits, ServerConnections
 from partitions.server.host.descriptors import Descriptors
 from partitions.server.host.key_sets import fetch_keys
-from partitions.server.host.listener import Listener, Pump, Shared
+from partitions.server.host.listener import KafkaListener, ListenerResources, Pump
 from partitions.server.host.machine_limits import (
     checkpoint_threads,
     memory_limit,
@@ -181,18 +181,20 @@ class _Process:
         _note_peer_protection(settings, self._fs)
         limits, request_budget = self._request_limits()
         descriptors, boundary = self._descriptors, broker.engine.boundary
-        connections = Connections(broker.engine.reactor, _connection_limits(broker, descriptors))
+        connections = ServerConnections(
+            broker.engine.reactor, _connection_limits(broker, descriptors)
+        )
         broker.metadata.watch(partial(_follow_limits, broker, descriptors, connections))
         stalls = StallDetector(
             broker.engine.reactor, request_budget, broker.sessions.response_budget
         )
         counters = RequestCounters()
-        shared = Shared(request_budget, Pump(reactor), connections, stalls, lines)
+        shared = ListenerResources(request_budget, Pump(reactor), connections, stalls, lines)
         sources = _sources(
             broker, counters, partial(_front, broker, request_budget, connections, mesh)
         )
         listeners = [
-            Listener(
+            KafkaListener(
                 name, sock, broker.sessions, limits, shared, counters, self._tls.clients.get(name)
             )
             for name, sock in sockets.clients.items()
@@ -241,7 +243,7 @@ class _Process:
         self, addresses: Addresses, reactor: TrioReactor, mesh: Mesh, compactor: CompactionProcesses
     ) -> Broker:
         stores = ObjectStoreThreads(sync=not self._settings.switch("unsafe.no.fsync"))
-        host = Host(
+        host = BrokerHost(
             fs=self._fs,
             reactor=reactor,
             transport=mesh,
@@ -304,7 +306,9 @@ class _Process:
         protocols = settings.security_protocols
         listeners = tuple(
             [
-                ListenerRecord(e.name, e.host, e.port or _port(clients[e.name]), protocols[e.name])
+                AdvertisedListener(
+                    e.name, e.host, e.port or _port(clients[e.name]), protocols[e.name]
+                )
                 for e in settings.advertised_listeners
             ]
         )
@@ -384,17 +388,17 @@ def _watch_loop(watch: LoopWatch) -> None:
 def _admin_port(
     sock: socket.socket,
     sources: Sources,
-    ask_to_stop: Callable[[str, Callable[[list[Risk]], None]], None],
+    ask_to_stop: Callable[[str, Callable[[list[StopRisk]], None]], None],
     lines: Complaints,
     tls: TlsContext | None,
     boundary: Boundary,
 ) -> AdminPort:
-    async def respond(request: Request) -> Answer:
+    async def respond(request: HttpRequest) -> AdminResponse:
         if request.path == "/metrics":
             await _ask_before_scrape(sources)
         if request.path != stopping.PATH:
             return answer(sources, request)
-        send, receive = trio.open_memory_channel[Answer](1)
+        send, receive = trio.open_memory_channel[AdminResponse](1)
         node = sources.node
         try:
             ask_to_stop(request.query, lambda r: send.send_nowait(stop_answer(node, request, r)))
@@ -436,7 +440,7 @@ def _connection_limits(broker: Broker, descriptors: Descriptors) -> ConnectionLi
 def _follow_limits(
     broker: Broker,
     descriptors: Descriptors,
-    connections: Connections,
+    connections: ServerConnections,
     image: MetadataImage,
     delta: ImageDelta,
 ) -> None:
@@ -448,7 +452,7 @@ async def _listen_when_ready(
     broker: Broker,
     reactor: TrioReactor,
     mesh: Mesh,
-    listeners: list[Listener],
+    listeners: list[KafkaListener],
     notifier: Notifier,
 ) -> None:
     """Accept clients when the broker is ready; until then, log the reason periodically.
@@ -515,7 +519,7 @@ async def _listen(settings: BrokerSettings, notifier: Notifier) -> _Sockets:
 
 
 def _front(
-    broker: Broker, request_budget: RequestBudget, connections: Connections, mesh: Mesh
+    broker: Broker, request_budget: RequestBudget, connections: ServerConnections, mesh: Mesh
 ) -> ConnectionStatistics:
     requests, responses = request_budget.statistics(), broker.sessions.response_budget
     services = broker.services

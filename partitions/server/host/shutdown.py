@@ -17,8 +17,8 @@ import structlog
 import trio
 
 from partitions.broker.broker import Broker
-from partitions.server.host.connections import Connections
-from partitions.server.host.listener import Listener
+from partitions.server.host.connections import ServerConnections
+from partitions.server.host.listener import KafkaListener
 from partitions.server.host.systemd import Notifier
 from raftlog import log_writer
 from raftlog.errors import Misconfigured
@@ -32,8 +32,8 @@ ANSWERS_LIMIT_S = 2.0
 
 async def end(
     broker: Broker,
-    listeners: Iterable[Listener],
-    connections: Connections,
+    listeners: Iterable[KafkaListener],
+    connections: ServerConnections,
     notifier: Notifier,
 ) -> None:
     """Returns when the process may stop."""

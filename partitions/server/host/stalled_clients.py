@@ -23,7 +23,7 @@ UNSENT_BYTES_MIN = BYTES_MIN
 all."""
 
 
-class Progress(NamedTuple):
+class ConnectionProgress(NamedTuple):
     """The progress of a connection; sizes in bytes."""
 
     requests: int
@@ -41,7 +41,7 @@ class Progress(NamedTuple):
 class WatchedConnection(Protocol):
     """A connection that is checked for stalls."""
 
-    def progress(self) -> Progress:
+    def progress(self) -> ConnectionProgress:
         """The current progress."""
 
     def close(self, reason: str) -> None:
@@ -63,7 +63,7 @@ class StallDetector:
         self._requests = requests
         self._responses = responses
         self._check_us = check_us
-        self._before: dict[WatchedConnection, Progress | None] = {}
+        self._before: dict[WatchedConnection, ConnectionProgress | None] = {}
         """The progress at the last check; None if the connection is newer, or no other one
         waited."""
         self._task = PeriodicTask(reactor, "stalled connections", self._check)
@@ -107,7 +107,9 @@ class StallDetector:
         return 1 if self._responses.is_full(address) else UNSENT_BYTES_MIN
 
 
-def _stall(before: Progress, now: Progress, *, requests: bool, least: int | None) -> str | None:
+def _stall(
+    before: ConnectionProgress, now: ConnectionProgress, *, requests: bool, least: int | None
+) -> str | None:
     """The reason to close the connection, if it stalled between two checks while others waited.
 
     `requests`: others wait for the memory of its request; `least`: others wait for the memory of

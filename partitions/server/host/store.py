@@ -16,7 +16,7 @@ from raftlog.host import Complaints, Mesh
 from raftlog.host.heap import Heap
 
 if TYPE_CHECKING:
-    from metadata.store.member import Member
+    from metadata.store.member import StoreMember
 
 
 async def once_open(copy: BrokerStore, serve: Callable[[], Awaitable[None]]) -> None:
@@ -29,7 +29,7 @@ async def once_open(copy: BrokerStore, serve: Callable[[], Awaitable[None]]) -> 
 
 
 async def serve_store(
-    store: Member | None,
+    store: StoreMember | None,
     *,
     own: socket.socket | None,
     etcd: socket.socket | None,

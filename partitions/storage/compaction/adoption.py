@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from partitions.storage.compaction.job import CompactedSegment, CompactionJob, Source
+from partitions.storage.compaction.job import CompactedSegment, CompactionJob, CompactionSource
 from partitions.storage.compaction.part import CompactedPart
 from partitions.storage.segment import Segment
 from raftlog.only_reads import only_reads
@@ -14,7 +14,7 @@ from raftlog.only_reads import only_reads
 class Compactable(NamedTuple):
     """The files that a compaction would read."""
 
-    sources: tuple[Source, ...]
+    sources: tuple[CompactionSource, ...]
     dirty_from: int
     """Offset of the first segment that was never compacted."""
     clean_bytes: int
@@ -54,8 +54,8 @@ def find_compactable(
 
 
 @only_reads
-def _source(segment: Segment) -> Source:
-    return Source(segment.log_path, segment.base, segment.end_offset, segment.size)
+def _source(segment: Segment) -> CompactionSource:
+    return CompactionSource(segment.log_path, segment.base, segment.end_offset, segment.size)
 
 
 def matches(

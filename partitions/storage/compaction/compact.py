@@ -13,22 +13,29 @@ from collections.abc import Callable, Iterator
 from partitions.records import BatchHeader, parse_header
 from partitions.storage.compaction.filtering import (
     RETENTION_MS_MAX,
-    Filter,
+    CompactionFilter,
     Horizon,
     without_records,
 )
-from partitions.storage.compaction.job import Compacted, CompactionJob, Failure, Source
+from partitions.storage.compaction.job import (
+    CompactionFailure,
+    CompactionJob,
+    CompactionResult,
+    CompactionSource,
+)
 from partitions.storage.compaction.latest_positions import LatestPositions
-from partitions.storage.compaction.pace import Pace
-from partitions.storage.compaction.reading import Reader
+from partitions.storage.compaction.pace import CompactionPace
+from partitions.storage.compaction.reading import CompactionReader
 from partitions.storage.compaction.transactions import AbortedTransactions
-from partitions.storage.compaction.writing import GAP_MAX, Writer
+from partitions.storage.compaction.writing import GAP_MAX, CompactionWriter
 from partitions.storage.file_system import PartitionFileSystem
 from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.seams import FileSystem
 
 
-def compact(fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]) -> Compacted:
+def compact(
+    fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
+) -> CompactionResult:
     """Write the new files, which are durable when this returns.
 
     `sleep` limits the rate. Raises CorruptLog if a source has changed since it was written, and
@@ -46,14 +53,14 @@ def compact(fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
 
 def attempt(
     fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
-) -> Compacted | Failure:
+) -> CompactionResult | CompactionFailure:
     """`compact`, with the expected errors as a result."""
     try:
         return compact(fs, job, sleep)
     except CorruptLog as error:
-        return Failure(str(error), not isinstance(error, Inaccessible))
+        return CompactionFailure(str(error), not isinstance(error, Inaccessible))
     except OSError as error:
-        return Failure(str(error), False)
+        return CompactionFailure(str(error), False)
 
 
 class _Rounds:
@@ -62,16 +69,18 @@ class _Rounds:
     def __init__(
         self, fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
     ) -> None:
-        self.result: Compacted | None = None
+        self.result: CompactionResult | None = None
         """Set by the last round."""
         self._fs = PartitionFileSystem(fs)
         self._job = job
         self._sources, self._dirty_from = job.sources, job.dirty_from
         self._end = job.sources[-1].end
-        self._pace = Pace(fs, job.directory, job.bytes_per_second, job.free_bytes_min, sleep)
-        self._reader = Reader(self._fs, self._pace)
+        self._pace = CompactionPace(
+            fs, job.directory, job.bytes_per_second, job.free_bytes_min, sleep
+        )
+        self._reader = CompactionReader(self._fs, self._pace)
         self._aborted = AbortedTransactions(job.aborted)
-        self._writers: list[Writer] = []
+        self._writers: list[CompactionWriter] = []
         self._records_read = 0
 
     def run(self) -> None:
@@ -82,7 +91,9 @@ class _Rounds:
             latest.end = self._end
         is_last = latest.end == self._end
         generation = f"{job.generation}" if is_last else f"{job.generation}.{len(self._writers)}"
-        writer = Writer(self._fs, self._pace, job.directory, generation, job.segment_bytes)
+        writer = CompactionWriter(
+            self._fs, self._pace, job.directory, generation, job.segment_bytes
+        )
         self._writers.append(writer)
         read, kept, unreadable = self._rewrite(latest, writer)
         segments = writer.finish(self._end)
@@ -91,9 +102,11 @@ class _Rounds:
             older.discard()
         if is_last:
             bytes_read = self._pace.bytes_read
-            self.result = Compacted(segments, bytes_read, self._records_read, kept, unreadable)
+            self.result = CompactionResult(
+                segments, bytes_read, self._records_read, kept, unreadable
+            )
         self._sources = tuple(
-            [Source(f"{job.directory}/{s.name}", s.base, s.end, s.size) for s in segments]
+            [CompactionSource(f"{job.directory}/{s.name}", s.base, s.end, s.size) for s in segments]
         )
         self._dirty_from = latest.end
 
@@ -108,12 +121,12 @@ class _Rounds:
                 if not self._aborted.contain(header):
                     yield header, batch
 
-    def _rewrite(self, latest: LatestPositions, writer: Writer) -> tuple[int, int, int]:
+    def _rewrite(self, latest: LatestPositions, writer: CompactionWriter) -> tuple[int, int, int]:
         """Write what remains; returns the records read, the records kept, and the unreadable
         batches."""
         now_ms = self._job.now_ms
         horizon = Horizon(now_ms, now_ms + min(self._job.delete_retention_ms, RETENTION_MS_MAX))
-        rules = Filter(latest, self._aborted, horizon)
+        rules = CompactionFilter(latest, self._aborted, horizon)
         read = kept = 0
         writer.start(self._sources[0].base)
         for source in self._sources:

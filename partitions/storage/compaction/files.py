@@ -14,7 +14,7 @@ from partitions.storage.compaction.index import (
     decode_index,
     index_name,
 )
-from partitions.storage.compaction.job import CompactedSegment, Source
+from partitions.storage.compaction.job import CompactedSegment, CompactionSource
 from partitions.storage.errors import ADVICE
 from partitions.storage.files import FileCache
 from partitions.storage.offset_index import SparseIndex
@@ -70,9 +70,9 @@ class CompactedFile(BatchFile):
         return self.index.points
 
     @property
-    def source(self) -> Source:
+    def source(self) -> CompactionSource:
         """This file as the source of a compaction."""
-        return Source(self.log_path, self.base, self.end_offset, self.size)
+        return CompactionSource(self.log_path, self.base, self.end_offset, self.size)
 
     def all_paths(self) -> tuple[str, str]:
         """The file and its index."""

@@ -43,7 +43,7 @@ class Horizon(NamedTuple):
     """The horizon of what is compacted for the first time."""
 
 
-class Filter:
+class CompactionFilter:
     """Filters the batches of a log, which must be given in order."""
 
     def __init__(

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from partitions.storage.states.transactions import AbortedTransaction
 
 
-class Source(NamedTuple):
+class CompactionSource(NamedTuple):
     """A file with batches to compact. Offsets `base` to `end` - 1, in `size` bytes."""
 
     path: str
@@ -21,7 +21,7 @@ class CompactionJob(NamedTuple):
 
     directory: str
     """The partition's directory, which gets the new files."""
-    sources: tuple[Source, ...]
+    sources: tuple[CompactionSource, ...]
     dirty_from: int
     """Records below this offset were compacted before: at most one for each key."""
     aborted: tuple[AbortedTransaction, ...]
@@ -58,7 +58,7 @@ class CompactedSegment(NamedTuple):
     """Largest timestamp of its records, ms; -1 if it has none."""
 
 
-class Compacted(NamedTuple):
+class CompactionResult(NamedTuple):
     """The result: durable files that replace the sources."""
 
     segments: tuple[CompactedSegment, ...]
@@ -72,7 +72,7 @@ class Compacted(NamedTuple):
     """Kept as they are: clients sent them like that, before the topic was compacted."""
 
 
-class Failure(NamedTuple):
+class CompactionFailure(NamedTuple):
     """There is no result, and there are no new files."""
 
     reason: str

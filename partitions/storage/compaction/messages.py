@@ -7,14 +7,14 @@ from typing import Any
 import cbor2
 
 from partitions.storage.compaction.job import (
-    Compacted,
     CompactedSegment,
+    CompactionFailure,
     CompactionJob,
-    Failure,
-    Source,
+    CompactionResult,
+    CompactionSource,
 )
 from partitions.storage.states.transactions import AbortedTransaction
-from raftlog.cbor_schema import BOOL, Int, Items, Kind, Struct, Tagged, Text
+from raftlog.cbor_schema import BOOL, CborSchema, Int, Items, Struct, Tagged, Text
 from raftlog.framing import PREFIX
 from raftlog.untrusted_cbor import decode_plain
 
@@ -28,7 +28,7 @@ _RATE_MAX = 1 << 62
 _INT = Int()
 
 
-def _struct(make: Any, **special: Kind) -> Struct:
+def _struct(make: Any, **special: CborSchema) -> Struct:
     """All fields are numbers, but for the special ones."""
     return Struct(make, tuple([(name, special.get(name, _INT)) for name in make._fields]))
 
@@ -46,14 +46,14 @@ _PATH = Text(4096)
 _JOB = _struct(
     CompactionJob,
     directory=_PATH,
-    sources=Items(_struct(Source, path=_PATH), FILES_MAX, 1),
+    sources=Items(_struct(CompactionSource, path=_PATH), FILES_MAX, 1),
     aborted=Items(_struct(AbortedTransaction), ABORTED_MAX),
     bytes_per_second=_Rate(),
 )
 _RESULT = Tagged(
     (
-        _struct(Compacted, segments=Items(_struct(CompactedSegment, name=_PATH), FILES_MAX)),
-        _struct(Failure, reason=Text(_REASON_MAX), is_corrupt=BOOL),
+        _struct(CompactionResult, segments=Items(_struct(CompactedSegment, name=_PATH), FILES_MAX)),
+        _struct(CompactionFailure, reason=Text(_REASON_MAX), is_corrupt=BOOL),
     )
 )
 
@@ -69,16 +69,16 @@ def decode_job(data: bytes) -> CompactionJob:
     return job
 
 
-def encode_result(result: Compacted | Failure) -> bytes:
+def encode_result(result: CompactionResult | CompactionFailure) -> bytes:
     """A result as a frame."""
-    if isinstance(result, Failure):
+    if isinstance(result, CompactionFailure):
         result = result._replace(reason=result.reason[:_REASON_MAX])
     return _frame(cbor2.dumps(_RESULT.pack(result)))
 
 
-def decode_result(data: bytes) -> Compacted | Failure:
+def decode_result(data: bytes) -> CompactionResult | CompactionFailure:
     """The result in a frame, without its prefix. Raises ValueError."""
-    result: Compacted | Failure = _RESULT.unpack(
+    result: CompactionResult | CompactionFailure = _RESULT.unpack(
         decode_plain(data, items_max=_ITEMS_MAX, depth_max=4)
     )
     return result

@@ -9,7 +9,7 @@ from raftlog.seams import FileSystem
 from raftlog.volumes import usable_bytes
 
 
-class Pace:
+class CompactionPace:
     """Sleeps as long as the bytes should have taken, so that the rate is below its limit."""
 
     def __init__(

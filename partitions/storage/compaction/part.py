@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from partitions.storage.compaction.files import CompactedFile
-from partitions.storage.compaction.job import CompactedSegment, CompactionJob, Source
+from partitions.storage.compaction.job import CompactedSegment, CompactionJob, CompactionSource
 from partitions.storage.compaction.names import generation_of
 from partitions.storage.compaction.stream import SnapshotStream
 from partitions.storage.files import FileCache
@@ -68,7 +68,7 @@ class CompactedPart:
         return any(each.hides_times for each in self.files)
 
     @property
-    def sources(self) -> tuple[Source, ...]:
+    def sources(self) -> tuple[CompactionSource, ...]:
         """The files, for the next compaction."""
         return tuple([each.source for each in self.files])
 

@@ -18,7 +18,7 @@ import traceback
 from queue import SimpleQueue
 
 from partitions.storage.compaction.compact import attempt
-from partitions.storage.compaction.job import CompactionJob, Failure
+from partitions.storage.compaction.job import CompactionFailure, CompactionJob
 from partitions.storage.compaction.messages import (
     MESSAGE_BYTES_MAX,
     decode_job,
@@ -58,7 +58,7 @@ def _work(fs: FileSystem, jobs: SimpleQueue[CompactionJob]) -> None:
             result = attempt(fs, job, time.sleep)
         except Exception as error:
             traceback.print_exc()
-            result = Failure(f"unexpected error, see the log: {error!r}", False)
+            result = CompactionFailure(f"unexpected error, see the log: {error!r}", False)
         sys.stdout.buffer.write(encode_result(result))
         sys.stdout.buffer.flush()
 

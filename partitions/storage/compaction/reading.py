@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from partitions.records import HEADER_BYTES, BatchHeader, crc_matches, parse_header
 from partitions.records.header import plausible
 from partitions.storage.compaction.index import IndexBuilder, index_name
-from partitions.storage.compaction.job import Source
+from partitions.storage.compaction.job import CompactionSource
 from partitions.storage.compaction.names import generation_of
-from partitions.storage.compaction.pace import Pace
+from partitions.storage.compaction.pace import CompactionPace
 from partitions.storage.errors import ADVICE
 from raftlog.errors import CorruptLog
 from raftlog.seams import File, FileSystem
@@ -18,14 +18,14 @@ from raftlog.thresholds import threshold
 CHUNK_BYTES = threshold(1024 * 1024, tiny=(512,))
 
 
-class Reader:
+class CompactionReader:
     """Reads whole files, a chunk at a time."""
 
-    def __init__(self, fs: FileSystem, pace: Pace) -> None:
+    def __init__(self, fs: FileSystem, pace: CompactionPace) -> None:
         self._fs = fs
         self._pace = pace
 
-    def batches(self, source: Source) -> Iterator[tuple[BatchHeader, memoryview]]:
+    def batches(self, source: CompactionSource) -> Iterator[tuple[BatchHeader, memoryview]]:
         """All batches. Raises CorruptLog for one that has changed since it was written. The leader
         epochs, which no CRC covers, are checked when the new file is read."""
         file = self._fs.open(source.path)
@@ -50,7 +50,7 @@ class Reader:
         if index is not None:
             self._compare(source, index)
 
-    def _compare(self, source: Source, index: IndexBuilder) -> None:
+    def _compare(self, source: CompactionSource, index: IndexBuilder) -> None:
         """Compare what was read with the index, which has a checksum of the offsets."""
         file = self._fs.open(index_name(source.path))
         try:
@@ -59,7 +59,7 @@ class Reader:
         finally:
             file.close()
 
-    def _chunk(self, file: File, source: Source, position: int) -> memoryview:
+    def _chunk(self, file: File, source: CompactionSource, position: int) -> memoryview:
         """At least one whole batch."""
         left = source.size - position
         chunk = file.pread(min(CHUNK_BYTES, left), position)
@@ -83,7 +83,7 @@ def _header(chunk: memoryview, at: int) -> BatchHeader | None:
 
 
 def _check(
-    source: Source, position: int, header: BatchHeader, batch: memoryview, offset: int
+    source: CompactionSource, position: int, header: BatchHeader, batch: memoryview, offset: int
 ) -> None:
     """`offset`: where the batch before ends."""
     if not plausible(header):
@@ -95,5 +95,5 @@ def _check(
         raise _corrupt(source, position, "the batch's CRC does not match its content")
 
 
-def _corrupt(source: Source, position: int, text: str) -> CorruptLog:
+def _corrupt(source: CompactionSource, position: int, text: str) -> CorruptLog:
     return CorruptLog(f"{source.path} at byte {position}: {text}. {ADVICE}")

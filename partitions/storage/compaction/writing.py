@@ -6,7 +6,7 @@ from partitions.records import BatchHeader, parse_header
 from partitions.storage.compaction.index import IndexBuilder, index_name
 from partitions.storage.compaction.job import CompactedSegment
 from partitions.storage.compaction.names import compacted_name
-from partitions.storage.compaction.pace import Pace
+from partitions.storage.compaction.pace import CompactionPace
 from partitions.storage.config import SPAN_MAX
 from raftlog.seams import File, FileSystem
 from raftlog.thresholds import threshold
@@ -18,11 +18,16 @@ GAP_MAX = SPAN_MAX // 8
 """Offsets without a batch, approximately. A file's offsets include the gap before the next file."""
 
 
-class Writer:
+class CompactionWriter:
     """Appends batches to files of limited size, which are durable after `finish`."""
 
     def __init__(
-        self, fs: FileSystem, pace: Pace, directory: str, generation: str, segment_bytes: int
+        self,
+        fs: FileSystem,
+        pace: CompactionPace,
+        directory: str,
+        generation: str,
+        segment_bytes: int,
     ) -> None:
         self._fs = fs
         self._pace = pace

@@ -43,7 +43,7 @@ from partitions.storage.remote.tier import NO_TIER, LocalTrim, TierControl, Uplo
 from partitions.storage.segment import TAIL_ENTRIES, BatchFile, FilePosition, Segment
 from partitions.storage.sidecar import Aborted, Record, Start, Term, Times, Truncate, ZeroEntry
 from partitions.storage.snapshot_install import SnapshotReceiver
-from partitions.storage.snapshot_manifest import Manifest, encode_recent, manifest_parts
+from partitions.storage.snapshot_manifest import SnapshotManifest, encode_recent, manifest_parts
 from partitions.storage.states.controls import Trim
 from partitions.storage.states.transactions import AbortedTransaction
 from partitions.storage.syncing import SyncState, encode_detail
@@ -884,7 +884,7 @@ class PartitionLog:
     def _encoder(self) -> Callable[[FoundStates], list[bytes]]:
         """Makes the manifest as of now from the states at its position, on any thread."""
         epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
-        manifest = partial(Manifest, self.birth, self._meta, self.log_start_offset, epochs)
+        manifest = partial(SnapshotManifest, self.birth, self._meta, self.log_start_offset, epochs)
         tier = self.tier
         return lambda found: manifest_parts(manifest(found.states, segments, tier), found.encoded)
 
@@ -928,7 +928,7 @@ class PartitionLog:
         self._receiver = SnapshotReceiver(self.sync, self.compacted, meta, self._installed)
         return self._receiver
 
-    def _installed(self, manifest: Manifest) -> None:
+    def _installed(self, manifest: SnapshotManifest) -> None:
         """Only segments from the snapshot's offset on, which were never committed, have names that
         the new log may need."""
         paths = self.compacted.all_paths()

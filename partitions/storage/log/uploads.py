@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 
 from partitions.storage import reading, retention
 from partitions.storage.log.partition_log import ABORTED_PER_TURN, PartitionLog
-from partitions.storage.remote.objects import Upload
+from partitions.storage.remote.objects import SegmentUpload
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.segment import BatchFile, Segment
 from partitions.storage.states.transactions import AbortedTransaction
@@ -45,7 +45,7 @@ class UploadPlanner:
         file = log.file_at(max(log.tier.end, log.log_start_offset))
         return None if file is log.segments[-1] or file.end_offset > stable_offset else file
 
-    def next_upload(self, stable_offset: int) -> Upload | None:
+    def next_upload(self, stable_offset: int) -> SegmentUpload | None:
         """The rest of the sealed file in which the remote tier ends, if it is below the last stable
         offset. Another leader may have rolled elsewhere. A read like any other under `nowait`."""
         log = self._log
@@ -56,14 +56,14 @@ class UploadPlanner:
         base = start if start == tiered_end else max(tiered_end, file.position_before(start).offset)
         return self._upload_of(base, file.end_offset)
 
-    def upload_again(self, segment: RemoteSegment) -> Upload | None:
+    def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
         """What makes the objects of a named segment, if all its records are local."""
         log = self._log
         if segment.base < log.files_start or segment.end > log.end:
             return None
         return self._upload_of(segment.base, segment.end)
 
-    def _upload_of(self, base: int, end: int) -> Upload:
+    def _upload_of(self, base: int, end: int) -> SegmentUpload:
         log = self._log
         scan = self._find_aborted(base, end)
         file = log.file_at(base)
@@ -80,7 +80,9 @@ class UploadPlanner:
         first = (reading.epoch_at(epochs, base)[0], base)
         own = (first, *[epoch for epoch in epochs if base < epoch[1] < scan.end])
         aborted, rest = tuple(scan.found), tuple(further)
-        return Upload(file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest)
+        return SegmentUpload(
+            file.log_path, position, size, base, scan.end, has_gaps, own, aborted, rest
+        )
 
     def _find_aborted(self, base: int, end: int) -> _AbortedScan:
         """After WouldBlock, it goes on where it was."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import OrderedDict
 from collections.abc import Iterator
 
-from partitions.storage.readers.waits import Awaited, Eviction
+from partitions.storage.readers.waits import AwaitedRange, Eviction
 from raftlog.errors import CorruptLog
 from raftlog.thresholds import threshold
 
@@ -21,7 +21,7 @@ SAMPLES_MAX = threshold(1024, tiny=(2,))
 """Every so many chunks are remembered, and so many of them, to notice what is read twice."""
 
 
-class Block(Awaited):
+class ReadBlock(AwaitedRange):
     """Chunks `first` to `stop` - 1 of a file: queued, then read by a thread, then finished."""
 
     __slots__ = (
@@ -59,16 +59,16 @@ class Block(Awaited):
         return self.size
 
 
-class ReadBuffer(Eviction[Block]):
+class ReadBuffer(Eviction[ReadBlock]):
     """Blocks by file and chunk."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.files: dict[str, dict[int, Block]] = {}
+        self.files: dict[str, dict[int, ReadBlock]] = {}
         self._ends: OrderedDict[tuple[str, int], int] = OrderedDict()
         self._samples: OrderedDict[tuple[str, int], None] = OrderedDict()
 
-    def add(self, path: str, first: int, stop: int, chunk_bytes: int) -> Block:
+    def add(self, path: str, first: int, stop: int, chunk_bytes: int) -> ReadBlock:
         """A new block from chunk `first` on. It ends early at another one."""
         chunks = self.files.setdefault(path, {})
         stop = next((number for number in range(first + 1, stop) if number in chunks), stop)
@@ -76,11 +76,11 @@ class ReadBuffer(Eviction[Block]):
         run = self._ends.get((path, first), 0)
         if not run and before is not None and before.data is None:
             run = before.run + first - before.first
-        block = Block(path, first, stop, chunk_bytes, run)
+        block = ReadBlock(path, first, stop, chunk_bytes, run)
         chunks.update(dict.fromkeys(range(first, stop), block))
         return block
 
-    def finish(self, block: Block, size: int, *, was_cold: bool) -> None:
+    def finish(self, block: ReadBlock, size: int, *, was_cold: bool) -> None:
         """A running block has its data, or its error."""
         self.size += size - block.size
         block.size = size
@@ -92,11 +92,11 @@ class ReadBuffer(Eviction[Block]):
         else:
             block.run = 0
 
-    def use(self, block: Block, now_us: int, *, to_end: bool) -> None:
+    def use(self, block: ReadBlock, now_us: int, *, to_end: bool) -> None:
         """A read was served from a finished block."""
         self._use(block, now_us, is_spent=to_end or block in self._spent)
 
-    def was_read_before(self, block: Block) -> bool:
+    def was_read_before(self, block: ReadBlock) -> bool:
         """Did the same bytes come from the disk not long ago? Notes that they do now."""
         first = -(-block.first // SAMPLE_CHUNKS) * SAMPLE_CHUNKS
         samples = [(block.path, number) for number in range(first, block.stop, SAMPLE_CHUNKS)]
@@ -106,11 +106,11 @@ class ReadBuffer(Eviction[Block]):
             self._samples.popitem(last=False)
         return found
 
-    def finished(self) -> Iterator[Block]:
+    def finished(self) -> Iterator[ReadBlock]:
         """A copy of all finished blocks."""
         return iter([*self._spent, *self._unread])
 
-    def remove(self, block: Block) -> None:
+    def remove(self, block: ReadBlock) -> None:
         """Forget a block. The bytes of a running one count until its thread is done."""
         block.is_dropped = True
         if block in self._spent or block in self._unread:

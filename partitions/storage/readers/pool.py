@@ -14,7 +14,7 @@ from functools import partial
 from typing import NamedTuple
 
 from partitions.storage.readers.budget import ReadBudget
-from partitions.storage.readers.buffer import Block, ReadBuffer
+from partitions.storage.readers.buffer import ReadBlock, ReadBuffer
 from partitions.storage.readers.waits import Waits
 from raftlog.disk.cold_reads import TRANSIENT
 from raftlog.errors import CorruptLog, ReadDone, WouldBlock
@@ -63,7 +63,7 @@ class _Job:
     __slots__ = ("_before", "_fs", "_once", "_place", "data", "was_cold")
 
     def __init__(
-        self, fs: FileSystem, block: Block, before: Callable[[str], None], *, once: bool
+        self, fs: FileSystem, block: ReadBlock, before: Callable[[str], None], *, once: bool
     ) -> None:
         self._before = before
         self._fs = fs
@@ -92,7 +92,7 @@ class ReadPool:
         self.buffer = ReadBuffer()
         self.budget = ReadBudget(reactor)
         self.running = 0
-        self.used: list[Block] = []
+        self.used: list[ReadBlock] = []
         """The blocks that the current operation has read from; `FileCache.nowait` clears it."""
         self.on_opened: Callable[[str], None] = lambda path: None
         """Called with the path of a file that a thread has read."""
@@ -101,7 +101,7 @@ class ReadPool:
         self._fs = fs
         self._reactor = reactor
         self._chunk_bytes = self.limits.chunk_bytes
-        self._queues: tuple[dict[Block, None], dict[Block, None]] = {}, {}
+        self._queues: tuple[dict[ReadBlock, None], dict[ReadBlock, None]] = {}, {}
         """Of clients, and the urgent one."""
         self._urgent_is_next = True
         self._waits = Waits(
@@ -158,7 +158,7 @@ class ReadPool:
             self._read_ahead(last, chunks, end, length)
         return data
 
-    def _piece(self, block: Block, data: bytes, at: int, end: int) -> memoryview:
+    def _piece(self, block: ReadBlock, data: bytes, at: int, end: int) -> memoryview:
         self.used.append(block)
         to_end = end > block.position + block.size - self._chunk_bytes
         self.buffer.use(block, self._reactor.now_us(), to_end=to_end)
@@ -166,7 +166,7 @@ class ReadPool:
         self.budget.spend(len(piece))
         return piece
 
-    def _next_finished(self, chunks: dict[int, Block], at: int, end: int) -> int:
+    def _next_finished(self, chunks: dict[int, ReadBlock], at: int, end: int) -> int:
         """The position of the next chunk after that of `at` that is in the buffer, or `end`."""
         unit = self._chunk_bytes
         for number in range(at // unit + 1, -(-end // unit)):
@@ -201,7 +201,7 @@ class ReadPool:
             self._remove(block)
             self._waits.wake(block)
 
-    def _remove(self, block: Block) -> None:
+    def _remove(self, block: ReadBlock) -> None:
         self.buffer.remove(block)
         for queue in self._queues:
             queue.pop(block, None)
@@ -209,7 +209,13 @@ class ReadPool:
     # --- waiting
 
     def _wait(
-        self, path: str, first: int, stop: int, held: list[Block], callback: ReadDone, urgent: bool
+        self,
+        path: str,
+        first: int,
+        stop: int,
+        held: list[ReadBlock],
+        callback: ReadDone,
+        urgent: bool,
     ) -> None:
         block = self.buffer.files.get(path, {}).get(first)
         clients, others = self._queues
@@ -263,7 +269,9 @@ class ReadPool:
             self.counters.reads += 1
             self._run(block)
 
-    def _read_ahead(self, last: Block, chunks: dict[int, Block], end: int, length: int) -> None:
+    def _read_ahead(
+        self, last: ReadBlock, chunks: dict[int, ReadBlock], end: int, length: int
+    ) -> None:
         """A read of `length` bytes has ended in block `last`: get the next one's bytes."""
         unit = self._chunk_bytes
         if self.queued or 2 * self.running >= self.limits.threads:
@@ -282,7 +290,7 @@ class ReadPool:
             self._run(self.buffer.add(last.path, first, stop, unit))
         last.holders -= 1
 
-    def _run(self, block: Block) -> None:
+    def _run(self, block: ReadBlock) -> None:
         self.running += 1
         self.buffer.size += block.size
         is_much = block.run + block.stop - block.first >= RUN_CHUNKS
@@ -294,7 +302,7 @@ class ReadPool:
         )
         self._reactor.offload_read(job, partial(self._finished, block, job))
 
-    def _finished(self, block: Block, job: _Job, error: BaseException | None) -> None:
+    def _finished(self, block: ReadBlock, job: _Job, error: BaseException | None) -> None:
         if error is not None and not isinstance(error, OSError | MemoryError):
             raise error
         self.running -= 1

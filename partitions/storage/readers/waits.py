@@ -22,7 +22,7 @@ SWEEP_US = 250_000
 """The interval at which a reader ends overdue waits, and frees unused data."""
 
 
-class Awaited:
+class AwaitedRange:
     """A range of bytes that operations wait for: a block of a file, or a piece of an object."""
 
     __slots__ = ("asked_us", "holders", "waits", "waking")
@@ -30,7 +30,7 @@ class Awaited:
     def __init__(self, asked_us: int = 0) -> None:
         self.asked_us = asked_us
         """The time at which it was last asked for, or has arrived."""
-        self.waits: dict[Wait, None] = {}
+        self.waits: dict[ReadWait, None] = {}
         self.holders = 0
         """The number of operations that need it when they are done again."""
         self.waking = 0
@@ -47,13 +47,13 @@ class Awaited:
         raise NotImplementedError
 
 
-class Wait:
+class ReadWait:
     """An operation that waits."""
 
     __slots__ = ("awaited", "callback", "held", "until_us")
 
     def __init__(
-        self, awaited: Awaited, held: Sequence[Awaited], callback: ReadDone, until_us: int
+        self, awaited: AwaitedRange, held: Sequence[AwaitedRange], callback: ReadDone, until_us: int
     ) -> None:
         self.awaited = awaited
         self.held = held
@@ -87,29 +87,31 @@ class Waits:
         self._on_failure = on_failure
         self._on_release = on_release
         self._on_sweep = on_sweep
-        self._waits: OrderedDict[Wait, None] = OrderedDict()
+        self._waits: OrderedDict[ReadWait, None] = OrderedDict()
         self._is_sweep_due = False
 
     def __len__(self) -> int:
         return len(self._waits)
 
-    def add(self, awaited: Awaited, held: Sequence[Awaited], callback: ReadDone) -> Wait:
+    def add(
+        self, awaited: AwaitedRange, held: Sequence[AwaitedRange], callback: ReadDone
+    ) -> ReadWait:
         """Wait for `awaited`. `held`, which includes it, is not evicted until the operation has
         been done again."""
-        wait = Wait(awaited, held, callback, self._reactor.now_us() + self._timeout_us())
+        wait = ReadWait(awaited, held, callback, self._reactor.now_us() + self._timeout_us())
         for each in held:
             each.holders += 1
         self._waits[wait] = awaited.waits[wait] = None
         return wait
 
-    def cancel(self, wait: Wait) -> None:
+    def cancel(self, wait: ReadWait) -> None:
         """Forget a wait, unless it has ended."""
         if wait in self._waits:
             del self._waits[wait], wait.awaited.waits[wait]
             for each in wait.held:
                 each.holders -= 1
 
-    def wake(self, awaited: Awaited, failure: str = "") -> None:
+    def wake(self, awaited: AwaitedRange, failure: str = "") -> None:
         """End all waits for `awaited`: their operations are done again, or get the failure."""
         for wait in list(awaited.waits):
             self._end(wait, failure)
@@ -126,7 +128,7 @@ class Waits:
             self._is_sweep_due = True
             self._reactor.call_at(self._reactor.now_us() + SWEEP_US, self._sweep)
 
-    def _end(self, wait: Wait, failure: str) -> None:
+    def _end(self, wait: ReadWait, failure: str) -> None:
         if failure:
             self.cancel(wait)
             self.fail_later(wait.callback, failure)
@@ -135,14 +137,14 @@ class Waits:
             self.woken += 1
             self._budget.later(partial(self._call, wait), from_disk=self._from_disk)
 
-    def _call(self, wait: Wait) -> None:
+    def _call(self, wait: ReadWait) -> None:
         """The operation is done again in the callback, or in a call that this defers."""
         for each in wait.held:
             each.waking += 1
         wait.callback(None)
         self._reactor.call_soon(partial(self._release, wait.held))
 
-    def _release(self, held: Sequence[Awaited]) -> None:
+    def _release(self, held: Sequence[AwaitedRange]) -> None:
         self.woken -= 1
         for each in held:
             each.waking -= 1
@@ -159,7 +161,7 @@ class Waits:
             self.sweep_later()
 
 
-A = TypeVar("A", bound=Awaited)
+A = TypeVar("A", bound=AwaitedRange)
 
 
 class Eviction(Generic[A]):

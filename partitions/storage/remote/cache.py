@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from itertools import takewhile
 
-from partitions.storage.readers.waits import Awaited, Eviction
+from partitions.storage.readers.waits import AwaitedRange, Eviction
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex
 from partitions.storage.remote.segments import RemoteSegment
 
@@ -19,7 +19,7 @@ PIECE_BYTES = 1024
 """What a piece counts, apart from its content."""
 
 
-class Piece(Awaited):
+class CachedPiece(AwaitedRange):
     """Queued, then requested, then finished: with its content, or with a failure."""
 
     __slots__ = (
@@ -65,19 +65,19 @@ class Piece(Awaited):
         return self.data is not None or self.index is not None
 
 
-class PieceCache(Eviction[Piece]):
+class PieceCache(Eviction[CachedPiece]):
     """Pieces by segment and number."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.pieces: dict[tuple[RemoteSegment, int], Piece] = {}
+        self.pieces: dict[tuple[RemoteSegment, int], CachedPiece] = {}
 
-    def add(self, piece: Piece) -> Piece:
+    def add(self, piece: CachedPiece) -> CachedPiece:
         """A piece that is not requested yet."""
         self.pieces[piece.segment, piece.number] = piece
         return piece
 
-    def use(self, piece: Piece, now_us: int, *, to_end: bool = False) -> None:
+    def use(self, piece: CachedPiece, now_us: int, *, to_end: bool = False) -> None:
         """Its content has arrived, or was read."""
         self._use(piece, now_us, is_spent=to_end)
 
@@ -101,14 +101,14 @@ class PieceCache(Eviction[Piece]):
                 if not piece.holders:
                     self.remove(piece)
 
-    def empty(self, piece: Piece) -> None:
+    def empty(self, piece: CachedPiece) -> None:
         """Free a piece's content."""
         if piece.is_there:
             self._unlist(piece)
             self.size -= piece.memory_bytes
             piece.data = piece.index = None
 
-    def remove(self, piece: Piece) -> None:
+    def remove(self, piece: CachedPiece) -> None:
         """Forget a piece for which no request is running."""
         self.empty(piece)
         del self.pieces[piece.segment, piece.number]

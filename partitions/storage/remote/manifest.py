@@ -38,7 +38,7 @@ from partitions.storage.remote.segments import (
     decode_page,
     encode_page,
 )
-from raftlog.cbor_schema import BOOL, Bytes, Id, Int, Map, Table, Text
+from raftlog.cbor_schema import BOOL, Bytes, CborTable, Id, Int, Map, Text
 from raftlog.tasks import Call, run
 from raftlog.thresholds import threshold
 from raftlog.untrusted_cbor import decode_stored
@@ -55,9 +55,9 @@ Head = tuple[int, int]
 _TERM_SHIFT: Final = 32
 _CONTESTED: Final = 1 << 31
 _HEAD = re.compile(rf"{HEADS}([0-9]{{10}})-([0-9]{{20}})")
-_PAGE = Table({"follows": BOOL, "rows": Bytes(PAGE_BYTES_MAX)})
+_PAGE = CborTable({"follows": BOOL, "rows": Bytes(PAGE_BYTES_MAX)})
 """If it follows another page, the first row is that one's last."""
-_SUMMARY = Table(
+_SUMMARY = CborTable(
     {
         "topic": Text(249, low=1),
         "topic_id": Id(16),
@@ -82,7 +82,7 @@ class TopicFacts(NamedTuple):
     """The topic's own, and its retention in force. None of a topic's settings is a secret."""
 
 
-class Manifest(NamedTuple):
+class RemoteManifest(NamedTuple):
     """A partition as its leader has last described it."""
 
     topic: str
@@ -97,7 +97,7 @@ class Manifest(NamedTuple):
     """Without gaps, the oldest first."""
 
 
-class Page(NamedTuple):
+class ManifestPage(NamedTuple):
     """Segments, and the one before them, after which an earlier page is named."""
 
     previous: RemoteSegment | None
@@ -167,7 +167,7 @@ class ManifestWriter:
             self._paged = None
         while True:
             rest = segments if self._paged is None else segments.since(self._paged.end)
-            page = Page(self._paged, tuple(islice(rest, self._page_segments)))
+            page = ManifestPage(self._paged, tuple(islice(rest, self._page_segments)))
             if len(page.segments) < self._page_segments:
                 break
             await self._put(page_key(page.segments[-1]), page, {})
@@ -184,7 +184,7 @@ class ManifestWriter:
         except (ObjectMissing, BadManifest):
             return None
 
-    async def _put(self, key: str, page: Page, more: Mapping[str, object]) -> None:
+    async def _put(self, key: str, page: ManifestPage, more: Mapping[str, object]) -> None:
         follows = page.previous is not None
         rows = [each for each in (page.previous, *page.segments) if each is not None]
         body = cbor2.dumps({**more, "follows": follows, "rows": encode_page(rows) if rows else b""})
@@ -196,13 +196,13 @@ class ManifestWriter:
 
 
 def read_manifest(
-    store: ObjectStore, prefix: str, done: Callable[[Manifest | ObjectStoreError], None]
+    store: ObjectStore, prefix: str, done: Callable[[RemoteManifest | ObjectStoreError], None]
 ) -> None:
     """Read the manifest in a partition's folder. The error is ObjectMissing if it has none."""
     run(_whole(store, prefix), done, ObjectStoreError)
 
 
-async def _whole(store: ObjectStore, prefix: str) -> Manifest:
+async def _whole(store: ObjectStore, prefix: str) -> RemoteManifest:
     manifest, page = await newest_head(store, prefix)
     pages = [page]
     while (last := pages[-1].previous) is not None and last.end > manifest.log_start:
@@ -220,7 +220,7 @@ async def _whole(store: ObjectStore, prefix: str) -> Manifest:
     return manifest._replace(log_start=log_start, segments=segments)
 
 
-async def newest_head(store: ObjectStore, prefix: str) -> tuple[Manifest, Page]:
+async def newest_head(store: ObjectStore, prefix: str) -> tuple[RemoteManifest, ManifestPage]:
     """The head that counts. Raises ObjectStoreError."""
     for _ in range(ATTEMPTS_MAX):
         newest, keys, more = "", [f"{prefix}/{HEADS}"], True
@@ -236,25 +236,29 @@ async def newest_head(store: ObjectStore, prefix: str) -> tuple[Manifest, Page]:
     raise BadManifest(f"the manifest of {prefix} changes faster than it can be read")
 
 
-async def read_head(store: ObjectStore, prefix: str, head: Head) -> tuple[Manifest, Page]:
+async def read_head(
+    store: ObjectStore, prefix: str, head: Head
+) -> tuple[RemoteManifest, ManifestPage]:
     """One that was listed. Raises ObjectStoreError."""
     key = head_key(prefix, *head)
     return decode_head(prefix, key, await _get(store, key))
 
 
-def decode_head(prefix: str, key: str, data: bytes) -> tuple[Manifest, Page]:
+def decode_head(prefix: str, key: str, data: bytes) -> tuple[RemoteManifest, ManifestPage]:
     """The summary, and the newest segments. Raises BadManifest."""
     values, page = _decode(prefix, key, data, _SUMMARY)
     last = page.segments[-1] if page.segments else page.previous
     end = max(values["log_start"], 0 if last is None else last.end)
-    return Manifest(**values, end=end, segments=()), page
+    return RemoteManifest(**values, end=end, segments=()), page
 
 
 async def _get(store: ObjectStore, key: str) -> bytes:
     return await Call[bytes](partial(store.get, key, 0, OBJECT_BYTES_MAX, background=True))
 
 
-def _decode(prefix: str, key: str, data: bytes, fields: Table) -> tuple[dict[str, Any], Page]:
+def _decode(
+    prefix: str, key: str, data: bytes, fields: CborTable
+) -> tuple[dict[str, Any], ManifestPage]:
     if not data.startswith(MAGIC):
         raise BadManifest(f"{key} is not a manifest, or is one of a later release")
     crc, body = data[len(MAGIC) : len(MAGIC) + 4], data[len(MAGIC) + 4 :]
@@ -267,4 +271,4 @@ def _decode(prefix: str, key: str, data: bytes, fields: Table) -> tuple[dict[str
     except ValueError as error:
         raise BadManifest(f"{key} is damaged: {error}") from None
     rows = tuple([each._replace(prefix=prefix) for each in stored])  # the folder may be a copy
-    return values, Page(rows[0], rows[1:]) if links["follows"] else Page(None, rows)
+    return values, ManifestPage(rows[0], rows[1:]) if links["follows"] else ManifestPage(None, rows)

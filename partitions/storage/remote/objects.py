@@ -28,7 +28,7 @@ from raftlog.types import Buffer
 POINT_INTERVAL_BYTES = threshold(64 * 1024, tiny=(200,))
 
 
-class Upload(NamedTuple):
+class SegmentUpload(NamedTuple):
     """The batches of offsets `base` to `end` - 1: `size` bytes of a file, from `position` on."""
 
     path: str
@@ -57,7 +57,9 @@ class Upload(NamedTuple):
 class Packer:
     """The `Content` of the batches' object, for one attempt; then it has the index."""
 
-    def __init__(self, fs: FileSystem, upload: Upload, prefix: str, term: int, serial: int) -> None:
+    def __init__(
+        self, fs: FileSystem, upload: SegmentUpload, prefix: str, term: int, serial: int
+    ) -> None:
         self.size = upload.size
         self._name = ObjectName(prefix, upload.base, upload.end, term, serial, "log")
         self.data_key = self._name.key

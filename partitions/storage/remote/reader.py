@@ -17,11 +17,11 @@ from typing import NamedTuple
 
 from partitions.object_stores.seam import ObjectMissing, ObjectStore, ObjectStoreError
 from partitions.storage.readers.budget import ReadBudget
-from partitions.storage.readers.waits import Wait, Waits
-from partitions.storage.remote.cache import INDEX, Piece, PieceCache
+from partitions.storage.readers.waits import ReadWait, Waits
+from partitions.storage.remote.cache import INDEX, CachedPiece, PieceCache
 from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex, chunks_of
 from partitions.storage.remote.segments import RemoteSegment
-from partitions.storage.remote.streams import IDLE_US, UNUSED_US, Streams
+from partitions.storage.remote.streams import IDLE_US, UNUSED_US, RemoteStreams
 from raftlog.errors import ReadDone, WouldBlock
 from raftlog.logs import WarningLimit, get_logger
 from raftlog.seams import Reactor
@@ -67,7 +67,7 @@ class Damage(NamedTuple):
     text: str
 
 
-class Read(NamedTuple):
+class RemoteRead(NamedTuple):
     """What a consumer has got from one segment."""
 
     size: int
@@ -77,14 +77,17 @@ class Read(NamedTuple):
     """From there on its next read needs them."""
     is_last: bool
     """It has no further remote records."""
-    used: list[Piece]
+    used: list[CachedPiece]
 
 
 class RemoteWouldBlock(WouldBlock):
     """The data is in the store, which may take seconds."""
 
     def __init__(
-        self, reader: RemoteReader, wanted: Sequence[tuple[RemoteSegment, int]], held: list[Piece]
+        self,
+        reader: RemoteReader,
+        wanted: Sequence[tuple[RemoteSegment, int]],
+        held: list[CachedPiece],
     ) -> None:
         super().__init__(lambda callback, urgent: None)  # A bound method would make a cycle.
         self.is_overdue = False
@@ -94,7 +97,7 @@ class RemoteWouldBlock(WouldBlock):
         self.wanted = wanted
         self._callback: ReadDone | None = None
         self._reader = reader
-        self._wait: Wait | None = None
+        self._wait: ReadWait | None = None
 
     def wait(self, callback: ReadDone, *, urgent: bool = False) -> None:
         """Callers keep this error to cancel the wait, so it lets go of the frames that it has
@@ -134,9 +137,9 @@ class RemoteReader:
         self._reactor = reactor
         self._budget = budget
         self._cache = PieceCache()
-        self.streams = Streams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
-        self._queue: OrderedDict[Piece, None] = OrderedDict()
-        self._failed: dict[Piece, int] = {}
+        self.streams = RemoteStreams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
+        self._queue: OrderedDict[CachedPiece, None] = OrderedDict()
+        self._failed: dict[CachedPiece, int] = {}
         """With the times from which they may be requested again."""
         self._failures: OrderedDict[tuple[RemoteSegment, int], int] = OrderedDict()
         """In a row, of the pieces that have failed last."""
@@ -164,7 +167,7 @@ class RemoteReader:
 
     # --- reading
 
-    def index(self, segment: RemoteSegment, used: list[Piece]) -> RemoteIndex:
+    def index(self, segment: RemoteSegment, used: list[CachedPiece]) -> RemoteIndex:
         """The segment's index. `used` collects the pieces of one operation."""
         piece = self._cache.pieces.get((segment, INDEX))
         if piece is None or piece.index is None:
@@ -172,7 +175,9 @@ class RemoteReader:
         self._use(piece, used)
         return piece.index
 
-    def read(self, segment: RemoteSegment, length: int, position: int, used: list[Piece]) -> bytes:
+    def read(
+        self, segment: RemoteSegment, length: int, position: int, used: list[CachedPiece]
+    ) -> bytes:
         """Checked bytes of the batches; fewer only at their end."""
         index, end = self.index(segment, used), min(position + length, segment.size)
         views: list[memoryview] = []
@@ -190,7 +195,7 @@ class RemoteReader:
         self._budget.spend(end - position)
         return b"".join(views)
 
-    def _checked(self, piece: Piece, index: RemoteIndex) -> bytes | None:
+    def _checked(self, piece: CachedPiece, index: RemoteIndex) -> bytes | None:
         if piece.data is not None and not piece.is_checked:
             piece.is_checked = index.has_chunk(piece.number, piece.data)
             if piece.is_checked:
@@ -200,7 +205,7 @@ class RemoteReader:
                 self._damaged(piece, f"the checksum of the bytes from {piece.position} on is wrong")
         return piece.data
 
-    def _use(self, piece: Piece, used: list[Piece]) -> None:
+    def _use(self, piece: CachedPiece, used: list[CachedPiece]) -> None:
         self._cache.use(piece, self._reactor.now_us())
         if piece not in used:
             used.append(piece)
@@ -215,12 +220,12 @@ class RemoteReader:
             blocked.awaits_turn = True
             self._spend(blocked.held)
 
-    def _spend(self, pieces: Iterable[Piece]) -> None:
+    def _spend(self, pieces: Iterable[CachedPiece]) -> None:
         for piece in pieces:
             if piece.is_there:
                 self._cache.use(piece, self._reactor.now_us(), to_end=True)
 
-    def reads_on(self, segments: Iterable[RemoteSegment], read: Read) -> None:
+    def reads_on(self, segments: Iterable[RemoteSegment], read: RemoteRead) -> None:
         """A consumer has read in the first of `segments`. The longer it has read in sequence, the
         more of what follows is requested."""
         now_us, limits, used = self._reactor.now_us(), self.limits, read.used
@@ -235,7 +240,7 @@ class RemoteReader:
         ahead = islice(_pieces_after(segments, read.position), min(2 * run + 2, AHEAD_PIECES_MAX))
         for distance, (segment, number) in enumerate(ahead, 1):
             known = self._cache.pieces.get((segment, number))
-            piece = known or Piece(segment, number, now_us)
+            piece = known or CachedPiece(segment, number, now_us)
             piece.run = max(piece.run, run + distance)
             share -= piece.length
             if share < 0:
@@ -255,8 +260,11 @@ class RemoteReader:
     # --- waiting
 
     def wait(
-        self, wanted: Sequence[tuple[RemoteSegment, int]], held: list[Piece], callback: ReadDone
-    ) -> Wait | None:
+        self,
+        wanted: Sequence[tuple[RemoteSegment, int]],
+        held: list[CachedPiece],
+        callback: ReadDone,
+    ) -> ReadWait | None:
         """Request the pieces `wanted`, and wait for the first. Meanwhile `held` stay in memory."""
         now_us, known = self._reactor.now_us(), self._cache.pieces
         found = [known.get(each) for each in wanted]
@@ -280,12 +288,12 @@ class RemoteReader:
         self._start()
         return wait
 
-    def _enqueue(self, segment: RemoteSegment, number: int) -> Piece:
-        piece = self._cache.add(Piece(segment, number, self._reactor.now_us()))
+    def _enqueue(self, segment: RemoteSegment, number: int) -> CachedPiece:
+        piece = self._cache.add(CachedPiece(segment, number, self._reactor.now_us()))
         self._queue[piece] = None
         return piece
 
-    def cancel(self, wait: Wait) -> None:
+    def cancel(self, wait: ReadWait) -> None:
         """Forget a wait, unless it has ended."""
         self._waits.cancel(wait)
 
@@ -328,14 +336,14 @@ class RemoteReader:
             del self._queue[piece]
             self._request(piece)
 
-    def _request(self, piece: Piece) -> None:
+    def _request(self, piece: CachedPiece) -> None:
         self.running += 1
         self.counters.requests += 1
         self._cache.size += piece.memory_bytes
         self._waits.sweep_later()
         self.store.get(piece.name, piece.position, piece.length, partial(self._finished, piece))
 
-    def _finished(self, piece: Piece, result: bytes | ObjectStoreError) -> None:
+    def _finished(self, piece: CachedPiece, result: bytes | ObjectStoreError) -> None:
         self.running -= 1
         self._error = ""
         if isinstance(result, ObjectMissing):
@@ -351,7 +359,7 @@ class RemoteReader:
         self._waits.wake(piece, piece.failure)
         self._start()
 
-    def _arrived(self, piece: Piece, data: bytes) -> None:
+    def _arrived(self, piece: CachedPiece, data: bytes) -> None:
         try:
             if piece.number == INDEX:
                 piece.index = RemoteIndex(piece.segment, data)
@@ -365,23 +373,23 @@ class RemoteReader:
             return
         self._cache.use(piece, self._reactor.now_us())
 
-    def _damaged(self, piece: Piece, text: str) -> None:
+    def _damaged(self, piece: CachedPiece, text: str) -> None:
         self._lost(piece, f"the object {piece.name} is damaged: {text}")
 
-    def _lost(self, piece: Piece, text: str) -> None:
+    def _lost(self, piece: CachedPiece, text: str) -> None:
         self.counters.damaged += 1
         found = Damage(piece.segment, piece.number, text)
         folder = piece.segment.prefix
         self.damage[folder] = min(found, self.damage.get(folder, found))
         self._fail(piece, text)
 
-    def _is_sound(self, piece: Piece) -> None:
+    def _is_sound(self, piece: CachedPiece) -> None:
         self._failures.pop((piece.segment, piece.number), None)
         known = self.damage.get(piece.segment.prefix)
         if known is not None and (known.segment, known.number) == (piece.segment, piece.number):
             del self.damage[piece.segment.prefix]
 
-    def _fail(self, piece: Piece, text: str) -> None:
+    def _fail(self, piece: CachedPiece, text: str) -> None:
         piece.failure = text
         count = self._failures.pop((piece.segment, piece.number), 0)
         self._failures[piece.segment, piece.number] = min(count + 1, DOUBLINGS_MAX)

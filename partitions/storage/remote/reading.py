@@ -10,9 +10,9 @@ from partitions.records import end_of, split_batches, stamp
 from partitions.storage import reading
 from partitions.storage.files import FileCache
 from partitions.storage.offset_index import SparseIndex
-from partitions.storage.remote.cache import Piece
+from partitions.storage.remote.cache import CachedPiece
 from partitions.storage.remote.index import RemoteIndex
-from partitions.storage.remote.reader import Read, RemoteReader, RemoteWouldBlock
+from partitions.storage.remote.reader import RemoteRead, RemoteReader, RemoteWouldBlock
 from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.remote.tier import Tier
 from partitions.storage.segment import BatchFile, FilePosition
@@ -38,7 +38,7 @@ class RemoteFile(BatchFile):
         self.end_offset = segment.end
         self.size = segment.size
         self.max_timestamp = segment.max_timestamp
-        self.used: list[Piece] = []
+        self.used: list[CachedPiece] = []
         self.read_to = 0
         """The position at which the last read has ended."""
         self._reader = reader
@@ -108,7 +108,7 @@ class RemotePart:
         if found:
             end = end_of(found)
             rest = file.size if end >= file.end_offset else file.position_before(end).position
-            read = Read(len(found), file.read_to, rest, end >= self._high, file.used)
+            read = RemoteRead(len(found), file.read_to, rest, end >= self._high, file.used)
             self._reader.reads_on(self._segments(offset), read)
             if offset < self._tier.restored_end:
                 found = _restamped(found)

@@ -92,7 +92,7 @@ class RemoteSegment(NamedTuple):
         return self._key("")[:-1]
 
 
-class Page:
+class RemoteIndexPage:
     """One page, whose checksum was verified. Raises ValueError."""
 
     __slots__ = (
@@ -162,7 +162,7 @@ def encode_page(segments: Sequence[RemoteSegment]) -> bytes:
 
 def decode_page(data: bytes) -> tuple[RemoteSegment, ...]:
     """The inverse of `encode_page`. Raises ValueError."""
-    segments = tuple(Page(data).rows())
+    segments = tuple(RemoteIndexPage(data).rows())
     _check(segments)
     return segments
 
@@ -173,7 +173,7 @@ class RemoteList:
 
     __slots__ = ("pages", "size_bytes", "_count")
 
-    def __init__(self, pages: Iterable[Page] = ()) -> None:
+    def __init__(self, pages: Iterable[RemoteIndexPage] = ()) -> None:
         """Raises ValueError unless the pages follow each other."""
         self.pages = tuple(pages)
         if any(a.end != b.base for a, b in pairwise(self.pages)):
@@ -253,7 +253,7 @@ class RemoteList:
         if rows and pages and pages[-1].count < PAGE_ROWS and pages[-1].prefix == rows[0].prefix:
             rows[:0] = pages.pop().rows()
         for at in range(0, len(rows), PAGE_ROWS):
-            pages.append(Page(encode_page(rows[at : at + PAGE_ROWS])))
+            pages.append(RemoteIndexPage(encode_page(rows[at : at + PAGE_ROWS])))
         return RemoteList(pages)
 
     def trimmed(self, offset: int) -> RemoteList:
@@ -263,7 +263,7 @@ class RemoteList:
             return self
         pages = list(self.pages[at:])
         if row:
-            pages[0] = Page(encode_page(list(pages[0].rows(row))))
+            pages[0] = RemoteIndexPage(encode_page(list(pages[0].rows(row))))
         return RemoteList(pages)
 
 

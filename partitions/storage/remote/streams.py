@@ -55,7 +55,7 @@ class Stream:
         """With the times at which they began."""
 
 
-class Streams:
+class RemoteStreams:
     """One per broker. Partitions are known by their folders."""
 
     def __init__(

@@ -32,7 +32,7 @@ class Trim(NamedTuple):
     log_start: int
 
 
-class Clock(NamedTuple):
+class LeaderClock(NamedTuple):
     """The leader's time, and what has expired by it."""
 
     time_ms: int
@@ -47,7 +47,7 @@ class StateControl(NamedTuple):
     data: bytes
 
 
-Control = Trim | Clock | StateControl | TierControl
+Control = Trim | LeaderClock | StateControl | TierControl
 
 
 def encode_state_control(control: StateControl) -> bytes:
@@ -60,7 +60,7 @@ def encode_trim(log_start_offset: int) -> bytes:
     return _TRIM.pack(_VERSION, _TRIM_KIND, log_start_offset)
 
 
-def encode_clock(clock: Clock) -> bytes:
+def encode_clock(clock: LeaderClock) -> bytes:
     """The payload of a clock entry."""
     return _CLOCK.pack(_VERSION, _CLOCK_KIND, *clock)
 
@@ -85,7 +85,7 @@ def decode_control(payload: Buffer) -> Control:
     if head == (_TRIM.size, _VERSION, _TRIM_KIND):
         return Trim(_TRIM.unpack(payload)[2])
     if head == (_CLOCK.size, _VERSION, _CLOCK_KIND):
-        return Clock(*_CLOCK.unpack(payload)[2:])
+        return LeaderClock(*_CLOCK.unpack(payload)[2:])
     if head == (_TRIM.size, _VERSION, _LOCAL_TRIM_KIND):
         return LocalTrim(_TRIM.unpack(payload)[2])
     if head == (_TRIM.size, _VERSION, _DROP_KIND):
@@ -111,7 +111,9 @@ def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
         (at, base, decode_control(data)) for at, base, data in controls if data[1] != _STATE_KIND
     ]
     trims = [(each.log_start, index) for index, _, each in found if isinstance(each, Trim)]
-    clocks = [(each.expired_below, at, base) for at, base, each in found if isinstance(each, Clock)]
+    clocks = [
+        (each.expired_below, at, base) for at, base, each in found if isinstance(each, LeaderClock)
+    ]
     expired_below, expiring, _ = max(clocks, default=(0, 0, 0))
     samples = [index for _, index, offset in clocks if offset > expired_below or index > expiring]
     needed = {

@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from partitions.storage.states.controls import CLOCK_SAMPLES_MAX, Clock
+from partitions.storage.states.controls import CLOCK_SAMPLES_MAX, LeaderClock
 
 SAMPLES_PER_EXPIRATION = 8
 """A producer is forgotten late by this part of its expiration."""
@@ -34,18 +34,18 @@ class ProducerExpiry:
         self.samples = list(samples)
         """In the order of their offsets."""
 
-    def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> Clock | None:
+    def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> LeaderClock | None:
         """The entry that the leader of a log with producers should propose now."""
         expired = [
             sample.offset for sample in self.samples if now_ms - sample.time_ms >= expiration_ms
         ]
         if expired or not self.samples:
-            return Clock(now_ms, max(expired, default=0))
+            return LeaderClock(now_ms, max(expired, default=0))
         last = self.samples[-1]
         is_due = abs(now_ms - last.time_ms) >= expiration_ms // SAMPLES_PER_EXPIRATION
-        return Clock(now_ms, 0) if is_due and end_offset > last.offset else None
+        return LeaderClock(now_ms, 0) if is_due and end_offset > last.offset else None
 
-    def committed(self, clock: Clock, offset: int) -> None:
+    def committed(self, clock: LeaderClock, offset: int) -> None:
         """An entry at `offset` is committed. After a restart, that is repeated."""
         samples = [sample for sample in self.samples if sample.offset > clock.expired_below]
         if offset > (samples[-1].offset if samples else clock.expired_below):

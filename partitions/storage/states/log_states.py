@@ -9,12 +9,12 @@ from partitions.records import BatchHeader
 from partitions.records.header import CONTROL, TRANSACTIONAL
 from partitions.storage.config import LogConfig
 from partitions.storage.remote.tier import TierControl
-from partitions.storage.states.controls import Clock, PendingControls, StateControl, Trim
+from partitions.storage.states.controls import LeaderClock, PendingControls, StateControl, Trim
 from partitions.storage.states.expiry import ClockSample, ProducerExpiry
 from partitions.storage.states.producers import ProducerState, ProducerTable
 from partitions.storage.states.transactions import (
     AbortedTransaction,
-    Transactions,
+    LogTransactions,
     is_abort,
     marker_of,
 )
@@ -27,7 +27,7 @@ class StatesSnapshot(NamedTuple):
     offset: int
     producers: dict[int, ProducerState]
     transactions: dict[int, int]
-    """`Transactions.open`."""
+    """`LogTransactions.open`."""
     samples: tuple[ClockSample, ...] = ()
     """`ProducerExpiry.samples`."""
 
@@ -44,7 +44,7 @@ class LogStates:
     )
 
     def __init__(self, config: LogConfig) -> None:
-        self.transactions = Transactions()
+        self.transactions = LogTransactions()
         self.producers = ProducerTable(config.producers_max)
         self.expiry = ProducerExpiry()
         self.controls = PendingControls()
@@ -94,7 +94,7 @@ class LogStates:
         expired_below = 0
         while self.controls.first_index and (due := self.controls.due(index)) is not None:
             entry, control = due
-            if isinstance(control, Clock):
+            if isinstance(control, LeaderClock):
                 self.expiry.committed(control, entry.base)
                 expired_below = max(expired_below, control.expired_below)
             elif isinstance(control, StateControl):

@@ -58,8 +58,8 @@ class ProducerState(NamedTuple):
     coordinator_epoch: int = 0
     """Leader epoch of the coordinator that wrote the producer's last marker."""
     in_transaction: bool = False
-    """Has the producer an open transaction? Unlike `Transactions`, this includes batches that are
-    proposed, but not written yet."""
+    """Has the producer an open transaction? Unlike `LogTransactions`, this includes batches that
+    are proposed, but not written yet."""
 
 
 class TransactionEnd(NamedTuple):
@@ -75,7 +75,7 @@ class TransactionEnd(NamedTuple):
     cannot end a later transaction."""
 
 
-class Accepted(NamedTuple):
+class BatchAccepted(NamedTuple):
     """The batch is the next one of its producer."""
 
 
@@ -87,7 +87,7 @@ class Duplicate(NamedTuple):
     end_offset: int
 
 
-ACCEPTED = Accepted()
+ACCEPTED = BatchAccepted()
 
 
 class _Undo(NamedTuple):
@@ -148,7 +148,7 @@ class ProducerTable:
     # --- before the append
 
     @only_reads
-    def check(self, header: BatchHeader) -> Accepted | Duplicate:
+    def check(self, header: BatchHeader) -> BatchAccepted | Duplicate:
         """May this batch be appended? Those of coordinators have no sequence.
 
         Raises InvalidProducerEpoch, OutOfOrderSequence.

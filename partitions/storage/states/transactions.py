@@ -38,7 +38,7 @@ class _Event(NamedTuple):
     ends: bool
 
 
-class Transactions:
+class LogTransactions:
     """The open transactions of one log: at its end, and in its committed part."""
 
     __slots__ = (

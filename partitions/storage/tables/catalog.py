@@ -50,7 +50,7 @@ _NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE)
 Birth = tuple[int, int]
 
 
-class Row(NamedTuple):
+class CatalogRow(NamedTuple):
     """A segment, as of the end of its last page."""
 
     start: Start
@@ -67,7 +67,7 @@ class Row(NamedTuple):
         return self.seal is not None and self.times_saved
 
 
-def encode_row(row: Row) -> bytes:
+def encode_row(row: CatalogRow) -> bytes:
     """A row, framed."""
     start, salt = row.start, sidecar.salt_of(row.start.base)
     records: list[Record] = [start, *row.terms, *row.kept, *([row.seal] if row.seal else [])]
@@ -78,13 +78,13 @@ def encode_row(row: Row) -> bytes:
     return _FRAME.pack(_MAGIC, crc32c(body), len(body)) + body
 
 
-def decode_row(frame: bytes) -> Row:
+def decode_row(frame: bytes) -> CatalogRow:
     """A row that `frames` has found."""
     base, _, _, first_timestamp, times_saved, size = _HEAD.unpack_from(frame, _FRAME.size)
     at = _FRAME.size + _HEAD.size
     start, *records = [each for _, each in sidecar.decode(frame, sidecar.salt_of(base), at + size)]
     assert isinstance(start, Start)
-    return Row(
+    return CatalogRow(
         start,
         frame[at : at + size],
         [each for each in records if isinstance(each, Term)],
@@ -132,7 +132,7 @@ class Catalog:
         self._limit = SLACK_BYTES
         """The size at which the file is written anew; belongs to the jobs."""
 
-    def load(self, first_base: int) -> dict[int, Row]:
+    def load(self, first_base: int) -> dict[int, CatalogRow]:
         """At a start: the rows from this base offset on, by base offset."""
         found = self._current(first_base, None)
         self._newest = max(found, default=-1)
@@ -247,10 +247,10 @@ class Catalog:
         return self._files.fs.open(f"{self._path}/{name}", create=create)
 
 
-def _describe(segment: Segment, runs: TermRuns, is_sealed: bool) -> Row:
+def _describe(segment: Segment, runs: TermRuns, is_sealed: bool) -> CatalogRow:
     segment.tables.close_page(segment.side_size)
     segment.described = segment.side_size
-    return Row(
+    return CatalogRow(
         segment.start,
         segment.tables.pages,
         [Term(*run) for run in runs.between(segment.first_index, segment.last_index + 1)],

@@ -10,7 +10,7 @@ from struct import Struct
 from typing import NamedTuple
 
 from partitions.storage import sidecar
-from partitions.storage.offset_index import POINT_BYTES, Point, SparseIndex
+from partitions.storage.offset_index import POINT_BYTES, IndexPoint, SparseIndex
 from partitions.storage.sidecar import Aborted, Points, Record, Truncate, ZeroEntry
 from partitions.storage.states.transactions import AbortedTransaction
 
@@ -22,7 +22,7 @@ _MAY_BE_FRAME = re.compile(rb"(?s)(?=.{7}[\x00-\x08][\x01-\x08])")
 """The last byte of a record's length, and its kind."""
 
 
-class Page(NamedTuple):
+class SidecarPage(NamedTuple):
     """Whole records of a sidecar, from the end of the page before."""
 
     end: int
@@ -46,11 +46,11 @@ class Page(NamedTuple):
     """No transaction that ends after this page began before this offset."""
 
     @property
-    def point(self) -> Point:
+    def point(self) -> IndexPoint:
         """The first point."""
-        return Point._make(self[3:7])
+        return IndexPoint._make(self[3:7])
 
-    def cut(self, first: int, first_index: int) -> Page:
+    def cut(self, first: int, first_index: int) -> SidecarPage:
         """Without the entries from `first` on; `first_index` is the segment's."""
         has_point = first_index + self.point_index < first
         return self._replace(
@@ -61,9 +61,9 @@ class Page(NamedTuple):
             oldest_offset=0,
         )
 
-    def joined(self, later: Page) -> Page:
+    def joined(self, later: SidecarPage) -> SidecarPage:
         """One page for this one and the next. That has the TRUNCATE records for this one."""
-        return Page(
+        return SidecarPage(
             later.end,
             (self.checksum + later.checksum) & CHECKSUM_MASK,
             max(self.limit, later.limit),
@@ -76,7 +76,7 @@ class Page(NamedTuple):
         )
 
 
-class Contents:
+class PageContents:
     """The tables in some consecutive records of a sidecar."""
 
     __slots__ = ("aborted", "first_index", "has_gaps", "points", "zeros")
@@ -119,13 +119,13 @@ class Contents:
             self.aborted.pop()
         return before != (len(self.points), len(self.zeros), len(self.aborted))
 
-    def page(self, end: int, checksum: int, points: int) -> Page:
+    def page(self, end: int, checksum: int, points: int) -> SidecarPage:
         """The page that has all this, but only the first `points` points."""
         last_point = self.first_index + self.points.point(points - 1).index if points else -1
         last_zero = next(reversed(self.zeros), -1)
         last_aborted = self.aborted[-1].index if self.aborted else -1
         transactions = [each.transaction for each in self.aborted]
-        return Page(
+        return SidecarPage(
             end,
             checksum,
             max(last_point, last_zero, last_aborted) + 1,
@@ -170,9 +170,11 @@ def salvage(data: bytes, salt: int, position: int) -> Iterator[tuple[int, int, R
             position = end
 
 
-def decode_page(data: bytes, salt: int, first_index: int, position: int) -> tuple[Contents, int]:
+def decode_page(
+    data: bytes, salt: int, first_index: int, position: int
+) -> tuple[PageContents, int]:
     """The intact records of `data` from `position` on, and their checksum."""
-    contents, checksum = Contents(first_index), 0
+    contents, checksum = PageContents(first_index), 0
     for start, _, record in salvage(data, salt, position):
         if record is None:
             contents.has_gaps = True

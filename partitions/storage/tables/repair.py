@@ -20,10 +20,10 @@ from partitions.storage.compaction.index import IndexBuilder, is_same_index
 from partitions.storage.errors import ADVICE
 from partitions.storage.files import FileCache
 from partitions.storage.log import PartitionLog
-from partitions.storage.offset_index import POINT_BYTES, Point, SparseIndex
+from partitions.storage.offset_index import POINT_BYTES, IndexPoint, SparseIndex
 from partitions.storage.segment import Segment
 from partitions.storage.sidecar import FRAME_BYTES, Points, Record, Truncate
-from partitions.storage.tables.pages import Contents, decode_page, salvage
+from partitions.storage.tables.pages import PageContents, decode_page, salvage
 from raftlog.errors import CorruptLog
 from raftlog.only_reads import only_reads
 
@@ -134,7 +134,7 @@ class _SidecarRepair:
         if checksum != self._checksum or len(data) < self._side_size:
             raise CorruptLog(f"{copy.raft_path}: more than its index is damaged. {ADVICE}")
         parts = list(salvage(data, copy.salt, begin))
-        before = Contents(copy.first_index)
+        before = PageContents(copy.first_index)
         for number, (start, end, record) in enumerate(parts):
             if record is not None:
                 before.take(record)
@@ -158,10 +158,10 @@ class _SidecarRepair:
         return min([self._limit, *limits, *([points.point(0).index] if len(points) else [])])
 
     def _boundaries(
-        self, copy: Segment, zeros: Container[int], last: Point, limit: int
-    ) -> list[Point]:
+        self, copy: Segment, zeros: Container[int], last: IndexPoint, limit: int
+    ) -> list[IndexPoint]:
         """The batches after the one at `last`, below relative index `limit`."""
-        found: list[Point] = []
+        found: list[IndexPoint] = []
         index, latest = last.index, last.max_before
         if index >= limit:
             return found
@@ -171,13 +171,13 @@ class _SidecarRepair:
             if index >= limit:
                 break
             if position > last.position:
-                found.append(Point(index, header.base_offset - copy.base, position, latest))
+                found.append(IndexPoint(index, header.base_offset - copy.base, position, latest))
             copy.check_batch(position, header)
             index, latest = index + 1, max(latest, copy.latest_of(position, header))
         return found
 
 
-def _fill(size: int, choice: Sequence[Point]) -> list[Points]:
+def _fill(size: int, choice: Sequence[IndexPoint]) -> list[Points]:
     """Records of `size` bytes in all, with points that are evenly chosen. They may repeat, and
     records may be empty."""
     records = next(

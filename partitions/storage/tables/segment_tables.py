@@ -11,7 +11,7 @@ from itertools import starmap
 
 from partitions.storage import sidecar
 from partitions.storage.files import FileCache
-from partitions.storage.offset_index import START, Point
+from partitions.storage.offset_index import START, IndexPoint
 from partitions.storage.sidecar import Aborted, Record, ZeroEntry
 from partitions.storage.states.controls import is_tiering, spent_controls
 from partitions.storage.states.transactions import AbortedTransaction
@@ -19,8 +19,8 @@ from partitions.storage.tables.pages import (
     CHECKSUM_MASK,
     NONE_BELOW,
     PAGE,
-    Contents,
-    Page,
+    PageContents,
+    SidecarPage,
     checksum_of,
     decode_page,
 )
@@ -61,7 +61,7 @@ class SegmentTables:
         self.pages = b""
         """Packed, oldest first."""
         self.paged_end = 0
-        self.fresh = Contents(first_index)
+        self.fresh = PageContents(first_index)
         """The records after the pages, and the points that are not written yet."""
         self.points_saved = 0
         """Number of fresh points in the sidecar."""
@@ -82,7 +82,7 @@ class SegmentTables:
         """Begin with what the catalog has."""
         self.pages, self.kept = pages, kept
         rows = list(PAGE.iter_unpack(pages))
-        columns = dict(zip(Page._fields, zip(*rows, strict=True), strict=True))
+        columns = dict(zip(SidecarPage._fields, zip(*rows, strict=True), strict=True))
         self.paged_end = columns["end"][-1]
         self.has_aborted = max(columns["aborted_to"]) >= 0
         self._last_zero = max(columns["last_zero"])
@@ -128,7 +128,7 @@ class SegmentTables:
             page = self._page(count).joined(page)
         self.pages = self.pages[: count * PAGE.size] + PAGE.pack(*page)
         self._last_zero = max(self._last_zero, page.last_zero)
-        self.fresh = Contents(fresh.first_index)
+        self.fresh = PageContents(fresh.first_index)
         self.fresh.points.extend(fresh.points.encode(self.points_saved))
         self.paged_end, self.points_saved, self._checksum = end, 0, 0
 
@@ -171,7 +171,7 @@ class SegmentTables:
         """Read all pages, and make no more: a TIMES record changes the points of all of them."""
         if self.is_resident:
             return
-        whole = Contents(self.fresh.first_index)
+        whole = PageContents(self.fresh.first_index)
         for part in [*starmap(self._load, enumerate(self._pages())), self.fresh]:
             if part.has_gaps:
                 raise self._corrupt(0, self.paged_end)
@@ -185,27 +185,27 @@ class SegmentTables:
 
     # --- look-ups
 
-    def floor_index(self, index: int) -> Point:
+    def floor_index(self, index: int) -> IndexPoint:
         """The last point at or before relative raft index `index`."""
         return self._floor(_INDEX, index)
 
-    def floor_offset(self, offset: int) -> Point:
+    def floor_offset(self, offset: int) -> IndexPoint:
         """The last point at or before relative offset `offset`."""
         return self._floor(_OFFSET, offset)
 
-    def floor_position(self, position: int) -> Point:
+    def floor_position(self, position: int) -> IndexPoint:
         """The last point at or before byte `position`."""
         return self._floor(_POSITION, position)
 
-    def block_of_time(self, timestamp_ms: int) -> Point:
+    def block_of_time(self, timestamp_ms: int) -> IndexPoint:
         """The point from which to search for the first batch at or after `timestamp_ms`."""
         return self._floor(_MAX_BEFORE, timestamp_ms - 1)
 
-    def last_point(self) -> Point:
+    def last_point(self) -> IndexPoint:
         """The last point."""
         return self._floor(_POSITION, NONE_BELOW)
 
-    def _floor(self, field: int, bound: int) -> Point:
+    def _floor(self, field: int, bound: int) -> IndexPoint:
         found = self.fresh.points.floor(field, bound)
         if found.position:
             return found
@@ -243,7 +243,7 @@ class SegmentTables:
         return {}, until
 
     def find_aborted(self, low: int, high: int) -> Generator[AbortedTransaction, None, bool]:
-        """See `Contents.find_aborted`."""
+        """See `PageContents.find_aborted`."""
         for number, page in enumerate(self._pages()):
             if page.aborted_to >= low and page.aborted_from < high:
                 yield from self._load(number, page).find_aborted(low, high)
@@ -274,20 +274,20 @@ class SegmentTables:
             self._read(self.paged_end, size, self._checksum, NONE_BELOW)
         return size
 
-    def _pages(self) -> list[Page]:
-        return list(map(Page._make, PAGE.iter_unpack(self.pages)))
+    def _pages(self) -> list[SidecarPage]:
+        return list(map(SidecarPage._make, PAGE.iter_unpack(self.pages)))
 
-    def _page(self, number: int) -> Page:
-        return Page._make(PAGE.unpack_from(self.pages, number * PAGE.size))
+    def _page(self, number: int) -> SidecarPage:
+        return SidecarPage._make(PAGE.unpack_from(self.pages, number * PAGE.size))
 
     def _begin(self, number: int) -> int:
         return self._page(number - 1).end if number else 0
 
-    def _load(self, number: int, page: Page) -> Contents:
+    def _load(self, number: int, page: SidecarPage) -> PageContents:
         read = partial(self._read, self._begin(number), page.end, page.checksum, page.limit)
         return self.files.tables.get((self, self.version, page.end), read)
 
-    def _read(self, begin: int, end: int, checksum: int, limit: int) -> Contents:
+    def _read(self, begin: int, end: int, checksum: int, limit: int) -> PageContents:
         data = self.files.read(self.path, end - begin, begin)
         magic = b"" if begin else sidecar.MAGIC
         if len(data) < end - begin or not data.startswith(magic):

@@ -12,15 +12,15 @@ from partitions.client.dialing import dial, left_s
 from partitions.client.security.tls import encrypted
 from partitions.tools import admin_port
 from partitions.tools.admin import cluster_description
-from partitions.tools.admin.configs import BROKER, Owner, describe
-from partitions.tools.admin_port import BODY_BYTES_MAX, Response, address_of
+from partitions.tools.admin.configs import BROKER, ConfigOwner, describe
+from partitions.tools.admin_port import BODY_BYTES_MAX, AdminPortResponse, address_of
 from raftlog.addresses import Address
-from raftlog.metrics.parsing import Sample, families
+from raftlog.metrics.parsing import MetricSample, families
 
 ANYWHERE = ("", "0.0.0.0", "::")
 
 
-class AdminPort(NamedTuple):
+class MetricsEndpoint(NamedTuple):
     """Where a broker's metrics are."""
 
     address: Address | None
@@ -29,20 +29,20 @@ class AdminPort(NamedTuple):
     """All settings of the broker, by name."""
 
 
-async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, AdminPort]:
+async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, MetricsEndpoint]:
     """The admin port of each broker. Raises Failed."""
     found, there = {}, await cluster_description.brokers(client)
     for broker in sorted(brokers):
-        rows = await describe(client, Owner(BROKER, str(broker)))
+        rows = await describe(client, ConfigOwner(BROKER, str(broker)))
         settings = {str(row["name"]): str(row["value"]) for row in rows}
         port = address_of(settings.get("admin.listener"))
         if port is not None and port.host in ANYWHERE:
             port = Address(there[broker].host, port.port)
-        found[broker] = AdminPort(port, settings)
+        found[broker] = MetricsEndpoint(port, settings)
     return found
 
 
-def samples(port: Address, limit_s: float, tls: ssl.SSLContext | None) -> list[Sample]:
+def samples(port: Address, limit_s: float, tls: ssl.SSLContext | None) -> list[MetricSample]:
     """The metrics of a broker. Raises OSError."""
     page = get(port, "/metrics", time.monotonic() + limit_s, tls).body
     return [sample for family in families(page) for sample in family.samples()]
@@ -54,7 +54,7 @@ def get(
     deadline: float,
     tls: ssl.SSLContext | None,
     bytes_max: int = BODY_BYTES_MAX,
-) -> Response:
+) -> AdminPortResponse:
     """As `admin_port.get`. With `tls`, HTTPS is tried if the port has no HTTP."""
     try:
         with dial(port, left_s(deadline)) as plain:

@@ -16,12 +16,20 @@ from metadata.cluster.feature_levels import STORE_MEMBERS
 from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
 from metadata.settings.tiering import REMOTE_STATE
 from partitions import wire
-from partitions.client import ALL_ERRORS, Address, Client, ClientError, Failure, configs, health
+from partitions.client import (
+    ALL_ERRORS,
+    Address,
+    Client,
+    ClientError,
+    FailureStage,
+    configs,
+    health,
+)
 from partitions.errors import ErrorCode
 from partitions.tools.admin import connecting, quorum, redundancy, store
 from partitions.tools.admin.cluster_description import Levels, brokers, levels, metadata
-from partitions.tools.admin.redundancy import Lag
-from partitions.tools.admin.store import StoreView
+from partitions.tools.admin.redundancy import LaggingGroup
+from partitions.tools.admin.store import BrokerStoreView
 from partitions.tools.target import step_s
 
 T = TypeVar("T")
@@ -37,7 +45,7 @@ VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
 
 
 @dataclass(frozen=True, slots=True)
-class View:
+class BrokerView:
     """The cluster as one broker sees it."""
 
     cluster_id: str | None
@@ -50,13 +58,13 @@ class View:
     """Whether the broker is being drained; None if unknown."""
     levels: Levels | None = None
     """The cluster's feature level; None if unknown."""
-    store: StoreView | None = None
+    store: BrokerStoreView | None = None
     """The embedded store; None if the broker has nothing to do with one."""
     tiering_problem: str = ""
     """What fails between the broker and the object store."""
     faults: tuple[str, ...] = ()
     """A sentence for each place at which the broker has lately contained an exception."""
-    lagging: tuple[Lag, ...] | None = None
+    lagging: tuple[LaggingGroup, ...] | None = None
     """The groups that it leads and that have replicas which are not in sync; None if unknown."""
     racks: Mapping[int, str] = field(default_factory=dict)
     """The racks of the listed brokers that have one."""
@@ -79,7 +87,7 @@ class View:
     """All brokers, also fenced ones. They are only asked for to explain a silent address."""
 
 
-Found = Mapping[Address, View | ClientError]
+Found = Mapping[Address, BrokerView | ClientError]
 
 
 async def ask_brokers(
@@ -87,13 +95,13 @@ async def ask_brokers(
     addresses: Iterable[Address] | None = None,
     most: int | None = None,
     until_s: float = math.inf,
-) -> dict[Address, View | ClientError]:
+) -> dict[Address, BrokerView | ClientError]:
     """Query these addresses, or the bootstrap addresses, and every broker that an answer lists.
 
     At most `most` brokers are queried, including the first ones, and none after `until_s` (of the
     network's clock). Brokers that were not queried are not in the result.
     """
-    found: dict[Address, View | ClientError] = {}
+    found: dict[Address, BrokerView | ClientError] = {}
 
     async def ask(address: Address, work: connecting.Work[T]) -> T | ClientError | None:
         limit_s = min(step_s(ASK_S, client.timeout_s), until_s - client.network.now_s())
@@ -103,14 +111,14 @@ async def ask_brokers(
     for _ in range(ROUNDS_MAX):
         answers = await client.gather({each: ask(each, view_of) for each in dict.fromkeys(wanted)})
         found |= {address: answer for address, answer in answers.items() if answer is not None}
-        views = [view for view in found.values() if isinstance(view, View)]
+        views = [view for view in found.values() if isinstance(view, BrokerView)]
         named = dict.fromkeys(address for view in views for address in view.brokers.values())
         wanted = [address for address in named if address not in found]
         if most is not None:
             wanted = wanted[: max(0, most - len(found))]
         if not wanted:
             break
-    answered = {at: view for at, view in found.items() if isinstance(view, View)}
+    answered = {at: view for at, view in found.items() if isinstance(view, BrokerView)}
     if answered and found.keys() - answered.keys() - named.keys():
         address, view = next(iter(answered.items()))
         if isinstance(registered := await ask(address, brokers), dict):
@@ -125,7 +133,7 @@ def require_view(found: Found) -> None:
         raise connecting.nobody_responds(errors)
 
 
-async def view_of(client: Client, address: Address) -> View:
+async def view_of(client: Client, address: Address) -> BrokerView:
     """One broker's view. What other Kafka servers do not tell is left unknown."""
     answer = await metadata(client, address)
     listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
@@ -145,7 +153,7 @@ async def view_of(client: Client, address: Address) -> View:
     if own and DRAINING not in own and known_levels is None:
         # Apache Kafka's voters need not be brokers, so none is missed.
         voters = tuple([node for node in voters or () if node in listed]) or None
-    view = View(
+    view = BrokerView(
         answer.cluster_id,
         controller,
         listed,
@@ -161,7 +169,7 @@ async def view_of(client: Client, address: Address) -> View:
     return await _with_findings(client, address, view)
 
 
-async def _with_findings(client: Client, address: Address, view: View) -> View:
+async def _with_findings(client: Client, address: Address, view: BrokerView) -> BrokerView:
     """Add what the broker finds wrong. Earlier releases tell a part of that as settings."""
     try:
         found = await health.describe(client, address)
@@ -206,7 +214,7 @@ def _as_in_metadata(
 def _raise_if_silent(error: ClientError) -> None:
     """An error code, or a response that cannot be read, only leaves something unknown."""
     is_malformed = isinstance(error.__cause__, wire.MalformedFrame)
-    if error.failure is not Failure.ERROR_CODE and not is_malformed:
+    if error.failure is not FailureStage.ERROR_CODE and not is_malformed:
         raise error
 
 
@@ -239,7 +247,7 @@ async def own_settings(
     """
 
     async def of(nodes: Iterable[int]) -> dict[str, str]:
-        kind, names = configs.ResourceType.BROKER, map(str, nodes)
+        kind, names = configs.ConfigOwnerType.BROKER, map(str, nodes)
         found = await configs.describe(client, kind, names, keys, address, accept=ALL_ERRORS)
         return {name: each.value or "" for own in found.values() for name, each in own.items()}
 

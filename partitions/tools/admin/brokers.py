@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NotRequired, TypedDict
 
-from partitions.client import ANY, Address, Client, ClientError, Failure
+from partitions.client import ANY, Address, Client, ClientError, FailureStage
 from partitions.errors import ErrorCode
 from partitions.tools.admin import quorum
 from partitions.tools.admin.broker_views import ASK_S
@@ -54,7 +54,7 @@ async def listed(client: Client) -> list[BrokerRow]:
 
 
 def _is_silence(answer: object) -> bool:
-    silent = Failure.UNREACHABLE, Failure.NO_RESPONSE
+    silent = FailureStage.UNREACHABLE, FailureStage.NO_RESPONSE
     return isinstance(answer, ClientError) and answer.failure in silent
 
 

@@ -9,7 +9,7 @@ from partitions import wire
 from partitions.client import ANY, CONTROLLER, Address, Client, Destination
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import ask_each, silent
-from partitions.tools.errors import Failed, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Failed
 
 UPDATE_TIMEOUT_MS = 30_000
 FEATURES_VERSIONS = range(3, 4)
@@ -82,7 +82,7 @@ async def _highest_of_all(client: Client) -> Levels:
     known = [found, *(each for each in answers.values() if isinstance(each, Levels))]
     found = Levels(max(each.present for each in known), max(each.highest for each in known))
     if found.present == found.highest < LEVEL_MAX and (unknown := silent(addresses, answers)):
-        raise Unavailable(
+        raise ClusterUnavailable(
             f"the brokers that respond support no feature level above the cluster's, "
             f"{found.present}, but the release of another one is unknown: {unknown[0].reason}"
         )

@@ -10,10 +10,10 @@ from typing import TypedDict
 
 from metadata.input.text import hint
 from partitions import wire
-from partitions.client import Client, ClientError, Node, compaction
+from partitions.client import Client, ClientError, NodeDestination, compaction
 from partitions.errors import ErrorCode
-from partitions.tools.admin.broker_metrics import AdminPort, admin_ports, samples
-from partitions.tools.admin.configs import TOPIC, Owner, describe
+from partitions.tools.admin.broker_metrics import MetricsEndpoint, admin_ports, samples
+from partitions.tools.admin.configs import TOPIC, ConfigOwner, describe
 from partitions.tools.errors import Failed
 from partitions.tools.notices import note
 
@@ -80,7 +80,7 @@ class ReplicaState:
         }
 
 
-class Watch:
+class CompactionWatch:
     """Asks the brokers of a topic's replicas."""
 
     def __init__(
@@ -93,7 +93,7 @@ class Watch:
         """`replicas`: (partition, broker) of each. `tls` is for the admin ports of brokers of
         earlier releases, which only tell this in their metrics."""
         self._client, self._topic, self._replicas, self._tls = client, topic, replicas, tls
-        self._ports: dict[int, AdminPort] = {}
+        self._ports: dict[int, MetricsEndpoint] = {}
 
     async def look(self) -> list[ReplicaState]:
         """The current state of every replica."""
@@ -113,7 +113,7 @@ class Watch:
 
     async def _ask(self, broker: int) -> _Told:
         try:
-            told = await compaction.replicas(self._client, Node(broker), self._topic)
+            told = await compaction.replicas(self._client, NodeDestination(broker), self._topic)
         except ClientError as error:
             if error.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED:
                 raise
@@ -125,7 +125,7 @@ class Watch:
             self._ports |= await admin_ports(self._client, [broker])
         return self._from_metrics(self._ports[broker])
 
-    def _from_metrics(self, port: AdminPort) -> _Told:
+    def _from_metrics(self, port: MetricsEndpoint) -> _Told:
         if port.address is None:
             return "unknown: this broker has no admin.listener"
         if port.settings.get("log.cleaner.enable", "true") != "true":
@@ -177,7 +177,7 @@ async def request(client: Client, topic: str, states: Sequence[ReplicaState]) ->
 
     It is later than the last compaction, also if the clock here is late.
     """
-    owner = Owner(TOPIC, topic)
+    owner = ConfigOwner(TOPIC, topic)
     policy = {row["name"]: row["value"] for row in await describe(client, owner)}["cleanup.policy"]
     if "compact" not in str(policy):
         raise Failed(

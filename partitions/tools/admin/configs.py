@@ -7,13 +7,13 @@ from typing import NamedTuple, TypedDict
 
 from partitions import wire
 from partitions.client import ANY, Address, Client, ClientError, Destination, configs
-from partitions.client.configs import Operation, ResourceType
+from partitions.client.configs import AlterConfigOperation, ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import doing
 from partitions.tools.errors import Failed, NotFound
 
-TOPIC, BROKER, GROUP = ResourceType.TOPIC, ResourceType.BROKER, ResourceType.GROUP
+TOPIC, BROKER, GROUP = ConfigOwnerType.TOPIC, ConfigOwnerType.BROKER, ConfigOwnerType.GROUP
 
 SOURCES = {1: "topic", 2: "broker", 3: "cluster", 4: "file", 5: "default", 8: "group"}
 """Sources of values (DescribeConfigs' config_source)."""
@@ -30,10 +30,10 @@ TYPES = {
 }
 
 
-class Owner(NamedTuple):
+class ConfigOwner(NamedTuple):
     """The owner of settings: a topic, a group, a broker, or all brokers (an empty name)."""
 
-    kind: ResourceType
+    kind: ConfigOwnerType
     name: str
 
     def __str__(self) -> str:
@@ -49,10 +49,10 @@ class Owner(NamedTuple):
         return self.kind == BROKER and bool(self.name)
 
 
-ALL_BROKERS = Owner(BROKER, "")
+ALL_BROKERS = ConfigOwner(BROKER, "")
 
 
-class Change(NamedTuple):
+class SettingChange(NamedTuple):
     """One setting to change; `operation` is set, unset, append or subtract."""
 
     operation: str
@@ -78,7 +78,7 @@ class SettingRow(SettingValue):
     documentation: str | None
 
 
-def plain_value(kind: ResourceType, name: str, text: str) -> str:
+def plain_value(kind: ConfigOwnerType, name: str, text: str) -> str:
     """A setting's value without units, as brokers take it. They also judge names and ranges."""
     from metadata.settings import table
     from metadata.settings.errors import InvalidConfig
@@ -94,7 +94,7 @@ def plain_value(kind: ResourceType, name: str, text: str) -> str:
         raise Failed(error.message) from error
 
 
-async def describe(client: Client, owner: Owner) -> list[SettingRow]:
+async def describe(client: Client, owner: ConfigOwner) -> list[SettingRow]:
     """Every setting of `owner` with value, source, type, documentation and synonyms."""
     with doing(f"describing {owner}", takes="a broker that serves clients"):
         to = await _address(client, owner) if owner.is_one_broker else ANY
@@ -103,7 +103,7 @@ async def describe(client: Client, owner: Owner) -> list[SettingRow]:
 
 
 async def given(
-    client: Client, kind: ResourceType, names: Iterable[str], to: Destination
+    client: Client, kind: ConfigOwnerType, names: Iterable[str], to: Destination
 ) -> dict[str, list[SettingValue]]:
     """Settings that are not defaults, of several owners at once: rows of name, value and source.
 
@@ -121,10 +121,16 @@ async def given(
 
 
 async def alter(
-    client: Client, owner: Owner, changes: Sequence[Change], *, validate_only: bool = False
+    client: Client,
+    owner: ConfigOwner,
+    changes: Sequence[SettingChange],
+    *,
+    validate_only: bool = False,
 ) -> None:
     """Change settings, all or none; Failed has the refused one and the reason."""
-    edits = {owner.name: [(c.name, Operation[c.operation.upper()], c.value) for c in changes]}
+    edits = {
+        owner.name: [(c.name, AlterConfigOperation[c.operation.upper()], c.value) for c in changes]
+    }
     with doing(f"changing {owner}"):
         try:
             await configs.edit(client, owner.kind, edits, validate_only=validate_only)
@@ -157,7 +163,7 @@ def no_broker(broker: int, there: Iterable[int]) -> Failed:
     return NotFound(f"there is no broker {broker}; the brokers of this cluster are {ids}")
 
 
-async def _address(client: Client, broker: Owner) -> Address:
+async def _address(client: Client, broker: ConfigOwner) -> Address:
     found = await brokers(client)
     if int(broker.name) not in found:
         raise no_broker(int(broker.name), found)

@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Any, Concatenate, Final, ParamSpec, TypeVar
 
 from partitions import wire
-from partitions.client import NO_RETRY, Address, Client, ClientError, Failure, Network, sockets
+from partitions.client import NO_RETRY, Address, Client, ClientError, FailureStage, Network, sockets
 from partitions.client.security import Security
 from partitions.errors import ErrorCode
 from partitions.tools.admin.error_codes import type_of
@@ -183,7 +183,7 @@ def doing(
 
 def told(error: ClientError) -> str:
     """The reason, and the name of the broker's code, as listed in docs/reference/apis.md."""
-    is_code = error.failure is Failure.ERROR_CODE
+    is_code = error.failure is FailureStage.ERROR_CODE
     return f"{error.reason} [{error.code.name}]" if is_code else error.reason
 
 
@@ -199,11 +199,11 @@ def failure(
     if error.causes and not error.unknown:
         return nobody_responds(error.causes, address_option)
     kind, advice = type_of(error.code), ADVICE.get(error.code, "")
-    if error.unknown and error.failure is not Failure.ERROR_CODE:
+    if error.unknown and error.failure is not FailureStage.ERROR_CODE:
         kind, advice = TimedOut, timeout_advice(unknown=True)
-    elif error.failure is Failure.UNREACHABLE:
+    elif error.failure is FailureStage.UNREACHABLE:
         kind, advice = down, f"is it running, and {ADVERTISED}"
-    elif error.failure is Failure.NO_RESPONSE or error.code in _TIMED_OUT:
+    elif error.failure is FailureStage.NO_RESPONSE or error.code in _TIMED_OUT:
         kind, advice = TimedOut, timeout_advice(unknown=error.unknown)
     elif error.unknown:
         advice = "it may still be applied"
@@ -225,9 +225,11 @@ def timeout_advice(*, unknown: bool) -> str:
 def nobody_responds(errors: Sequence[ClientError], address_option: str = "--bootstrap") -> Failed:
     """The failure when none of several addresses has responded."""
     reasons = ", ".join(f"{each.address} ({told(each)})" for each in errors)
-    if responded := [e for e in errors if e.failure in (Failure.SETTINGS, Failure.ERROR_CODE)]:
+    if responded := [
+        e for e in errors if e.failure in (FailureStage.SETTINGS, FailureStage.ERROR_CODE)
+    ]:
         return type_of(responded[0].code)(f"no broker can be queried: {reasons}")
-    if any(each.failure is Failure.NO_RESPONSE for each in errors):
+    if any(each.failure is FailureStage.NO_RESPONSE for each in errors):
         return TimedOut(f"connected, but no broker responds: {reasons}", f"one {WHY_SILENT}")
     return Unreachable(
         f"cannot reach the cluster: {reasons}", f"is it running, and is {address_option} right?"

@@ -9,7 +9,7 @@ from metadata.input.text import hint
 from metadata.settings.delays import DELAY_MAX, DELAY_TARGET, DELAY_TARGET_ID
 from partitions import wire
 from partitions.client import ALL_ERRORS, Client, ClientError, configs, delays, results, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
 from partitions.tools.admin.topic_partitions import why_unlisted
@@ -37,7 +37,7 @@ class DelayTopic(NamedTuple):
     """None if the user may not read its settings."""
 
 
-class Waiting(NamedTuple):
+class DelayedRecord(NamedTuple):
     """A record in a delay topic. Records sort in the order of their times."""
 
     due_ms: int
@@ -85,7 +85,7 @@ async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[D
     settings: dict[str, dict[str, str]] = {}
     for at in range(0, len(names), TOPICS_PER_REQUEST):
         some = names[at : at + TOPICS_PER_REQUEST]
-        said = await configs.describe(client, ResourceType.TOPIC, some, keys, accept=ALL_ERRORS)
+        said = await configs.describe(client, ConfigOwnerType.TOPIC, some, keys, accept=ALL_ERRORS)
         settings |= {name: {k: v.value or "" for k, v in own.items()} for name, own in said.items()}
     for name in [prefix + each for each in likely for prefix in ("", DELAY_PREFIX)]:
         if name in listed and not settings.get(name):
@@ -156,7 +156,7 @@ async def create(
     new."""
     parts = (await _described(client, target)).partitions
     of_target = await configs.describe(
-        client, ResourceType.TOPIC, [target], [_SIZE_LIMIT], accept=ALL_ERRORS
+        client, ConfigOwnerType.TOPIC, [target], [_SIZE_LIMIT], accept=ALL_ERRORS
     )
     copied = {key: each.value for key, each in of_target.get(target, {}).items() if each.value}
     own = {**copied, "cleanup.policy": "delete", DELAY_TARGET: target, **settings}
@@ -185,7 +185,7 @@ async def create(
 async def checks_schemas(client: Client, topic: str) -> bool:
     """Does the topic refuse records without its schemas, as far as the user may know?"""
     keys = [f"confluent.{field}.schema.validation" for field in ("key", "value")]
-    said = await configs.describe(client, ResourceType.TOPIC, [topic], keys, accept=ALL_ERRORS)
+    said = await configs.describe(client, ConfigOwnerType.TOPIC, [topic], keys, accept=ALL_ERRORS)
     return any(each.value == "true" for each in said.get(topic, {}).values())
 
 
@@ -238,7 +238,7 @@ async def scan(
     client: Client,
     delay_topic: str,
     partition: int,
-    take: Callable[[list[Waiting]], bool],
+    take: Callable[[list[DelayedRecord]], bool],
     page_records: int = delays.PAGE_RECORDS,
 ) -> None:
     """Give `take` the records of a partition in pages, in the order of their delivery, for as long
@@ -247,7 +247,7 @@ async def scan(
     while True:
         page = await delays.describe(client, delay_topic, partition, page_records, after)
         records = [
-            Waiting(
+            DelayedRecord(
                 *(each.due_time, delay_topic, partition, each.offset, each.key, each.value),
                 [(header.key, header.value) for header in each.headers],
             )
@@ -260,12 +260,12 @@ async def scan(
 
 async def next_due(
     client: Client, partitions: Iterable[tuple[str, int]], limit: int, key: bytes | None = None
-) -> list[Waiting]:
+) -> list[DelayedRecord]:
     """The first `limit` records of these partitions of delay topics; with `key`, of those that have
     it."""
-    found: list[Waiting] = []
+    found: list[DelayedRecord] = []
 
-    def take(page: list[Waiting]) -> bool:
+    def take(page: list[DelayedRecord]) -> bool:
         found.extend(each for each in page if key is None or each.key == key)
         found[:] = sorted(found, key=lambda each: each[:4])[:limit]
         return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])

@@ -9,9 +9,9 @@ from partitions.client import Client, ClientError, Network
 from partitions.errors import ErrorCode
 from partitions.tools.admin import quorum
 from partitions.tools.admin.cluster_description import brokers, metadata
-from partitions.tools.admin.configs import BROKER, Change, Owner, alter, no_broker
+from partitions.tools.admin.configs import BROKER, ConfigOwner, SettingChange, alter, no_broker
 from partitions.tools.admin.log_dirs import require_all_topics_visible
-from partitions.tools.errors import Denied, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Denied
 from partitions.tools.notices import note
 
 LOOK_S = 0.2
@@ -48,8 +48,8 @@ async def set_draining(
 ) -> None:
     """Tell a broker to give up its leaderships, and the others to give it nothing new."""
     name = "broker.drain.enable"
-    change = Change("set", name, "true") if on else Change("unset", name)
-    await alter(client, Owner(BROKER, str(broker)), [change], validate_only=dry_run)
+    change = SettingChange("set", name, "true") if on else SettingChange("unset", name)
+    await alter(client, ConfigOwner(BROKER, str(broker)), [change], validate_only=dry_run)
 
 
 async def drain(
@@ -63,7 +63,7 @@ async def drain(
         if broker not in there:
             raise no_broker(broker, there)
         running = ", ".join(map(str, sorted(up)))
-        raise Unavailable(
+        raise ClusterUnavailable(
             f"broker {broker} is not running, so it leads nothing; running brokers: {running}"
         )
     await set_draining(client, broker, dry_run=dry_run)

@@ -9,10 +9,10 @@ from partitions.errors import ErrorCode
 from partitions.tools.errors import (
     AlreadyExists,
     AuthenticationFailed,
+    ClusterUnavailable,
     Denied,
     Failed,
     NotFound,
-    Unavailable,
 )
 
 _TYPES: Final[dict[int, type[Failed]]] = {
@@ -32,7 +32,7 @@ def type_of(code: int) -> type[Failed]:
     """The type of the failure that a broker reports with this code."""
     if code in _TYPES:
         return _TYPES[code]
-    return Unavailable if ClientError.of(code).retriable else Failed
+    return ClusterUnavailable if ClientError.of(code).retriable else Failed
 
 
 def code_name(code: int) -> str:

@@ -56,7 +56,7 @@ class SubtopologyRow(TypedDict):
     changelogs: list[str]
 
 
-class GroupProgress(TypedDict):
+class ProgressRow(TypedDict):
     """A group's progress in all its partitions."""
 
     lag: int | None
@@ -67,7 +67,7 @@ class GroupProgress(TypedDict):
     error_kind: str | None
 
 
-class _Described(GroupProgress):
+class _Described(ProgressRow):
     group: str
     type: str
     state: str

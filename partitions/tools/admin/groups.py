@@ -6,12 +6,25 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
 from metadata.input.text import hint
 from partitions import wire
-from partitions.client import NO_RETRY, Client, ClientError, Leader, TopicPartition, by_topic
+from partitions.client import (
+    NO_RETRY,
+    Client,
+    ClientError,
+    LeaderDestination,
+    TopicPartition,
+    by_topic,
+)
 from partitions.client.groups import descriptions, resets
-from partitions.client.groups.descriptions import Group, Kind, Listed, Member, sources_of
+from partitions.client.groups.descriptions import (
+    DescribedGroup,
+    DescribedMember,
+    GroupProtocol,
+    ListedGroupSummary,
+    sources_of,
+)
 from partitions.client.groups.progress import (
+    GroupProgress,
     PartitionProgress,
-    Progress,
     positions,
     progress,
     progress_of_all,
@@ -24,9 +37,9 @@ from partitions.tools.admin.connecting import doing, failure, silent, told
 from partitions.tools.admin.error_codes import code_name, type_of
 from partitions.tools.admin.group_rows import (
     GroupDescription,
-    GroupProgress,
     MemberRow,
     OffsetRow,
+    ProgressRow,
     ResetRow,
     StreamsGroupDescription,
     SubtopologyRow,
@@ -50,17 +63,24 @@ class NoSuchGroup(NotFound):
     """There is no group of that name, of any kind."""
 
 
-async def listing(client: Client) -> tuple[list[Listed], list[Failed]]:
+async def listing(client: Client) -> tuple[list[ListedGroupSummary], list[Failed]]:
     """All groups by name, and the brokers that did not answer, with the reasons."""
     found, failures = await descriptions.list_groups(client)
     return found, silent(client.routes.brokers, failures)
 
 
-async def lags(client: Client, listed: Sequence[Listed]) -> dict[str, int | Failed | None]:
+async def lags(
+    client: Client, listed: Sequence[ListedGroupSummary]
+) -> dict[str, int | Failed | None]:
     """The total lag of each group, or why it is unknown; None if no partition counts. Nothing is
     asked twice, so that a missing leader does not hold up a list."""
     client.retry = NO_RETRY
-    kinds = {each.group: Kind.SHARE if each.type == Kind.SHARE else Kind.CLASSIC for each in listed}
+    kinds = {
+        each.group: GroupProtocol.SHARE
+        if each.type == GroupProtocol.SHARE
+        else GroupProtocol.CLASSIC
+        for each in listed
+    }
     found: dict[str, int | Failed | None] = {}
     described = await descriptions.describe_listed(client, listed)
     for name, own in (await progress_of_all(client, kinds, described)).items():
@@ -86,7 +106,7 @@ async def describe(client: Client, name: str, *, with_locks: bool = True) -> Gro
             return await _of_streams(client, name, group, group.streams)
         found = await progress(client, group)
         offsets = _offset_rows(group, found)
-        if group.kind is Kind.SHARE:
+        if group.kind is GroupProtocol.SHARE:
             offsets = await _share_rows(client, group, found, with_locks)
         return {
             "group": name,
@@ -99,7 +119,7 @@ async def describe(client: Client, name: str, *, with_locks: bool = True) -> Gro
         }
 
 
-def _progress(found: Progress, offsets: list[OffsetRow]) -> GroupProgress:
+def _progress(found: GroupProgress, offsets: list[OffsetRow]) -> ProgressRow:
     failures = [offsets_failure(*each) for each in found.failures.items()]
     return {
         "lag": found.lag,
@@ -110,7 +130,7 @@ def _progress(found: Progress, offsets: list[OffsetRow]) -> GroupProgress:
     }
 
 
-def _offset_rows(group: Group, found: Progress) -> list[OffsetRow]:
+def _offset_rows(group: DescribedGroup, found: GroupProgress) -> list[OffsetRow]:
     owners = {partition: member for member in group.members for partition in member.assignment}
     return [
         {
@@ -135,7 +155,7 @@ def _offset_row(partition: TopicPartition, found: PartitionProgress) -> OffsetRo
     }
 
 
-def _identity(member: Member) -> MemberRow:
+def _identity(member: DescribedMember) -> MemberRow:
     return {
         "member": member.id,
         "instance_id": member.instance_id or None,
@@ -144,7 +164,7 @@ def _identity(member: Member) -> MemberRow:
     }
 
 
-def _member_row(member: Member) -> MemberRow:
+def _member_row(member: DescribedMember) -> MemberRow:
     assignment = by_topic(sorted(member.assignment))
     return _identity(member) | {"partitions": len(member.assignment), "assignment": assignment}
 
@@ -153,7 +173,7 @@ def _member_row(member: Member) -> MemberRow:
 
 
 async def _share_rows(
-    client: Client, group: Group, found: Progress, with_locks: bool
+    client: Client, group: DescribedGroup, found: GroupProgress, with_locks: bool
 ) -> list[OffsetRow]:
     asks = with_locks and group.members
     counts = await record_counts(client, group.name, found.partitions) if asks else {}
@@ -175,7 +195,9 @@ async def record_counts(
 ) -> dict[TopicPartition, dict[str, int]]:
     """How many records of these kinds there are, from the metrics of the leaders that have just
     told the partitions' offsets, as far as they answer."""
-    leaders = filter(None, [client.routes.known.get(Leader(*each)) for each in partitions])
+    leaders = filter(
+        None, [client.routes.known.get(LeaderDestination(*each)) for each in partitions]
+    )
     found: dict[TopicPartition, dict[str, int]] = {}
     try:
         ports = await admin_ports(client, {leader.node for leader in leaders})
@@ -199,7 +221,10 @@ async def record_counts(
 
 
 async def _of_streams(
-    client: Client, name: str, group: Group, about: wire.streams_group_describe.DescribedGroup
+    client: Client,
+    name: str,
+    group: DescribedGroup,
+    about: wire.streams_group_describe.DescribedGroup,
 ) -> StreamsGroupDescription:
     """Members have tasks in place of partitions."""
     sources = {topic for part in group.subtopologies for topic in sources_of(part)}
@@ -226,7 +251,9 @@ async def _of_streams(
 
 
 def _problems(
-    group: Group, about: wire.streams_group_describe.DescribedGroup, missing: Collection[str]
+    group: DescribedGroup,
+    about: wire.streams_group_describe.DescribedGroup,
+    missing: Collection[str],
 ) -> Iterator[str]:
     """What an operator has to change. Only members get the broker's own words, and they stop soon
     without source topics."""
@@ -251,7 +278,7 @@ def _subtopology_row(part: wire.streams_group_describe.Subtopology) -> Subtopolo
     }
 
 
-def _worker_row(member: Member, about: wire.streams_group_describe.Member) -> MemberRow:
+def _worker_row(member: DescribedMember, about: wire.streams_group_describe.Member) -> MemberRow:
     return _identity(member) | {
         "process": about.process_id,
         "epoch": about.member_epoch,
@@ -287,7 +314,7 @@ async def reset(
     group = await descriptions.describe(client, name)
     if group is not None and group.state != "Empty":
         raise _active(group)
-    kind = Kind.CLASSIC if group is None else group.kind
+    kind = GroupProtocol.CLASSIC if group is None else group.kind
     current = {at: each.offset for at, each in (await positions(client, name, kind)).items()}
     if isinstance(plan, Goal):
         chosen = await existing(client, wanted) if wanted else _all_topics(name, group, current)
@@ -302,7 +329,7 @@ async def reset(
     offsets = {at: move.new for at, move in moves.items()}
     codes = await resets.set_offsets(client, name, kind, offsets) if execute else {}
     errors = {
-        at: code_name(code) if kind is Kind.SHARE else told(ClientError.of(code))
+        at: code_name(code) if kind is GroupProtocol.SHARE else told(ClientError.of(code))
         for at, code in codes.items()
         if code
     }
@@ -323,10 +350,14 @@ async def reset(
     ]
 
 
-def _active(group: Group) -> Failed:
+def _active(group: DescribedGroup) -> Failed:
     count = len(group.members)
     members = f", with {count} member{'s' if count != 1 else ''}" if count else ""
-    users = "the instances of the application" if group.kind is Kind.STREAMS else "its consumers"
+    users = (
+        "the instances of the application"
+        if group.kind is GroupProtocol.STREAMS
+        else "its consumers"
+    )
     return Failed(
         f"group {group.name!r} is {group.state}{members}: its offsets can be reset only while it "
         f"has no members. Stop {users} first",
@@ -335,10 +366,12 @@ def _active(group: Group) -> Failed:
 
 
 def _all_topics(
-    name: str, group: Group | None, current: Mapping[TopicPartition, int]
+    name: str, group: DescribedGroup | None, current: Mapping[TopicPartition, int]
 ) -> list[TopicPartition]:
     """Without repartition topics: what they have was made from the old offsets."""
-    sources = group.source_topics if group is not None and group.kind is Kind.STREAMS else None
+    sources = (
+        group.source_topics if group is not None and group.kind is GroupProtocol.STREAMS else None
+    )
     found = [each for each in current if sources is None or each.topic in sources]
     if not found:
         raise NotFound(

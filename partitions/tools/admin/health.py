@@ -12,7 +12,7 @@ from partitions import wire
 from partitions.client import ClientError
 from partitions.client.cluster import QUORUM_TOPIC, STORE_TOPIC
 from partitions.tools.admin import store
-from partitions.tools.admin.broker_views import TELLS_LAG, TELLS_OUTAGES, Found, View
+from partitions.tools.admin.broker_views import TELLS_LAG, TELLS_OUTAGES, BrokerView, Found
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.store import StoreStatus
 from raftlog.addresses import Address
@@ -98,7 +98,7 @@ def summarize(found: Found) -> ClusterStatus:
     Those that the user may not describe count too, as partitions of the topic `HIDDEN`.
     """
     brokers = _addresses(found)
-    views = {n: v for n, a in sorted(brokers.items()) if isinstance(v := found.get(a), View)}
+    views = {n: v for n, a in sorted(brokers.items()) if isinstance(v := found.get(a), BrokerView)}
     misdirected = _misdirected(brokers, views)
     views = {node: view for node, view in views.items() if node not in misdirected}
     main = _most_reliable(views, found)
@@ -166,12 +166,12 @@ def summarize(found: Found) -> ClusterStatus:
     }
 
 
-def is_quorate(view: View) -> bool:
+def is_quorate(view: BrokerView) -> bool:
     """False for Apache Kafka."""
     return bool(view.levels) or view.draining is not None
 
 
-def _leaderless(main: View, rows: list[BrokerStatus], partitions: Partitions) -> list[str]:
+def _leaderless(main: BrokerView, rows: list[BrokerStatus], partitions: Partitions) -> list[str]:
     """Without a controller, brokers go on naming the last leaders of partitions that have lost
     their majority."""
     is_outdated = is_quorate(main) and main.controller not in {row["id"] for row in rows} - {None}
@@ -183,7 +183,7 @@ def _leaderless(main: View, rows: list[BrokerStatus], partitions: Partitions) ->
     ]
 
 
-def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, View]) -> dict[int, str]:
+def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, BrokerView]) -> dict[int, str]:
     """The brokers at whose advertised address clients may find another one, with a reason."""
     reasons = {}
     for node, view in views.items():
@@ -196,7 +196,7 @@ def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, View]) -> d
 
 
 def _outages(
-    views: Mapping[int, View],
+    views: Mapping[int, BrokerView],
     rows: list[BrokerStatus],
     partitions: Partitions,
     leaderless: set[str],
@@ -217,7 +217,7 @@ def _outages(
     return [*said, *(f"{cause}: {some_of(names)}" for cause, names in failing.items())]
 
 
-def _incomplete(views: Mapping[int, View], partitions: Partitions) -> list[str]:
+def _incomplete(views: Mapping[int, BrokerView], partitions: Partitions) -> list[str]:
     """The partitions that lack a replica. A leader's own word on lag is newer than `isr`."""
     telling = {node for node, view in views.items() if view.lagging is not None}
     return [
@@ -228,7 +228,9 @@ def _incomplete(views: Mapping[int, View], partitions: Partitions) -> list[str]:
     ]
 
 
-def _behind(views: Mapping[int, View], partitions: Partitions) -> dict[int, list[tuple[str, int]]]:
+def _behind(
+    views: Mapping[int, BrokerView], partitions: Partitions
+) -> dict[int, list[tuple[str, int]]]:
     """For each running broker, the groups whose leaders say that it has not caught up. Replicas
     that are out of service have a reason of their own."""
     offline = {(t, p.partition_index): p.offline_replicas for t, p in partitions}
@@ -248,7 +250,7 @@ def _groups(groups: list[tuple[str, int]]) -> str:
     return " and ".join([*partitions, *quorums])
 
 
-def _unchecked(main: View, views: Mapping[int, View]) -> list[Unchecked]:
+def _unchecked(main: BrokerView, views: Mapping[int, BrokerView]) -> list[Unchecked]:
     """What is unknown, which does not count as missing."""
     if main.is_denied:
         text = (
@@ -267,7 +269,7 @@ def _unchecked(main: View, views: Mapping[int, View]) -> list[Unchecked]:
     return found
 
 
-def _crowded_racks(main: View, voters: tuple[int, ...], partitions: Partitions) -> list[str]:
+def _crowded_racks(main: BrokerView, voters: tuple[int, ...], partitions: Partitions) -> list[str]:
     """Groups that lose their majority with one rack."""
     crowded = [
         f"{topic}-{p.partition_index}"
@@ -282,10 +284,10 @@ def _crowded_racks(main: View, voters: tuple[int, ...], partitions: Partitions) 
     return found
 
 
-def store_views(found: Found) -> dict[int, store.StoreView]:
+def store_views(found: Found) -> dict[int, store.BrokerStoreView]:
     """The embedded store as each broker sees it that has to do with it."""
     answers = {node: found.get(address) for node, address in _addresses(found).items()}
-    return {n: v.store for n, v in sorted(answers.items()) if isinstance(v, View) and v.store}
+    return {n: v.store for n, v in sorted(answers.items()) if isinstance(v, BrokerView) and v.store}
 
 
 def store_follows(found: Found) -> bool:
@@ -301,11 +303,11 @@ def _addresses(found: Found) -> dict[int, Address]:
     return brokers
 
 
-def _all(found: Found) -> list[View]:
-    return [view for view in found.values() if isinstance(view, View)]
+def _all(found: Found) -> list[BrokerView]:
+    return [view for view in found.values() if isinstance(view, BrokerView)]
 
 
-def _most_reliable(views: Mapping[int, View], found: Found) -> View:
+def _most_reliable(views: Mapping[int, BrokerView], found: Found) -> BrokerView:
     """The view of the controller, else of a broker that knows the controller, else any."""
     known = [*views.values(), *_all(found)]
     own = [view for node, view in views.items() if view.controller == node]
@@ -313,10 +315,10 @@ def _most_reliable(views: Mapping[int, View], found: Found) -> View:
 
 
 def _row(
-    node: int, address: Address, found: Found, main: View, partitions: Partitions
+    node: int, address: Address, found: Found, main: BrokerView, partitions: Partitions
 ) -> BrokerStatus:
     answer = found.get(address)
-    view = answer if isinstance(answer, View) else None
+    view = answer if isinstance(answer, BrokerView) else None
     reason = f"down or unreachable, {told(answer)}" if isinstance(answer, ClientError) else None
     return {
         "id": node,
@@ -379,8 +381,8 @@ def _name(row: BrokerStatus) -> str:
 
 
 def _quorum_lost(
-    main: View,
-    views: Mapping[int, View],
+    main: BrokerView,
+    views: Mapping[int, BrokerView],
     rows: list[BrokerStatus],
     voters: tuple[int, ...] | None,
 ) -> list[str]:
@@ -404,11 +406,11 @@ def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[st
         f"{address} responds, but no broker advertises it: are the advertised.listeners of the "
         "unreachable ones right?"
         for address, answer in found.items()
-        if isinstance(answer, View) and address not in listed
+        if isinstance(answer, BrokerView) and address not in listed
     ]
 
 
-def _disagreements(views: Mapping[int, View]) -> list[str]:
+def _disagreements(views: Mapping[int, BrokerView]) -> list[str]:
     """Contradictions between brokers, which are normal for a moment after a change."""
     reasons = []
     said = {node: view.controller for node, view in views.items()}

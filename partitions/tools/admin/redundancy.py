@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from partitions.client import ANY, Address, Client, ClientError, Destination, Node
+from partitions.client import ANY, Address, Client, ClientError, Destination, NodeDestination
 from partitions.client.cluster import LAGGING_TOPIC, NEEDING_TOPIC, describe_quorum
 from partitions.errors import ErrorCode
 from partitions.tools.admin.cluster_description import brokers
@@ -23,7 +23,7 @@ CAUSES: Final[dict[int, str]] = {
 }
 
 
-class Lag(NamedTuple):
+class LaggingGroup(NamedTuple):
     """A partition or a quorum, and the brokers whose replicas of it are not in sync."""
 
     topic: str
@@ -42,14 +42,16 @@ class Risk(NamedTuple):
     """Those of its other replicas that are down or behind."""
 
 
-async def lagging(client: Client, address: Address) -> tuple[Lag, ...] | None:
+async def lagging(client: Client, address: Address) -> tuple[LaggingGroup, ...] | None:
     """Of the groups that this broker leads. None if it is of a release that cannot tell."""
     found = await _ask(client, address, LAGGING_TOPIC, 0)
     if found is None:
         return None
     return tuple(
         [
-            Lag(topic, part.partition_index, tuple([each.replica_id for each in part.observers]))
+            LaggingGroup(
+                topic, part.partition_index, tuple([each.replica_id for each in part.observers])
+            )
             for topic, part in found
         ]
     )
@@ -74,7 +76,7 @@ async def risks(client: Client, broker: int, wait_s: float, *, strict: bool) -> 
 
 async def _risks(client: Client, broker: int) -> list[Risk]:
     """The broker itself is asked if it runs, because it certainly knows all its groups."""
-    to: Destination = Node(broker) if broker in await client.brokers() else ANY
+    to: Destination = NodeDestination(broker) if broker in await client.brokers() else ANY
     try:
         found = await _ask(client, to, NEEDING_TOPIC, broker)
     except ClientError as error:

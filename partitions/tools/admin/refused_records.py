@@ -8,7 +8,7 @@ from typing import Final, NamedTuple, TypedDict
 from partitions import wire
 from partitions.client import Client, ClientError, delays
 from partitions.errors import ErrorCode
-from partitions.tools.admin.delays import Waiting
+from partitions.tools.admin.delays import DelayedRecord
 
 DELIVERED: Final = "delivered"
 DROPPED: Final = "dropped"
@@ -19,7 +19,7 @@ NOT_KEPT: Final = "is not kept"
 class Kept(NamedTuple):
     """A refused record, under the offset at which it was acknowledged."""
 
-    record: Waiting
+    record: DelayedRecord
     reason: str
     stored_at: int
 
@@ -44,7 +44,7 @@ async def listed(
             client, delay_topic, partition, limit - len(found), with_contents
         ):
             headers = [(header.key, header.value) for header in each.headers]
-            record = Waiting(
+            record = DelayedRecord(
                 each.due_time, delay_topic, partition, each.offset, each.key, each.value, headers
             )
             found.append(Kept(record, each.reason, each.stored_at))

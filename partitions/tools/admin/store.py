@@ -13,7 +13,7 @@ RECOVER: Final = "docs/operate/recovery.md#the-brokers-store"
 UPGRADE: Final = "it follows them after `quorate cluster upgrade`"
 
 
-class StoreView(NamedTuple):
+class BrokerStoreView(NamedTuple):
     """The store as one broker sees it."""
 
     leader: int | None = None
@@ -35,16 +35,16 @@ class StoreStatus(TypedDict):
     learners: list[int]
 
 
-async def describe(client: Client, address: Address) -> StoreView | None:
+async def describe(client: Client, address: Address) -> BrokerStoreView | None:
     """None if the broker has nothing to do with a store, or cannot tell."""
     answer = await describe_quorum(client, address, STORE_TOPIC)
     part = next((part for topic in answer.topics for part in topic.partitions), None)
     if part is not None and part.error_code == ErrorCode.KAFKA_STORAGE_ERROR:
-        return StoreView(damage=part.error_message or "its log says how")
+        return BrokerStoreView(damage=part.error_message or "its log says how")
     if part is None or part.error_code or answer.error_code:
         return None
     members = [*part.current_voters, *part.observers]
-    return StoreView(
+    return BrokerStoreView(
         part.leader_id if part.leader_id >= 0 else None,
         part.leader_epoch,
         part.high_watermark,
@@ -54,7 +54,7 @@ async def describe(client: Client, address: Address) -> StoreView | None:
     )
 
 
-def best(views: Mapping[int, StoreView]) -> StoreView | None:
+def best(views: Mapping[int, BrokerStoreView]) -> BrokerStoreView | None:
     """The leader's view, or else the newest one; None if there is no store."""
 
     def rank(node: int) -> tuple[int, bool, int, int]:
@@ -64,7 +64,7 @@ def best(views: Mapping[int, StoreView]) -> StoreView | None:
     return views[max(views, key=rank)] if views else None
 
 
-def document(view: StoreView | None) -> StoreStatus | None:
+def document(view: BrokerStoreView | None) -> StoreStatus | None:
     """The part of a view that users are shown."""
     if view is None:
         return None
@@ -72,7 +72,7 @@ def document(view: StoreView | None) -> StoreStatus | None:
 
 
 def problems(
-    views: Mapping[int, StoreView], voters: Collection[int] | None, *, follows: bool
+    views: Mapping[int, BrokerStoreView], voters: Collection[int] | None, *, follows: bool
 ) -> list[str]:
     """What is wrong with the store. `voters` are those of the metadata quorum, which it `follows`
     from a certain feature level on."""
@@ -103,7 +103,7 @@ def problems(
 
 
 def obstacle(
-    broker: int, views: Mapping[int, StoreView], voters: Collection[int], *, follows: bool
+    broker: int, views: Mapping[int, BrokerStoreView], voters: Collection[int], *, follows: bool
 ) -> str:
     """Why the store still needs a broker that is none of the metadata's `voters` any more; "" if
     it does not."""

@@ -20,7 +20,7 @@ async def final_topic(client: Client, topic: str) -> str:
 
 
 async def _target_of(client: Client, topic: str) -> str:
-    kind = configs.ResourceType.TOPIC
+    kind = configs.ConfigOwnerType.TOPIC
     try:
         found = await configs.describe(client, kind, [topic], [DELAY_TARGET], accept=ALL_ERRORS)
     except ClientError as error:

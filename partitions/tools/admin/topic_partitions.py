@@ -11,7 +11,14 @@ from partitions.client import Client, ClientError, TopicPartition
 from partitions.client.offsets import list_offsets
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import failure
-from partitions.tools.errors import BadReference, Denied, Failed, NotFound, TimedOut, Unavailable
+from partitions.tools.errors import (
+    BadReference,
+    ClusterUnavailable,
+    Denied,
+    Failed,
+    NotFound,
+    TimedOut,
+)
 from partitions.tools.notices import waiting
 
 TopicAndPartition = tuple[str, int]
@@ -72,7 +79,7 @@ async def why_unlisted(client: Client, *names: str) -> Failed:
         return no_topic(
             *missing, advice=(await advice_for(client, missing[:1])).get(missing[0], "")
         )
-    return Unavailable(f"topic {names[0]} is just being created", "try again")
+    return ClusterUnavailable(f"topic {names[0]} is just being created", "try again")
 
 
 def no_topic(*names: str, advice: str = "") -> NotFound:
@@ -159,4 +166,4 @@ def offsets_failure(
     text = f"{doing} {partition.topic} {partition.partition}"
     failed = failure(error, text, down=TimedOut)
     has_no_leader = error.code is ErrorCode.LEADER_NOT_AVAILABLE
-    return Unavailable(failed.reason, failed.advice) if has_no_leader else failed
+    return ClusterUnavailable(failed.reason, failed.advice) if has_no_leader else failed

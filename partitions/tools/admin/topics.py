@@ -6,10 +6,10 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import NotRequired, TypedDict
 
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
-from partitions.client.configs import ResourceType, describe
+from partitions.client.configs import ConfigOwnerType, describe
 from partitions.client.imports import SOURCE
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode, KafkaError
@@ -23,7 +23,7 @@ from partitions.tools.admin.topic_partitions import (
     positions,
     require_listed,
 )
-from partitions.tools.errors import Failed, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Failed
 from partitions.tools.target import step_s
 
 
@@ -135,7 +135,7 @@ async def add_sizes(client: Client, rows: list[PartitionRow]) -> None:
             said.get((row["topic"], row["partition"])) if isinstance(said, dict) else None
         )
         if row["bytes"] is None:
-            kind = failure(said).kind if isinstance(said, ClientError) else Unavailable.kind
+            kind = failure(said).kind if isinstance(said, ClientError) else ClusterUnavailable.kind
             row.setdefault("unknown", {})["bytes"] = kind
 
 
@@ -202,7 +202,7 @@ async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, Cl
     found: dict[str, ClientError | None] = dict.fromkeys(names)
     for topic in response.topics:
         code, permissions = topic.error_code, topic.topic_authorized_operations
-        if not code and permissions >= 0 and not permissions >> Operation.DELETE & 1:
+        if not code and permissions >= 0 and not permissions >> AclOperation.DELETE & 1:
             code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
         if code and code != ErrorCode.LEADER_NOT_AVAILABLE:
             found[topic.name or ""] = ClientError.of(code)
@@ -216,11 +216,11 @@ async def _kept_for_registry(client: Client, names: Sequence[str]) -> dict[str, 
         return {}
     # The broker that is asked describes only itself.
     nodes, key = map(str, await client.brokers()), "schema.registry.topic"
-    brokers = await describe(client, ResourceType.BROKER, nodes, [key], accept=ALL_ERRORS)
+    brokers = await describe(client, ConfigOwnerType.BROKER, nodes, [key], accept=ALL_ERRORS)
     name = next((own[key].value for own in brokers.values() if key in own), None)
     if name is None or name not in names:
         return {}
-    found = await describe(client, ResourceType.TOPIC, [name], accept=ALL_ERRORS)
+    found = await describe(client, ConfigOwnerType.TOPIC, [name], accept=ALL_ERRORS)
     values = {key: entry.value for key, entry in found[name].items()}
     try:
         check_registry_can_go(name, values.get("cleanup.policy"), is_copy=bool(values.get(SOURCE)))

@@ -8,7 +8,7 @@ from partitions.client import CONTROLLER, Client
 from partitions.tools.admin import health, store
 from partitions.tools.admin.broker_views import ask_brokers, require_view
 from partitions.tools.admin.quorum import describe, voters
-from partitions.tools.errors import Failed, NotFound, TimedOut, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Failed, NotFound, TimedOut
 from partitions.tools.notices import note
 
 TIMEOUT_MS = 30_000
@@ -24,7 +24,7 @@ async def change(client: Client, broker: int, *, vote: bool) -> None:
     if found is None:
         raise NotFound(f"broker {broker} is not in the metadata quorum, and not registered")
     if vote and found["role"] == "observer" and broker not in await client.brokers():
-        raise Unavailable(f"broker {broker} is not running; nothing was changed")
+        raise ClusterUnavailable(f"broker {broker} is not running; nothing was changed")
     directory = bytes.fromhex(found["directory"])
     add = wire.add_raft_voter.AddRaftVoterRequest(
         cluster_id=None, voter_id=broker, voter_directory_id=directory, timeout=TIMEOUT_MS

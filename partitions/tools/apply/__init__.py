@@ -2,7 +2,7 @@
 
 `file` reads and checks the file, without a cluster. A queue becomes two topics and a group's
 settings there. `topics` and `schemas` compare these `declarations` with a cluster, and return the
-`Step`s that are missing. `applying` takes the steps, and compares again until none is left.
+`ApplyStep`s that are missing. `applying` takes the steps, and compares again until none is left.
 """
 
 from __future__ import annotations

@@ -8,11 +8,11 @@ from typing import Final
 from partitions.client import Client
 from partitions.tools.admin.cluster_description import metadata
 from partitions.tools.admin.connecting import complete, connected, greet
-from partitions.tools.apply.declarations import Declarations, Difference, Step, at
+from partitions.tools.apply.declarations import ApplyStep, Declarations, Difference, at
 from partitions.tools.apply.schemas import SchemaComparison
 from partitions.tools.apply.topics import POLL_S, TopicComparison
 from partitions.tools.errors import TimedOut
-from partitions.tools.notices import Progress, note, waiting
+from partitions.tools.notices import ProgressReporter, note, waiting
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
 from partitions.tools.target import Target
@@ -36,7 +36,7 @@ def apply_declarations(
     with connected(target) as client:
         complete(greet(client))
 
-        def compare() -> list[Step]:
+        def compare() -> list[ApplyStep]:
             found = list(TopicComparison(client, declared).steps())
             if registry is not None:
                 found[:0] = SchemaComparison(registry, declared.schemas).steps()
@@ -60,8 +60,8 @@ class _Run:
         """They are without their former values, which another run may change."""
         self._warnings: set[str] = set()
 
-    def take(self, steps: Sequence[Step]) -> None:
-        progress = Progress("steps")
+    def take(self, steps: Sequence[ApplyStep]) -> None:
+        progress = ProgressReporter("steps")
         for number, step in enumerate(steps):
             progress.look(number, f", of {len(steps)}")
             if step.warning and step.warning not in self._warnings:
@@ -80,7 +80,9 @@ def _take(take: Callable[[], object], location: str) -> None:
         take()
 
 
-def _verify(client: Client, compare: Callable[[], list[Step]], run: _Run, wait_s: float) -> None:
+def _verify(
+    client: Client, compare: Callable[[], list[ApplyStep]], run: _Run, wait_s: float
+) -> None:
     """A difference may remain because a broker lags, or because a run with another file came in
     between, and created a topic with fewer partitions, say. So it gets some time to go away, and
     then its step is taken again."""

@@ -70,7 +70,7 @@ class Difference(NamedTuple):
     after: str | None = None
 
 
-class Step(NamedTuple):
+class ApplyStep(NamedTuple):
     """One operation, and the differences that it removes. It does no harm to take it twice.
 
     A step without `take` only has a `warning`, about a difference that has to stay.

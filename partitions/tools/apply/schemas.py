@@ -13,15 +13,15 @@ from typing import Any, Final
 
 from metadata.input.text import hint
 from partitions.registry import formats, names
-from partitions.tools.apply.declarations import DeclaredSchema, Difference, Step, at
+from partitions.tools.apply.declarations import ApplyStep, DeclaredSchema, Difference, at
 from partitions.tools.errors import Failed, Invalid, PreconditionFailed
 from partitions.tools.registry_client.client import (
     NO_SCHEMA,
     NO_SUBJECT,
-    Entry,
-    Reference,
-    Refused,
     RegistryClient,
+    RegistryRefused,
+    SchemaEntry,
+    SchemaImport,
     path_of,
 )
 from partitions.tools.registry_client.serdes import parsed, referenced_texts
@@ -40,7 +40,7 @@ class SchemaComparison:
         self._texts: dict[str, dict[str, str]] = {}
         """All that a new schema refers to, directly or not."""
 
-    def steps(self) -> Iterator[Step]:
+    def steps(self) -> Iterator[ApplyStep]:
         """A subject's level is set before its schema is registered."""
         for subject, schema in self._declared.items():
             with at(schema.location):
@@ -48,7 +48,7 @@ class SchemaComparison:
                 if schema.compatibility and level != (before := self._client.own_level(subject)):
                     self._refuse_modes(subject, _READ_ONLY)
                     row = Difference("schema", subject, "set", "compatibility", before, level)
-                    yield Step(
+                    yield ApplyStep(
                         schema.location, [row], partial(self._client.set_level, subject, level)
                     )
                 versions = self._live_versions(subject)
@@ -59,21 +59,23 @@ class SchemaComparison:
                         raise Failed(f"the registry does not support the type {schema.type}")
                     self._check(schema, level, versions)
                     row = Difference("schema", subject, "register", "type", None, schema.type)
-                    yield Step(schema.location, [row], partial(self._register, schema))
+                    yield ApplyStep(schema.location, [row], partial(self._register, schema))
                 elif found < versions[0]:
-                    yield Step(schema.location, [], None, _not_latest(subject, found, versions[0]))
+                    yield ApplyStep(
+                        schema.location, [], None, _not_latest(subject, found, versions[0])
+                    )
 
     @cached_property
     def _types(self) -> Sequence[str]:
         """A registry that does not tell its types is assumed to have all."""
-        with suppress(Refused):
+        with suppress(RegistryRefused):
             return self._client.ask(list[str], path_of("schemas", "types"))
         return formats.TYPES
 
     def _refuse_modes(self, subject: str, modes: Sequence[str]) -> None:
         try:
             said = self._client.ask(dict[str, Any], path_of("mode", subject, defaultToGlobal=True))
-        except Refused:
+        except RegistryRefused:
             return  # Not every registry has modes, or tells them to every user.
         if said.get("mode") in modes:
             raise Failed(f"the registry refuses this change in the mode {said['mode']}")
@@ -81,7 +83,7 @@ class SchemaComparison:
     def _live_versions(self, subject: str) -> list[int]:
         try:
             return sorted(self._client.versions(subject), reverse=True)
-        except Refused as error:
+        except RegistryRefused as error:
             if error.code != NO_SUBJECT:
                 raise
             return []
@@ -94,7 +96,7 @@ class SchemaComparison:
             if not version and subject in self._declared and self._versions[subject] is None
         }
 
-    def _entry(self, schema: DeclaredSchema) -> Entry:
+    def _entry(self, schema: DeclaredSchema) -> SchemaEntry:
         """The schema with those of its references that are registered."""
         references, later = [], self._unregistered(schema)
         for name, (subject, version) in schema.references.items():
@@ -102,8 +104,8 @@ class SchemaComparison:
                 version = version or self._versions.get(subject)
                 meant = names.to_ask(schema.subject, subject)
                 version = version or self._client.version(meant).version or 1
-                references.append(Reference(name, subject, version))
-        return Entry(schema.text, schema.type, references, schema.subject)
+                references.append(SchemaImport(name, subject, version))
+        return SchemaEntry(schema.text, schema.type, references, schema.subject)
 
     def _look_up(self, schema: DeclaredSchema) -> int | None:
         if self._unregistered(schema):
@@ -111,7 +113,7 @@ class SchemaComparison:
         entry = self._entry(schema)
         try:
             return self._client.look_up(schema.subject, entry, normalize=schema.normalize).version
-        except Refused as error:
+        except RegistryRefused as error:
             if error.code != NO_SCHEMA:
                 raise
             return None

@@ -12,20 +12,20 @@ from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.errors import InvalidConfig
 from metadata.settings.table import group_definition, topic_definition
 from partitions.client import ANY, Client, ClientError, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin import configs, delays, two_replicas
 from partitions.tools.admin.cluster_description import levels
-from partitions.tools.admin.configs import GROUP, TOPIC, Owner
+from partitions.tools.admin.configs import GROUP, TOPIC, ConfigOwner
 from partitions.tools.admin.connecting import complete
 from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.admin.topics import described
 from partitions.tools.apply.declarations import (
+    ApplyStep,
     Declarations,
     DeclaredSettings,
     DeclaredTopic,
     Difference,
-    Step,
     at,
 )
 from partitions.tools.errors import AlreadyExists, Failed
@@ -52,30 +52,30 @@ class TopicComparison:
             for x in (complete(delays.all_delay_topics(client)) if has_delay_topics else ())
         }
 
-    def steps(self) -> Iterator[Step]:
+    def steps(self) -> Iterator[ApplyStep]:
         """Groups come first, so that no worker of a queue begins with the default settings."""
         for group in self._declared.groups:
             with at(group.location):
-                yield from self._altering(Owner(GROUP, group.name), group)
+                yield from self._altering(ConfigOwner(GROUP, group.name), group)
         for topic in self._declared.topics:
             with at(topic.location):
                 count = self._delay_topic_partitions(topic) if topic.target else topic.partitions
                 self._counts[topic.name] = max(count, self._counts.get(topic.name, -1))
                 if topic.name in self._present:
                     yield from self._resizing(topic, count)
-                    yield from self._altering(Owner(TOPIC, topic.name), topic)
+                    yield from self._altering(ConfigOwner(TOPIC, topic.name), topic)
                 else:
                     yield self._creating(topic, count)
 
     def _settings(
-        self, kind: ResourceType, some: Sequence[DeclaredSettings]
-    ) -> dict[Owner, dict[str, str]]:
+        self, kind: ConfigOwnerType, some: Sequence[DeclaredSettings]
+    ) -> dict[ConfigOwner, dict[str, str]]:
         names, found = [x.name for x in some if x.config or x.defaults], {}
         for first in range(0, len(names), delays.TOPICS_PER_REQUEST):
             asked = names[first : first + delays.TOPICS_PER_REQUEST]
             for name, rows in complete(configs.given(self._client, kind, asked, ANY)).items():
                 own = [row for row in rows if row["source"] == kind.name.lower()]
-                found[Owner(kind, name)] = {row["name"]: row["value"] or "" for row in own}
+                found[ConfigOwner(kind, name)] = {row["name"]: row["value"] or "" for row in own}
         return found
 
     def _delay_topic_partitions(self, delay_topic: DeclaredTopic) -> int:
@@ -107,7 +107,7 @@ class TopicComparison:
                 "upgrade all brokers, and run `quorate cluster upgrade`",
             )
 
-    def _creating(self, topic: DeclaredTopic, count: int) -> Step:
+    def _creating(self, topic: DeclaredTopic, count: int) -> ApplyStep:
         client, name, config = self._client, topic.name, {**topic.defaults, **topic.config}
         factor = 1 if topic.target else topic.replication_factor
         create = partial(topics.create, client, name, count, factor, config, exist_ok=True)
@@ -124,9 +124,11 @@ class TopicComparison:
             complete(two_replicas.warn(client, [name], factor))
 
         if not topic.target:
-            return Step(topic.location, rows, create_and_warn)
+            return ApplyStep(topic.location, rows, create_and_warn)
         rows[0] = Difference("room", name, "create", "target", None, topic.target)
-        return Step(topic.location, rows, partial(self._create_delay_topic, topic, count, config))
+        return ApplyStep(
+            topic.location, rows, partial(self._create_delay_topic, topic, count, config)
+        )
 
     def _create_delay_topic(
         self, delay_topic: DeclaredTopic, count: int, config: dict[str, str]
@@ -166,14 +168,14 @@ class TopicComparison:
                 return False
             complete(network.sleep(POLL_S))
 
-    def _resizing(self, topic: DeclaredTopic, count: int) -> Iterator[Step]:
+    def _resizing(self, topic: DeclaredTopic, count: int) -> Iterator[ApplyStep]:
         name, present = topic.name, self._present[topic.name]
         row = Difference("topic", name, "grow", "partitions", str(len(present)), str(count))
         if count > len(present):
             # A delay topic is refused for as long as its target has fewer partitions.
             must_wait = topic.target and len(self._present.get(topic.target, ())) < count
             if must_wait or self._grow(name, count, validate_only=True):
-                yield Step(topic.location, [row], partial(self._grow, name, count))
+                yield ApplyStep(topic.location, [row], partial(self._grow, name, count))
         elif 1 < count < len(present):
             yield _staying(topic, "partitions", len(present), count, "none can be removed")
         factor = min((len(each.replica_nodes) for each in present), default=-1)
@@ -181,7 +183,7 @@ class TopicComparison:
             why = "`quorate topic reassign` changes that"
             yield _staying(topic, "replicas", factor, topic.replication_factor, why)
 
-    def _altering(self, owner: Owner, wanted: DeclaredSettings) -> Iterator[Step]:
+    def _altering(self, owner: ConfigOwner, wanted: DeclaredSettings) -> Iterator[ApplyStep]:
         own = self._own.get(owner, {})
         missing = {key: value for key, value in wanted.defaults.items() if key not in own}
         rows = [
@@ -190,22 +192,22 @@ class TopicComparison:
             if not _has(owner, own, key, value)
         ]
         if rows:
-            changes = [configs.Change("set", row.setting or "", row.after) for row in rows]
+            changes = [configs.SettingChange("set", row.setting or "", row.after) for row in rows]
             alter = partial(configs.alter, self._client, owner, changes)
             complete(alter(validate_only=True))
-            yield Step(wanted.location, rows, lambda: complete(alter()))
+            yield ApplyStep(wanted.location, rows, lambda: complete(alter()))
 
 
-def _staying(topic: DeclaredTopic, what: str, present: int, wanted: int, why: str) -> Step:
+def _staying(topic: DeclaredTopic, what: str, present: int, wanted: int, why: str) -> ApplyStep:
     warning = f"the number of {what} of {topic.name} stays {present}, not {wanted}: {why}"
-    return Step(topic.location, [], None, warning)
+    return ApplyStep(topic.location, [], None, warning)
 
 
 def _number(count: int) -> str:
     return "default" if count == -1 else str(count)
 
 
-def _has(owner: Owner, own: Mapping[str, str], key: str, value: str) -> bool:
+def _has(owner: ConfigOwner, own: Mapping[str, str], key: str, value: str) -> bool:
     """Brokers may spell a value differently, as `1.0` for `1`."""
     if key not in own:
         return False

@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from metadata.input.units import unit_of
-from partitions.client import Client, ClientError, Failure
+from partitions.client import Client, ClientError, FailureStage
 from partitions.errors import ErrorCode
 from partitions.tools.admin import connecting
 from partitions.tools.admin.connecting import ADVERTISED, ADVICE, WHY_SILENT, timeout_advice
@@ -75,7 +75,7 @@ def check_security(target: Target, address: Address, limit_s: float) -> None:
     with connecting.connected(target) as client:
         asking = connecting.ask(client, address, limit_s, lambda one, at: one.metadata([], at))
         found = connecting.complete(asking)
-    if isinstance(found, ClientError) and found.failure is Failure.SETTINGS:
+    if isinstance(found, ClientError) and found.failure is FailureStage.SETTINGS:
         raise connecting.nobody_responds([found])
 
 

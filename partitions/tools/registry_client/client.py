@@ -28,7 +28,12 @@ from partitions.tools.errors import (
     TimedOut,
     Unreachable,
 )
-from partitions.tools.registry_client.connecting import NAME_IT, Registry, Server, authorization_of
+from partitions.tools.registry_client.connecting import (
+    NAME_IT,
+    RegistryAccess,
+    RegistryServer,
+    authorization_of,
+)
 
 T = TypeVar("T")
 MEDIA_TYPE: Final = "application/vnd.schemaregistry.v1+json"
@@ -42,7 +47,7 @@ _PAGE: Final = 500
 _MESSAGE_CHARACTERS_MAX: Final = 2000
 
 
-class Reference(Struct, frozen=True):
+class SchemaImport(Struct, frozen=True):
     """What a schema imports, under the name that it uses for it."""
 
     name: str
@@ -50,12 +55,12 @@ class Reference(Struct, frozen=True):
     version: int
 
 
-class Entry(Struct, rename="camel"):
+class SchemaEntry(Struct, rename="camel"):
     """A schema. Responses by id lack the id, and may lack subject and version."""
 
     schema: str
     schema_type: str | None = None
-    references: list[Reference] | None = None
+    references: list[SchemaImport] | None = None
     subject: str | None = None
     version: int | None = None
     id: int | None = None
@@ -66,7 +71,7 @@ class Entry(Struct, rename="camel"):
         return self.schema_type or "AVRO"
 
 
-class Refused(Failed):
+class RegistryRefused(Failed):
     """The registry has responded with an error."""
 
     def __init__(self, message: str, status: int, code: int) -> None:
@@ -74,19 +79,23 @@ class Refused(Failed):
         self.status, self.code = status, code
 
 
-class _Unauthorized(Refused, AuthenticationFailed):
+class _Unauthorized(RegistryRefused, AuthenticationFailed):
     """The status is 401."""
 
 
-class _Forbidden(Refused, Denied):
+class _Forbidden(RegistryRefused, Denied):
     """The status is 403."""
 
 
-class _Missing(Refused, NotFound):
+class _Missing(RegistryRefused, NotFound):
     """The status is 404."""
 
 
-_REFUSALS: Final[dict[int, type[Refused]]] = {401: _Unauthorized, 403: _Forbidden, 404: _Missing}
+_REFUSALS: Final[dict[int, type[RegistryRefused]]] = {
+    401: _Unauthorized,
+    403: _Forbidden,
+    404: _Missing,
+}
 
 
 class _Error(Struct):
@@ -125,7 +134,7 @@ def path_of(*parts: object, **query: str | int | bool | None) -> str:
 class RegistryClient:
     """Its methods block for at most the time limit of each request, and raise Failed."""
 
-    def __init__(self, registry: Registry) -> None:
+    def __init__(self, registry: RegistryAccess) -> None:
         self.registry = registry
         self._servers = list(registry.servers)
         self._authorization = registry.authorization
@@ -137,14 +146,14 @@ class RegistryClient:
             name for name in found if name.startswith(prefix) or _is_in_context(name, prefix)
         )
 
-    def latest_versions(self, prefix: str = "") -> Iterator[Entry]:
+    def latest_versions(self, prefix: str = "") -> Iterator[SchemaEntry]:
         """Those of all subjects, in few requests. Some registries cannot, and give none."""
         seen: set[str | None] = set()
         while True:
             query: dict[str, Any] = {"subjectPrefix": prefix, "offset": len(seen), "limit": _PAGE}
             try:
-                page = self.ask(list[Entry], path_of("schemas", latestOnly=True, **query))
-            except Refused:
+                page = self.ask(list[SchemaEntry], path_of("schemas", latestOnly=True, **query))
+            except RegistryRefused:
                 return
             new = [each for each in page if each.subject not in seen]
             seen.update(each.subject for each in new)
@@ -156,22 +165,26 @@ class RegistryClient:
         """Their numbers."""
         return self.ask(list[int], path_of("subjects", subject, "versions", deleted=deleted))
 
-    def version(self, subject: str, version: int | None = None, *, deleted: bool = False) -> Entry:
+    def version(
+        self, subject: str, version: int | None = None, *, deleted: bool = False
+    ) -> SchemaEntry:
         """None is the latest."""
         path = path_of("subjects", subject, "versions", version or "latest", deleted=deleted)
-        return self.ask(Entry, path)
+        return self.ask(SchemaEntry, path)
 
-    def by_id(self, number: int, subject: str | None = None) -> Entry:
+    def by_id(self, number: int, subject: str | None = None) -> SchemaEntry:
         """`subject` is where it probably is, which helps a registry to check the permission for
         it."""
-        entry = self.ask(Entry, path_of("schemas", "ids", number, subject=subject))
+        entry = self.ask(SchemaEntry, path_of("schemas", "ids", number, subject=subject))
         return msgspec.structs.replace(entry, id=number)
 
-    def by_guid(self, guid: str) -> Entry:
+    def by_guid(self, guid: str) -> SchemaEntry:
         """For records that name their schema so."""
-        return self.ask(Entry, path_of("schemas", "guids", guid))
+        return self.ask(SchemaEntry, path_of("schemas", "guids", guid))
 
-    def register(self, subject: str, new: Entry, *, normalize: bool) -> tuple[int, int | None]:
+    def register(
+        self, subject: str, new: SchemaEntry, *, normalize: bool
+    ) -> tuple[int, int | None]:
         """The id and the version, which are those of an equal schema if the subject has one."""
         path = path_of("subjects", subject, "versions", normalize=normalize)
         done = self.ask(_Registered, path, "POST", _body(new))
@@ -179,13 +192,15 @@ class RegistryClient:
             return done.id, self.look_up(subject, new, normalize=normalize).version
         return done.id, done.version
 
-    def look_up(self, subject: str, new: Entry, *, normalize: bool) -> Entry:
+    def look_up(self, subject: str, new: SchemaEntry, *, normalize: bool) -> SchemaEntry:
         """The subject's version that has this schema."""
         return self.ask(
-            Entry, path_of("subjects", subject, normalize=normalize), "POST", _body(new)
+            SchemaEntry, path_of("subjects", subject, normalize=normalize), "POST", _body(new)
         )
 
-    def check(self, subject: str, new: Entry, version: int | None, *, normalize: bool) -> Verdict:
+    def check(
+        self, subject: str, new: SchemaEntry, version: int | None, *, normalize: bool
+    ) -> Verdict:
         """Against one version, or against those that the subject's level asks for."""
 
         def against(*more: object) -> Verdict:
@@ -195,7 +210,7 @@ class RegistryClient:
 
         try:
             return against(version) if version else against()
-        except Refused as error:
+        except RegistryRefused as error:
             if version or error.code not in (HTTPStatus.NOT_FOUND, HTTPStatus.METHOD_NOT_ALLOWED):
                 raise
             return against("latest")  # Older registries want a version.
@@ -205,7 +220,7 @@ class RegistryClient:
         path = path_of("config", subject, defaultToGlobal=True) if subject else "/config"
         try:
             return str(self.ask(dict[str, Any], path).get("compatibilityLevel"))
-        except Refused as error:
+        except RegistryRefused as error:
             if subject and error.status == HTTPStatus.NOT_FOUND:
                 return self.level(None)
             raise
@@ -255,7 +270,9 @@ class RegistryClient:
                 f"{self._servers[0]} {what} ({message.rstrip('.')}): use a profile or client file "
                 f"with your Kafka user, or with {USER_INFO}"
             )
-        raise _REFUSALS.get(response.status, Refused)(message, response.status, error.error_code)
+        raise _REFUSALS.get(response.status, RegistryRefused)(
+            message, response.status, error.error_code
+        )
 
     def _take_kafka_credentials(self) -> bool:
         """Whether there are credentials that have not been tried, such as a newer token."""
@@ -278,7 +295,7 @@ class RegistryClient:
         self._authorization = found
         return found != tried
 
-    def _send(self, method: str, path: str, body: bytes | None) -> admin_port.Response:
+    def _send(self, method: str, path: str, body: bytes | None) -> admin_port.AdminPortResponse:
         """A request goes to the next instance if it was not sent, or if it only reads."""
         headers = {"Accept": f"{MEDIA_TYPE}, application/json"}
         headers |= {"Content-Type": MEDIA_TYPE} if body is not None else {}
@@ -290,7 +307,7 @@ class RegistryClient:
             try:
                 with self._connect(server, deadline) as connection:
                     is_sent = True
-                    request = admin_port.Request(method, server.path + path, headers, body)
+                    request = admin_port.AdminPortRequest(method, server.path + path, headers, body)
                     return admin_port.ask(connection, str(server.address), request, deadline)
             except OSError as error:
                 is_late |= is_sent and isinstance(error, TimeoutError)
@@ -300,14 +317,14 @@ class RegistryClient:
             self._servers.append(self._servers.pop(0))
         raise (TimedOut if is_late else Unreachable)(self._unreachable(failures))
 
-    def _connect(self, server: Server, deadline: float) -> socket.socket:
+    def _connect(self, server: RegistryServer, deadline: float) -> socket.socket:
         plain = dial(server.address, left_s(deadline))
         if not server.is_tls or self.registry.tls is None:
             return plain
         with plain:
             return self.registry.tls.wrap_socket(plain, server_hostname=server.address.host)
 
-    def _reason(self, error: OSError, server: Server, is_sent: bool) -> str:
+    def _reason(self, error: OSError, server: RegistryServer, is_sent: bool) -> str:
         if isinstance(error, TimeoutError):
             return f"no response within {self.registry.timeout_s:g} s (--timeout)"
         if isinstance(error, ssl.SSLError) and not isinstance(error, CLOSED):
@@ -330,7 +347,7 @@ def _is_in_context(subject: str, prefix: str) -> bool:
     return names.split(subject)[1].startswith(prefix.removeprefix(names.ANY))
 
 
-def _body(new: Entry) -> dict[str, Any]:
+def _body(new: SchemaEntry) -> dict[str, Any]:
     body: dict[str, Any] = {"schema": new.schema}
     body |= {"schemaType": new.type} if new.type != "AVRO" else {}
     return body | ({"references": new.references} if new.references else {})

@@ -30,7 +30,7 @@ _INHERITED: Final = (
 )
 
 
-class Server(NamedTuple):
+class RegistryServer(NamedTuple):
     """One instance of a registry."""
 
     address: Address
@@ -51,10 +51,10 @@ class Server(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Registry:
+class RegistryAccess:
     """All that is needed to ask a registry."""
 
-    servers: tuple[Server, ...]
+    servers: tuple[RegistryServer, ...]
     origin: str
     timeout_s: float
     tls: ssl.SSLContext | None = None
@@ -69,7 +69,7 @@ class Registry:
         return ",".join(map(str, self.servers)) + (f" ({self.origin})" if self.origin else "")
 
 
-def registry_of(target: Target) -> Registry:
+def registry_of(target: Target) -> RegistryAccess:
     """Nothing is connected yet. Raises Invalid if none is named, or a setting is wrong."""
     servers, origin = _agreed(target.registry)
     own, kafka = dict(target.registry.settings), dict(target.client_settings)
@@ -84,7 +84,7 @@ def registry_of(target: Target) -> Registry:
         plain = kafka | {"security.protocol": "sasl_plaintext"}
         return parse(plain, target.timeout_s).authenticator if is_sasl else None
 
-    return Registry(
+    return RegistryAccess(
         servers,
         origin,
         target.timeout_s,
@@ -106,7 +106,7 @@ def _basic(user_info: str) -> str:
     return f"Basic {b64encode(user_info.encode(errors='surrogateescape')).decode()}"
 
 
-def _authorization(own: Mapping[str, str], servers: tuple[Server, ...]) -> str | None:
+def _authorization(own: Mapping[str, str], servers: tuple[RegistryServer, ...]) -> str | None:
     if token := own.get(TOKEN):
         if not re.fullmatch("[!-~]+", token):
             raise _usage(f"client setting {TOKEN}: a token has only visible characters of ASCII")
@@ -139,7 +139,7 @@ def _tls(own: Mapping[str, str], kafka: Mapping[str, str], timeout_s: float) -> 
     return context
 
 
-def _agreed(given: registries.RegistrySettings) -> tuple[tuple[Server, ...], str]:
+def _agreed(given: registries.RegistrySettings) -> tuple[tuple[RegistryServer, ...], str]:
     if not given.named:
         if not given.is_default:
             raise _usage(f"no schema registry is known for this cluster: {NAME_IT}")
@@ -161,11 +161,11 @@ def _agreed(given: registries.RegistrySettings) -> tuple[tuple[Server, ...], str
     return tuple(each for each in lists[0] if _compared(each) in common), given.named[0][0]
 
 
-def _compared(server: Server) -> str:
+def _compared(server: RegistryServer) -> str:
     return str(server).replace("//localhost:", "//127.0.0.1:")
 
 
-def _server(url: str, origin: str) -> Server:
+def _server(url: str, origin: str) -> RegistryServer:
     """A host without a scheme has HTTP and the port 8081."""
     has_scheme = "://" in url
     try:
@@ -179,7 +179,7 @@ def _server(url: str, origin: str) -> Server:
     is_tls = parts.scheme == "https"
     default = 443 if is_tls else 80 if has_scheme else 8081
     path, user_info = quote(parts.path.rstrip("/"), "/%"), unquote(parts.netloc.rpartition("@")[0])
-    return Server(Address(parts.hostname, port or default), is_tls, path, user_info)
+    return RegistryServer(Address(parts.hostname, port or default), is_tls, path, user_info)
 
 
 def _usage(message: str) -> Failed:

@@ -11,7 +11,7 @@ from metadata.input.files import InvalidFile
 from partitions.registry.formats.json_text import without_comments
 from partitions.registry.formats.limits import SCHEMA_BYTES_MAX
 
-SCHEMAS: Final = files.Kind("a schema", 4 * SCHEMA_BYTES_MAX)
+SCHEMAS: Final = files.FileKind("a schema", 4 * SCHEMA_BYTES_MAX)
 """UTF-32 takes four bytes for a character."""
 _EXTENSIONS: Final = {".avsc": "AVRO", ".proto": "PROTOBUF"}
 _PROTO: Final = re.compile(r"\s*(syntax|edition|package|import|option|message|enum)\b")

@@ -56,7 +56,7 @@ def read_tree(root: Path, import_paths: Sequence[Path]) -> list[ProtoFile]:
 
 def _files(root: Path, import_paths: Sequence[Path]) -> dict[str, ProtoFile]:
     from partitions.registry.formats.protobuf import is_built_in
-    from partitions.registry.formats.protoc import Source
+    from partitions.registry.formats.protoc import ProtoSource
 
     own = {path.relative_to(root).as_posix(): path for path in _below(root)}
     waiting = [(name, path) for name, path in own.items() if not is_built_in(name)]
@@ -68,7 +68,7 @@ def _files(root: Path, import_paths: Sequence[Path]) -> dict[str, ProtoFile]:
         text = read_proto(path)
         try:
             imports = [
-                each for each in dict.fromkeys(Source(text).imports) if not is_built_in(each)
+                each for each in dict.fromkeys(ProtoSource(text).imports) if not is_built_in(each)
             ]
         except formats.InvalidSchema as error:
             raise InvalidFile(path, str(error)) from None

@@ -15,10 +15,15 @@ from typing import Final, NamedTuple
 from uuid import UUID
 
 from partitions.registry import formats, names
-from partitions.registry.formats import InvalidData, InvalidSchema, MissingLibrary, Schema
+from partitions.registry.formats import InvalidData, InvalidSchema, MissingLibrary, ParsedSchema
 from partitions.registry.formats.limits import REFERENCES_MAX
 from partitions.tools.errors import Failed, Invalid, NotFound, PreconditionFailed
-from partitions.tools.registry_client.client import NO_SUBJECT, Entry, Refused, RegistryClient
+from partitions.tools.registry_client.client import (
+    NO_SUBJECT,
+    RegistryClient,
+    RegistryRefused,
+    SchemaEntry,
+)
 
 HEADERS: Final = {"key": "__key_schema_id", "value": "__value_schema_id"}
 SCHEMAS_KEPT_MAX: Final = 500
@@ -28,14 +33,14 @@ PAUSE_S: Final = 5.0
 """For this long, a registry's failure is repeated without asking it again."""
 
 
-class Frame(NamedTuple):
+class FramedField(NamedTuple):
     """A key or value that names a schema."""
 
     schema: int | UUID
     payload: bytes
 
 
-class Decoded(NamedTuple):
+class DecodedField(NamedTuple):
     """A key or value as JSON's types, and its schema."""
 
     value: object
@@ -54,7 +59,7 @@ class UnknownSchema(InvalidData):
     """The registry has no such schema, so the data may not be framed at all."""
 
 
-def frame_of(data: bytes, header: bytes | None = None) -> Frame | None:
+def frame_of(data: bytes, header: bytes | None = None) -> FramedField | None:
     """None if it names no schema. `header` is the value of its header among HEADERS."""
     start = header or data
     size = {b"\0": 5, b"\1": 17}.get(start[:1], 0)
@@ -63,15 +68,15 @@ def frame_of(data: bytes, header: bytes | None = None) -> Frame | None:
     schema = UUID(bytes=start[1:size]) if size == 17 else int.from_bytes(start[1:5], signed=True)
     if isinstance(schema, int) and schema <= 0:
         return None
-    return Frame(schema, start[size:] + data if header else data[size:])
+    return FramedField(schema, start[size:] + data if header else data[size:])
 
 
-def referenced_texts(client: RegistryClient, entry: Entry) -> dict[str, str]:
+def referenced_texts(client: RegistryClient, entry: SchemaEntry) -> dict[str, str]:
     """All that a schema refers to, each after its own references."""
     texts: dict[str, str] = {}
     seen: set[str] = set()
 
-    def add(one: Entry) -> None:
+    def add(one: SchemaEntry) -> None:
         for reference in one.references or ():
             if reference.name not in seen:
                 seen.add(reference.name)
@@ -86,7 +91,7 @@ def referenced_texts(client: RegistryClient, entry: Entry) -> dict[str, str]:
     return texts
 
 
-def parsed(client: RegistryClient, entry: Entry) -> Schema:
+def parsed(client: RegistryClient, entry: SchemaEntry) -> ParsedSchema:
     """With all that it refers to. Raises InvalidSchema and Failed."""
     texts = referenced_texts(client, entry)
     try:
@@ -95,18 +100,18 @@ def parsed(client: RegistryClient, entry: Entry) -> Schema:
         raise PreconditionFailed(str(error)) from None
 
 
-class Decoder:
+class RegistryDecoder:
     """Asks for each schema once for each subject, whose context decides what an id means. Threads
     may share it."""
 
     def __init__(self, client: RegistryClient) -> None:
         self._client = client
         self._lock = threading.Lock()
-        self._schemas: dict[tuple[str, str, int | UUID], Schema | InvalidData] = {}
+        self._schemas: dict[tuple[str, str, int | UUID], ParsedSchema | InvalidData] = {}
         self._unknown_keys: dict[str, int] = {}
         self._failure: tuple[float, Failed] | None = None
 
-    def schema(self, topic: str, field: str, named: int | UUID) -> Schema:
+    def schema(self, topic: str, field: str, named: int | UUID) -> ParsedSchema:
         """Raises InvalidData if it is unknown or unusable, and Failed about the registry."""
         with self._lock:
             wanted = topic, field, named
@@ -115,29 +120,29 @@ class Decoder:
             raise type(schema)(str(schema))
         return schema
 
-    def decode(self, topic: str, field: str, frame: Frame) -> Decoded:
+    def decode(self, topic: str, field: str, frame: FramedField) -> DecodedField:
         """Raises InvalidData about this key or value, and Failed about the registry."""
         schema = self.schema(topic, field, frame.schema)
         try:
             value, name = schema.decode(frame.payload)
         except InvalidData as error:
             raise InvalidData(f"It does not fit schema {frame.schema}. {error}") from None
-        return Decoded(value, frame.schema, schema.schema_type, name)
+        return DecodedField(value, frame.schema, schema.schema_type, name)
 
-    def _fetch(self, topic: str, field: str, wanted: int | UUID) -> Schema | InvalidData:
+    def _fetch(self, topic: str, field: str, wanted: int | UUID) -> ParsedSchema | InvalidData:
         unknown = UnknownSchema(f"The registry has no schema {wanted}.")
         misses = self._unknown_keys.get(topic, 0) if field == "key" else 0
         if misses >= UNKNOWN_IDS_MAX:
             return unknown
         if self._failure and time.monotonic() < self._failure[0]:
             raise self._failure[1].with_traceback(None)
-        found: Schema | InvalidData
+        found: ParsedSchema | InvalidData
         try:
             entry = self._entry(wanted, f"{topic}-{field}")
             found = unknown if entry is None else parsed(self._client, entry)
         except InvalidSchema as error:
             found = InvalidData(f"Schema {wanted} cannot be used. {error}")
-        except (Refused, PreconditionFailed):
+        except (RegistryRefused, PreconditionFailed):
             raise
         except Failed as error:
             self._failure = time.monotonic() + PAUSE_S, error
@@ -149,17 +154,17 @@ class Decoder:
         self._schemas[topic, field, wanted] = found
         return found
 
-    def _entry(self, wanted: int | UUID, subject: str) -> Entry | None:
+    def _entry(self, wanted: int | UUID, subject: str) -> SchemaEntry | None:
         try:
             if isinstance(wanted, UUID):
                 return self._client.by_guid(str(wanted))
             try:
                 return self._client.by_id(wanted, subject)
-            except Refused as error:
+            except RegistryRefused as error:
                 if error.status != HTTPStatus.NOT_FOUND:
                     raise
             return self._client.by_id(wanted)  # Some registries look only in that subject.
-        except Refused as error:
+        except RegistryRefused as error:
             if error.status != HTTPStatus.NOT_FOUND or error.code == HTTPStatus.NOT_FOUND:
                 raise
             return None
@@ -195,13 +200,13 @@ def subject_and_version(text: str) -> tuple[str, int | None]:
     return (found[1], int(found[2]) if found[2] else None) if found else (text, None)
 
 
-def _chosen(client: RegistryClient, own_subject: str, choice: str) -> Entry:
+def _chosen(client: RegistryClient, own_subject: str, choice: str) -> SchemaEntry:
     subject, version = subject_and_version(own_subject if choice == "latest" else choice)
     if subject == "id" and version:
         return client.by_id(version)
     try:
         return client.version(subject, version)
-    except Refused as error:
+    except RegistryRefused as error:
         if error.code != NO_SUBJECT:
             raise
         raise NotFound(
@@ -210,7 +215,7 @@ def _chosen(client: RegistryClient, own_subject: str, choice: str) -> Entry:
         ) from None
 
 
-def _message(schema: Schema, wanted: str | None, option: str) -> str | None:
+def _message(schema: ParsedSchema, wanted: str | None, option: str) -> str | None:
     if wanted is None:
         return None
     names = schema.message_names()

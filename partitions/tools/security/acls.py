@@ -8,10 +8,10 @@ from typing import Final
 
 from metadata.cluster.acls import (
     AclFilter,
-    Operation,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
     PatternType,
-    Permission,
-    ResourceType,
 )
 from metadata.cluster.records import Acl
 from partitions import wire
@@ -107,9 +107,9 @@ def described(acl: Acl) -> dict[str, str]:
     """An ACL as a row of `quorate acl list`."""
     return {
         "principal": acl.principal,
-        "permission": _word(Permission, acl.permission),
-        "operation": _word(Operation, acl.operation),
-        "resource": _word(ResourceType, acl.resource_type),
+        "permission": _word(AclPermission, acl.permission),
+        "operation": _word(AclOperation, acl.operation),
+        "resource": _word(AclResourceType, acl.resource_type),
         "name": acl.resource_name,
         "pattern": _word(PatternType, acl.pattern_type),
         "host": acl.host,

@@ -16,13 +16,13 @@ from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE, TLS_PROTOCOLS
 from metadata.settings.security import LISTENER_PREFIX
 from partitions import wire
-from partitions.client import Client, Node, configs
+from partitions.client import Client, NodeDestination, configs
 from partitions.client.dialing import dial, reason_of
 from partitions.tools.admin.configs import SOURCES
 from partitions.tools.admin.connecting import doing
 from partitions.tools.notices import note
 from partitions.tools.security.acls import AUTHORIZER, described, listed
-from partitions.tools.security.facts import AllowingAcl, Broker, Facts
+from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from partitions.tools.security.users import credentials
 from partitions.tools.target import step_s
 from raftlog.addresses import Address, join
@@ -50,7 +50,7 @@ async def collect(client: Client) -> Facts:
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
     return Facts(
         datetime.now(UTC),
-        {node: Broker(each, certificates[node]) for node, each in settings.items()},
+        {node: BrokerFacts(each, certificates[node]) for node, each in settings.items()},
         tuple(_allowing(await listed(client, AclFilter()))) if authorizes else (),
         {user: min(found.values()) for user, found in (await credentials(client)).items()},
     )
@@ -60,9 +60,9 @@ async def collect(client: Client) -> Facts:
 
 
 async def _settings(client: Client, node: int) -> BrokerSettings:
-    kind = configs.ResourceType.BROKER
+    kind = configs.ConfigOwnerType.BROKER
     with doing(f"asking broker {node} for its settings", takes="this broker"):
-        found = await configs.describe(client, kind, [str(node)], to=Node(node))
+        found = await configs.describe(client, kind, [str(node)], to=NodeDestination(node))
     return settings_of(found.get(str(node), {}))
 
 

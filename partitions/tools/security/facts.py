@@ -22,7 +22,7 @@ class AllowingAcl(NamedTuple):
     prefix: bool = False
 
 
-class Broker(NamedTuple):
+class BrokerFacts(NamedTuple):
     """What a broker and its ports say about themselves."""
 
     settings: BrokerSettings
@@ -35,7 +35,7 @@ class Facts(NamedTuple):
     """The whole cluster at one time."""
 
     now: datetime
-    brokers: Mapping[int, Broker]
+    brokers: Mapping[int, BrokerFacts]
     acls: tuple[AllowingAcl, ...] = ()
     users: Mapping[str, int] = MappingProxyType({})
     """The lowest number of SCRAM iterations of each user."""

@@ -36,7 +36,7 @@ KINDS: Final = {"user": "user", "client_id": "client-id", "ip": "ip"}
 """Kafka's names of entities, by the names of the options."""
 
 
-class Entity(NamedTuple):
+class QuotaOwner(NamedTuple):
     """Whose quota it is. None: not restricted to one; "": the default."""
 
     user: str | None
@@ -45,7 +45,7 @@ class Entity(NamedTuple):
 
 
 class QuotaRow(TypedDict):
-    """One quota. The first three fields are those of its `Entity`."""
+    """One quota. The first three fields are those of its `QuotaOwner`."""
 
     user: str | None
     client_id: str | None
@@ -88,7 +88,7 @@ def shown(name: str, value: float) -> str:
     return f"{value:.15g}{prefix}{unit}"
 
 
-async def describe(client: Client, entity: Entity) -> list[QuotaRow]:
+async def describe(client: Client, entity: QuotaOwner) -> list[QuotaRow]:
     """A row for each quota of the entities that have these names."""
     from partitions import wire
     from partitions.client import ANY
@@ -106,7 +106,7 @@ async def describe(client: Client, entity: Entity) -> list[QuotaRow]:
     rows: list[QuotaRow] = []
     for entry in (await client.request(ANY, request)).entries or ():
         names = {part.entity_type: part.entity_name or "" for part in entry.entity}
-        owner = Entity(*map(names.get, KINDS.values()))
+        owner = QuotaOwner(*map(names.get, KINDS.values()))
         for value in entry.values:
             text = shown(value.key, value.value)
             rows.append(
@@ -124,7 +124,7 @@ async def describe(client: Client, entity: Entity) -> list[QuotaRow]:
 
 async def alter(
     client: Client,
-    entity: Entity,
+    entity: QuotaOwner,
     changes: Mapping[str, float | None],
     validate_only: bool,
 ) -> None:

@@ -11,7 +11,7 @@ from metadata.settings import BrokerSettings
 from metadata.settings.addresses import Endpoint
 from metadata.settings.consistency import ADMIN, ETCD, STORE
 from metadata.settings.security import cipher_suites
-from partitions.tools.security.facts import AllowingAcl, Broker, Facts
+from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from raftlog.addresses import is_loopback
 from raftlog.engine.network.certificates import EXPIRES_SOON
 
@@ -40,7 +40,7 @@ def findings(facts: Facts) -> list[Finding]:
     return [found for rule in RULES for found in rule(facts)]
 
 
-def _each_broker(rule: Callable[[Broker, datetime], Open]) -> Callable[[Facts], list[Finding]]:
+def _each_broker(rule: Callable[[BrokerFacts, datetime], Open]) -> Callable[[Facts], list[Finding]]:
     """Apply the rule to each broker. What several have in common is one finding."""
 
     def apply(facts: Facts) -> list[Finding]:
@@ -72,7 +72,7 @@ def _listeners(settings: BrokerSettings, protocol: str) -> list[str]:
     return [e.name for e in settings.listeners if _exposed(e) and protocols[e.name] == protocol]
 
 
-def _peers(broker: Broker, _: datetime) -> Open:
+def _peers(broker: BrokerFacts, _: datetime) -> Open:
     if _has_open_peers(broker.settings) and broker.settings.values["peer.secret"] is None:
         yield (
             "whoever reaches the peer port can join as a broker (unsafe.open.peers)",
@@ -86,7 +86,7 @@ def _has_open_peers(settings: BrokerSettings) -> bool:
     return _exposed(settings.peer_listener) and not tls
 
 
-def _no_authentication(broker: Broker, _: datetime) -> Open:
+def _no_authentication(broker: BrokerFacts, _: datetime) -> Open:
     for name in _listeners(broker.settings, "PLAINTEXT"):
         yield (
             f"listener {name} has neither encryption nor authentication",
@@ -94,7 +94,7 @@ def _no_authentication(broker: Broker, _: datetime) -> Open:
         )
 
 
-def _store(broker: Broker, _: datetime) -> Open:
+def _store(broker: BrokerFacts, _: datetime) -> Open:
     settings = broker.settings
     if _exposed(settings.store_etcd_listener) and not _requires_certificates(settings, ETCD):
         yield (
@@ -117,7 +117,7 @@ def _store(broker: Broker, _: datetime) -> Open:
         )
 
 
-def _no_encryption(broker: Broker, _: datetime) -> Open:
+def _no_encryption(broker: BrokerFacts, _: datetime) -> Open:
     settings = broker.settings
     for name in _listeners(settings, "SASL_PLAINTEXT"):
         mechanisms = settings.of_listener(name, "sasl.enabled.mechanisms")
@@ -135,7 +135,7 @@ def _no_encryption(broker: Broker, _: datetime) -> Open:
         )
 
 
-def _no_certificates(broker: Broker, _: datetime) -> Open:
+def _no_certificates(broker: BrokerFacts, _: datetime) -> Open:
     settings = broker.settings
     for name in _listeners(settings, "SSL"):
         if settings.of_listener(name, "ssl.client.auth") != "required":
@@ -145,7 +145,7 @@ def _no_certificates(broker: Broker, _: datetime) -> Open:
             )
 
 
-def _admin(broker: Broker, _: datetime) -> Open:
+def _admin(broker: BrokerFacts, _: datetime) -> Open:
     settings = broker.settings
     if _exposed(settings.admin_listener) and not _requires_certificates(settings, ADMIN):
         yield (
@@ -157,7 +157,7 @@ def _admin(broker: Broker, _: datetime) -> Open:
 # --- permissions
 
 
-def _authorizer(broker: Broker, _: datetime) -> Open:
+def _authorizer(broker: BrokerFacts, _: datetime) -> Open:
     values = broker.settings.values
     if not values["authorizer.class.name"]:
         yield (
@@ -206,7 +206,7 @@ def _resource(acl: AllowingAcl) -> str:
 # --- certificates and passwords
 
 
-def _certificates(broker: Broker, now: datetime) -> Open:
+def _certificates(broker: BrokerFacts, now: datetime) -> Open:
     for name, certificate in broker.certificates.items():
         day = f"{certificate.expires:%Y-%m-%d}"
         if certificate.expires <= now:
@@ -220,7 +220,7 @@ def _certificates(broker: Broker, now: datetime) -> Open:
             )
 
 
-def _ciphers(broker: Broker, _: datetime) -> Open:
+def _ciphers(broker: BrokerFacts, _: datetime) -> Open:
     settings = broker.settings
     listeners = [e.name for e in settings.listeners if _exposed(e)]
     for name in listeners:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
 
-from metadata.cluster.scram_credentials import BY_TITLE, SALT_BYTES, Mechanism, salted
+from metadata.cluster.scram_credentials import BY_TITLE, SALT_BYTES, ScramMechanism, salted
 from partitions import wire
 from partitions.client import ANY, CONTROLLER, Client
 from partitions.errors import ErrorCode
@@ -19,7 +19,7 @@ async def credentials(client: Client) -> dict[str, dict[str, int]]:
         response = await client.request(ANY, request)
     return {
         each.user: {
-            Mechanism(info.mechanism).title: info.iterations for info in each.credential_infos
+            ScramMechanism(info.mechanism).title: info.iterations for info in each.credential_infos
         }
         for each in response.results
     }

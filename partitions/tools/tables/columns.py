@@ -19,16 +19,23 @@ from partitions.tools.tables.formats.decoding import MISFITS
 from partitions.tools.tables.formats.json_values import JsonDecoder
 from partitions.tools.tables.formats.merging import completed, merged, usable
 from partitions.tools.tables.formats.selection import Selection, selected
-from partitions.tools.tables.formats.steps import Step
-from partitions.tools.tables.layout import Layout
+from partitions.tools.tables.formats.steps import ConversionStep
+from partitions.tools.tables.layout import TableLayout
 from partitions.tools.tables.options import SAMPLE_ALL
-from partitions.tools.tables.schemas import Group, History, Refusal, Schemas, Version, by_schema
+from partitions.tools.tables.schemas import (
+    RefusingDecoder,
+    RowGroup,
+    SchemaHistory,
+    SchemaVersion,
+    TopicSchemas,
+    by_schema,
+)
 
 _PARTS: Final = 16
 _OBJECT_START: Final = r'^(\xef\xbb\xbf)?\s*\{\s*["}]'
 _BLANK: Final = r"^(\xef\xbb\xbf)?\s*$"
 _PLAIN: Final = {"text": pa.string(), "bytes": pa.binary()}
-_PLAIN_JSON: Final = Version(None, None, JsonDecoder(pa.null()))
+_PLAIN_JSON: Final = SchemaVersion(None, None, JsonDecoder(pa.null()))
 _LONG_BYTES: Final = 8
 
 
@@ -54,7 +61,7 @@ class Column:
         self,
         field: str,
         form: str,
-        schemas: Schemas,
+        schemas: TopicSchemas,
         given: pa.DataType,
         selection: Selection = None,
         *,
@@ -64,13 +71,13 @@ class Column:
         selection, the sample may leave the types of fields open."""
         self._field, self._form, self._schemas, self._given = field, form, schemas, given
         self._selection, self._for_sql, self._is_guessed = selection, for_sql, form == "auto"
-        self._observed: dict[Version, pa.DataType] = {}
+        self._observed: dict[SchemaVersion, pa.DataType] = {}
         self._counts: Counter[str] = Counter()
         """Of the sample, so many values are `framed`, and of those `known` and `sound`."""
         self._is_text = self._is_long = True
         self._no_registry: Exception | None = None
         self._first_cause: str | None = None
-        self._layout = Layout(History([], [], set()))
+        self._layout = TableLayout(SchemaHistory([], [], set()))
         self._layout_with = lru_cache(maxsize=64)(self._new_layout)
         self._would_change = lru_cache(maxsize=64)(self._changes_with)
         self.sampled = 0
@@ -90,7 +97,9 @@ class Column:
             self.sampled += len(group.rows)
             if version.id is not None:
                 self._counts["framed"] += len(group.rows)
-                self._counts["known"] += len(group.rows) * (type(version.decoder) is not Refusal)
+                self._counts["known"] += len(group.rows) * (
+                    type(version.decoder) is not RefusingDecoder
+                )
                 self._counts["sound"] += self._observe(version, group)
             elif self._form == "json":
                 self._observe(version, group)
@@ -99,7 +108,7 @@ class Column:
                 self._counts["objects"] += len(objects.rows)
                 self._observe(version, objects)
 
-    def _observe(self, version: Version, group: Group) -> int:
+    def _observe(self, version: SchemaVersion, group: RowGroup) -> int:
         """Returns how many of the values are sound."""
         count = 0
         for rows, found in _attempts(partial(self._type_of, version), group):
@@ -110,10 +119,12 @@ class Column:
                 count += len(rows)
         return count
 
-    def _type_of(self, version: Version, values: pa.BinaryArray) -> pa.DataType:
+    def _type_of(self, version: SchemaVersion, values: pa.BinaryArray) -> pa.DataType:
         return version.decoder.type_of(values, self._selection)
 
-    def _groups(self, values: pa.BinaryArray, headers: list[Any]) -> list[tuple[Version, Group]]:
+    def _groups(
+        self, values: pa.BinaryArray, headers: list[Any]
+    ) -> list[tuple[SchemaVersion, RowGroup]]:
         """The values by their versions. An empty one has no fields, like a tombstone."""
         found = []
         for schema, group in by_schema(values, headers, self._field).items():
@@ -126,7 +137,7 @@ class Column:
                 found.append((_PLAIN_JSON, group.where(pc.invert(is_blank))))
         return found
 
-    def _versions(self, schema: Any, group: Group) -> list[tuple[Version, Group]]:
+    def _versions(self, schema: Any, group: RowGroup) -> list[tuple[SchemaVersion, RowGroup]]:
         """Bytes may look framed by chance, so a topic does not need a registry for a few."""
         if self._no_registry is None:
             try:
@@ -137,7 +148,12 @@ class Column:
                     raise
                 self._no_registry = error
         return [
-            (Version(schema, None, Refusal(f"It names a schema, but {self._no_registry}")), group)
+            (
+                SchemaVersion(
+                    schema, None, RefusingDecoder(f"It names a schema, but {self._no_registry}")
+                ),
+                group,
+            )
         ]
 
     # --- the type
@@ -174,18 +190,20 @@ class Column:
         is_doubtful = self._counts["sound"] < self.sampled
         return is_doubtful or bool(ids & set(self._schemas.ids_of("value")))
 
-    def _new_layout(self, further: Version | None) -> Layout:
+    def _new_layout(self, further: SchemaVersion | None) -> TableLayout:
         written = [*self._observed, *([further] if further else [])]
         is_needed = bool(self._counts["known"] or (further and further.id))
         if is_needed or not self.sampled:
             try:
-                return Layout(self._schemas.history(written))
+                return TableLayout(self._schemas.history(written))
             except (Invalid, Unreachable):
                 if is_needed or self._schemas.is_named:
                     raise
-        return Layout(History(written, [], set()))
+        return TableLayout(SchemaHistory(written, [], set()))
 
-    def _type_for(self, layout: Layout, observed: dict[Version, pa.DataType]) -> pa.DataType:
+    def _type_for(
+        self, layout: TableLayout, observed: dict[SchemaVersion, pa.DataType]
+    ) -> pa.DataType:
         found = layout.type(observed)
         _require_same_case(self._given, found)
         if self._for_sql:
@@ -235,7 +253,7 @@ class Column:
         """Unless it `keeps_on`, only the first misfit is sure to be found, and ends the work."""
         rows, arrays, names, misfits = [], [], [], {}
         is_plain = self._form in _PLAIN
-        everything = Group(pa.array(np.arange(len(values))), values)
+        everything = RowGroup(pa.array(np.arange(len(values))), values)
         for version, group in [(None, everything)] if is_plain else self._groups(values, headers):
             work = partial(self._decode, version) if version else self._plain
             for some, found in _attempts(work, group):
@@ -261,23 +279,23 @@ class Column:
         event_types = event_types.take(parts).take(order)
         return Decoded(pa.concat_arrays(arrays).take(order), misfits, event_types)
 
-    def _decode(self, version: Version, values: pa.BinaryArray) -> pa.Array:
+    def _decode(self, version: SchemaVersion, values: pa.BinaryArray) -> pa.Array:
         wanted = selected(self.whole_type, self._selection)
         return version.decoder.decode(values, wanted, self._selection, self._step(version))
 
-    def _layout_of(self, version: Version) -> Layout:
+    def _layout_of(self, version: SchemaVersion) -> TableLayout:
         return self._layout if version in self._observed else self._layout_with(version)
 
-    def _step(self, version: Version) -> Step:
+    def _step(self, version: SchemaVersion) -> ConversionStep:
         """A version that the sample lacks is read only if that changes no other row."""
-        if isinstance(version.decoder, Refusal):
+        if isinstance(version.decoder, RefusingDecoder):
             raise InvalidData(version.decoder.cause)
         layout = self._layout_of(version)
         if layout is not self._layout and layout.changes(self._layout, self._selection):
             raise InvalidData(f"Its schema {version.id} changes how other records are read.")
         return layout.steps[version].only(self._selection)
 
-    def _event_type(self, version: Version | None) -> str | None:
+    def _event_type(self, version: SchemaVersion | None) -> str | None:
         return self._layout_of(version).event_types[version] if version else None
 
     def _plain(self, values: pa.BinaryArray) -> pa.Array:
@@ -291,7 +309,7 @@ class Column:
                 f"It is not UTF-8, and needs the {self._field} format `bytes`."
             ) from None
 
-    def _misfit(self, version: Version | None, value: pa.BinaryArray, cause: str) -> Misfit:
+    def _misfit(self, version: SchemaVersion | None, value: pa.BinaryArray, cause: str) -> Misfit:
         cause = f"its {self._field} does not fit: {cause.rstrip('.')}"
         if self._is_unforeseen(version, value):
             return Misfit(f"{cause} ({SAMPLE_ALL})", needs_larger_sample=True)
@@ -299,7 +317,7 @@ class Column:
             cause += " (the key format `bytes` reads any key: see --key-format)"
         return Misfit(cause)
 
-    def _is_unforeseen(self, version: Version | None, value: pa.BinaryArray) -> bool:
+    def _is_unforeseen(self, version: SchemaVersion | None, value: pa.BinaryArray) -> bool:
         """Whether the columns would be others if this value had been in the sample."""
         if version is None:
             return self._is_guessed
@@ -313,7 +331,7 @@ class Column:
         except (Invalid, *MISFITS):
             return False
 
-    def _changes_with(self, version: Version, found: pa.DataType) -> bool:
+    def _changes_with(self, version: SchemaVersion, found: pa.DataType) -> bool:
         layout = self._layout_of(version)
         observed = self._observed | {version: merged(self._observed.get(version, pa.null()), found)}
         before, after = self.whole_type, self._type_for(layout, observed)
@@ -342,7 +360,7 @@ def _is_text(values: pa.BinaryArray) -> bool:
         return False
 
 
-def _attempts(work: Callable[[pa.Array], Any], group: Group) -> Iterator[tuple[pa.Array, Any]]:
+def _attempts(work: Callable[[pa.Array], Any], group: RowGroup) -> Iterator[tuple[pa.Array, Any]]:
     """Rows with their result. What fails is split until single rows have their cause, as text."""
     if not (count := len(group.rows)):
         return

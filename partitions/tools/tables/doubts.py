@@ -21,12 +21,12 @@ from partitions.tools.tables.formats.merging import alike
 from partitions.tools.tables.formats.selection import Selection, is_selected, selected
 from partitions.tools.tables.rewriting import identifier
 from partitions.tools.tables.table import OF_ERRORS, TopicTable
-from partitions.tools.tables.usage import Usage
+from partitions.tools.tables.usage import ColumnUsage
 
 _NAMES_MAX: Final = 20
 
 
-def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
+def warnings(table: TopicTable, usage: ColumnUsage) -> Iterator[str]:
     """A sentence for each kind of column that the query uses, and that needs care."""
     topic = table.topic
     if mixed := _tagged(table, usage.selection, TypeTag.MIXED):
@@ -52,7 +52,7 @@ def warnings(table: TopicTable, usage: Usage) -> Iterator[str]:
     yield from table.cautions(usage.selection)
 
 
-def require_numbers(table: TopicTable, usage: Usage) -> None:
+def require_numbers(table: TopicTable, usage: ColumnUsage) -> None:
     """Raises Invalid if the query may compare numbers that SQL has only as JSON, by their text."""
     if wide := _tagged(table, usage.computed, TypeTag.NUMBER):
         cast = _as_double(table.outline, next(iter(wide)))
@@ -63,7 +63,7 @@ def require_numbers(table: TopicTable, usage: Usage) -> None:
         )
 
 
-def computes_with_unknown_types(table: TopicTable, usage: Usage) -> bool:
+def computes_with_unknown_types(table: TopicTable, usage: ColumnUsage) -> bool:
     """Whether the query computes with a field that is only null or `{}` in the sample.
 
     No later record would show that: DuckDB may not read a column of the type NULL at all, and
@@ -73,7 +73,7 @@ def computes_with_unknown_types(table: TopicTable, usage: Usage) -> bool:
     return any(pa.types.is_null(kind) or tag_of(kind) is TypeTag.EMPTY for _, kind in found)
 
 
-def lacks_names(tables: Iterable[TopicTable], usage: Usage) -> bool:
+def lacks_names(tables: Iterable[TopicTable], usage: ColumnUsage) -> bool:
     """Whether the query has a name that none of the tables knows."""
     outlines = [pa.struct(OF_ERRORS), *(each.outline for each in tables)]
     return not all(
@@ -82,7 +82,7 @@ def lacks_names(tables: Iterable[TopicTable], usage: Usage) -> bool:
     )
 
 
-def names_errors(usage: Usage) -> bool:
+def names_errors(usage: ColumnUsage) -> bool:
     """Whether the query names a column that only `--errors keep` adds."""
     paths = (path for meanings in usage.references for path in meanings)
     return any(folded(path[0]) in OF_ERRORS for path in paths if path)

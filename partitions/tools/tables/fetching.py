@@ -43,7 +43,7 @@ _DEFAULTS: Final = {
 }
 
 
-class Records(NamedTuple):
+class RecordColumns(NamedTuple):
     """Records as columns of one length. Those of a partition are in their order."""
 
     partitions: NDArray[np.int32]
@@ -53,10 +53,10 @@ class Records(NamedTuple):
     values: pa.BinaryArray
     headers: list[Any]
 
-    def where(self, wanted: NDArray[np.bool_]) -> Records:
+    def where(self, wanted: NDArray[np.bool_]) -> RecordColumns:
         if wanted.all():
             return self
-        return Records(
+        return RecordColumns(
             self.partitions[wanted],
             self.offsets[wanted],
             self.timestamps[wanted],
@@ -66,7 +66,7 @@ class Records(NamedTuple):
         )
 
 
-class Gap(NamedTuple):
+class DeletedRange(NamedTuple):
     """Records that were deleted before they were read, from this offset on."""
 
     partition: int
@@ -90,7 +90,7 @@ def fetch(
     ranges: dict[int, range],
     on_poll: Callable[[int], None],
     unused: Unused = NOTHING_UNUSED,
-) -> Iterator[Records | Gap]:
+) -> Iterator[RecordColumns | DeletedRange]:
     """The committed records of these partitions. `on_poll` gets their numbers, and may raise."""
     ranges = {partition: offsets for partition, offsets in ranges.items() if offsets}
     if not ranges:
@@ -122,7 +122,7 @@ class _Fetcher:
             self._next[partition], self._ends[partition] = offsets.start, offsets.stop
         consumer.assign([TopicPartition(topic, n, offsets.start) for n, offsets in ranges.items()])
 
-    def batches(self) -> Iterator[Records | Gap]:
+    def batches(self) -> Iterator[RecordColumns | DeletedRange]:
         deadline = time.monotonic() + self._target.timeout_s
         while self._open:
             before = self._next.copy()
@@ -143,9 +143,9 @@ class _Fetcher:
                     "see `quorate cluster status`",
                 )
 
-    def _poll(self) -> tuple[Records, list[Message]]:
+    def _poll(self) -> tuple[RecordColumns, list[Message]]:
         """Collect records until a batch is full, nothing comes, or librdkafka reports an event."""
-        columns: list[list[Any]] = [[] for _ in Records._fields]
+        columns: list[list[Any]] = [[] for _ in RecordColumns._fields]
         partitions, offsets, timestamps, keys, values, headers = columns
         events: list[Message] = []
         size, most = 0, min(BATCH_RECORDS, (self._ends - self._next).clip(0).sum())
@@ -168,7 +168,7 @@ class _Fetcher:
             new = slice(-len(messages), None)
             size += values[-1].total_values_length + sum(map(len, filter(None, keys[new])))
             size += sum(len(x or b"") for some in filter(None, headers[new]) for _, x in some)
-        records = Records(
+        records = RecordColumns(
             np.fromiter(partitions, np.int32),
             np.fromiter(offsets, np.int64),
             np.fromiter(timestamps, np.int64) if timestamps else np.full(len(offsets), -1),
@@ -188,7 +188,7 @@ class _Fetcher:
                 found.append(self._stored_headers.of(messages[len(found)]))
         return [each or () for each in found] if any(found) else [()] * len(found)
 
-    def _on_event(self, event: Any) -> Iterator[Gap]:
+    def _on_event(self, event: Any) -> Iterator[DeletedRange]:
         error, partition = event.error(), event.partition()
         if error.code() == KafkaError._PARTITION_EOF:  # The last offsets may have no records.
             self._next[partition] = max(self._next[partition], event.offset())
@@ -198,7 +198,7 @@ class _Fetcher:
         elif error.fatal() or not clients.passes_by_itself(error):
             clients.fail(error, self._target, f"reading {self._topic}")
 
-    def _skip_deleted(self, partition: int) -> Gap:
+    def _skip_deleted(self, partition: int) -> DeletedRange:
         topic_partition, first = (
             own.TopicPartition(self._topic, partition),
             int(self._next[partition]),
@@ -215,4 +215,4 @@ class _Fetcher:
         cause = (
             f"retention or a trim has deleted the offsets {first} to {last} before they were read"
         )
-        return Gap(partition, first, cause)
+        return DeletedRange(partition, first, cause)

@@ -7,13 +7,13 @@ from collections.abc import Iterable, Iterator
 
 import numpy as np
 
-from partitions.tools.tables.fetching import Gap, Records
+from partitions.tools.tables.fetching import DeletedRange, RecordColumns
 
 _Version = tuple[int, int, int, bool]
 """The timestamp, partition and offset of a record, and whether it has a value."""
 
 
-class LatestValues:
+class LatestValueFilter:
     """It `choose`s in one pass, and `select`s in the next. Newer records can follow likewise."""
 
     def __init__(self) -> None:
@@ -24,7 +24,7 @@ class LatestValues:
         """Whether the key had a value or a tombstone."""
         return key in self._chosen
 
-    def choose(self, batches: Iterable[Records]) -> None:
+    def choose(self, batches: Iterable[RecordColumns]) -> None:
         """Offsets decide within a partition, and timestamps between partitions.
 
         Keys that have their row are passed over.
@@ -42,7 +42,7 @@ class LatestValues:
                 newest[key] = max(version, newest.get(key, version))
         self._chosen.update(newest)
 
-    def select(self, records: Records, *, keyless: bool) -> Records:
+    def select(self, records: RecordColumns, *, keyless: bool) -> RecordColumns:
         """The chosen records among these, and with `keyless` those that have no key."""
         wanted = np.array(records.keys.is_null(), bool) & keyless
         columns = records.keys, records.partitions, records.offsets
@@ -52,9 +52,9 @@ class LatestValues:
                 wanted[row], self._chosen[key] = True, None
         return records.where(wanted)
 
-    def missing(self) -> Iterator[Gap]:
+    def missing(self) -> Iterator[DeletedRange]:
         """The chosen values that no second pass has found."""
         cause = "the latest value of a key was deleted before it was read"
         for _, partition, offset, has_value in filter(None, self._chosen.values()):
             if has_value:
-                yield Gap(partition, offset, cause)
+                yield DeletedRange(partition, offset, cause)

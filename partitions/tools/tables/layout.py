@@ -10,20 +10,26 @@ import pyarrow as pa
 
 from partitions.tools.tables.formats.arrow_types import Path
 from partitions.tools.tables.formats.merging import extended, merged
-from partitions.tools.tables.formats.resolution import Part, connected, resolve, short_name
+from partitions.tools.tables.formats.resolution import VersionPart, connected, resolve, short_name
 from partitions.tools.tables.formats.selection import Selection
-from partitions.tools.tables.formats.steps import SAME, AsField, Step, chain, kept_integers
-from partitions.tools.tables.schemas import History, Version
+from partitions.tools.tables.formats.steps import (
+    SAME,
+    AsField,
+    ConversionStep,
+    chain,
+    kept_integers,
+)
+from partitions.tools.tables.schemas import SchemaHistory, SchemaVersion
 
 VALUE: Final = "_value"
 """This column has a value that has no fields."""
 _NO_VALUES: Final = pa.array([], pa.binary())
 
 
-class Layout:
+class TableLayout:
     """The step and the event type of each version. It depends on schemas, and on no value."""
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: SchemaHistory) -> None:
         self._history = history
         versions = [*history.written, *history.unwritten]
         keys = {each: list(_keys(each, each in history.of_subject)) for each in versions}
@@ -31,8 +37,8 @@ class Layout:
         families = {each: numbers[keys[each][0]] for each in versions}
 
         binary = [each for each in versions if each.format != "JSON"]
-        parts = [Part(x.decoder.shape, families[x], x in history.written) for x in binary]
-        self.steps: dict[Version, Step] = dict.fromkeys(versions, SAME)
+        parts = [VersionPart(x.decoder.shape, families[x], x in history.written) for x in binary]
+        self.steps: dict[SchemaVersion, ConversionStep] = dict.fromkeys(versions, SAME)
         self.steps.update(zip(binary, resolve(parts), strict=True))
         self.has_messages_as_json = False
         """Whether some messages are JSON in VALUE, while others have their fields as columns."""
@@ -42,7 +48,7 @@ class Layout:
         self.event_types = {x: next(iter(newest[families[x]]), None) for x in history.written}
         self.has_event_types = len(set(self.event_types.values()) - {None}) > 1
 
-    def _keep_fields_as_columns(self, binary: list[Version]) -> None:
+    def _keep_fields_as_columns(self, binary: list[SchemaVersion]) -> None:
         """A lone number or text among records would make JSON of them all."""
         with_fields = {
             each
@@ -54,7 +60,7 @@ class Layout:
                 self.steps[each] = chain(self.steps[each], AsField(VALUE))
                 self.has_messages_as_json |= each.decoder.shape.kind == "json"
 
-    def type(self, observed: Mapping[Version, pa.DataType]) -> pa.DataType:
+    def type(self, observed: Mapping[SchemaVersion, pa.DataType]) -> pa.DataType:
         """One type for what was observed of each written version, in the order of the columns."""
         unwritten = [
             self.steps[each].type(each.decoder.type_of(_NO_VALUES))
@@ -69,7 +75,7 @@ class Layout:
         """The fields whose newest type cannot hold all integers of an older written one."""
         return {path for x in self._history.written for path in kept_integers(self.steps[x])}
 
-    def changes(self, earlier: Layout, selection: Selection) -> bool:
+    def changes(self, earlier: TableLayout, selection: Selection) -> bool:
         """Whether the versions that were written before are now read in another way."""
         if selection is None and self.has_event_types != earlier.has_event_types:
             return True
@@ -82,7 +88,7 @@ class Layout:
         )
 
 
-def _keys(version: Version, is_of_subject: bool) -> Iterator[Hashable]:
+def _keys(version: SchemaVersion, is_of_subject: bool) -> Iterator[Hashable]:
     """Versions that share a key are versions of one event type.
 
     Within a subject, Avro ignores namespaces, and the title of a JSON Schema can change.

@@ -18,7 +18,7 @@ Offsets = int | Mapping[int, int] | None
 
 
 @dataclass(frozen=True, kw_only=True)
-class Options:
+class TableOptions:
     """`quorate.read_table` explains these fields."""
 
     since_ms: int | None = None

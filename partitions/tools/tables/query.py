@@ -17,13 +17,13 @@ from partitions.client import Client
 from partitions.tools.admin import connecting
 from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import Failed, Invalid
-from partitions.tools.notices import Progress, note
+from partitions.tools.notices import ProgressReporter, note
 from partitions.tools.tables import doubts
 from partitions.tools.tables.formats.arrow_types import TypeTag, settled, tagged, with_leaves
 from partitions.tools.tables.formats.merging import alike
-from partitions.tools.tables.options import SAMPLE_ALL, Options, SampleTooSmall
+from partitions.tools.tables.options import SAMPLE_ALL, SampleTooSmall, TableOptions
 from partitions.tools.tables.table import TopicTable
-from partitions.tools.tables.usage import Usage, usage_of
+from partitions.tools.tables.usage import ColumnUsage, usage_of
 from partitions.tools.target import Target
 from partitions.tools.threads import CHECK_S, started
 
@@ -52,7 +52,7 @@ class Writer(Protocol):
 def run_query(
     text: str,
     target: Target,
-    options: Options,
+    options: TableOptions,
     schemas: Mapping[str, str],
     write: Writer,
     check: Callable[[], object],
@@ -61,7 +61,7 @@ def run_query(
     progress, and keeps calling `check`, which ends the query by raising."""
     with TemporaryDirectory(prefix="quorate-sql-") as spill:
         database = duckdb.connect(config=_SETTINGS | {"temp_directory": spill})
-        query, progress = _Query(database, target, options, schemas), Progress("records")
+        query, progress = _Query(database, target, options, schemas), ProgressReporter("records")
         running = started(lambda: query.run(text, write))
         try:
             while not wait([running], CHECK_S).done:
@@ -101,7 +101,7 @@ class _Query:
         self,
         database: duckdb.DuckDBPyConnection,
         target: Target,
-        options: Options,
+        options: TableOptions,
         schemas: Mapping[str, str],
     ) -> None:
         self._database, self._target = database, target
@@ -135,7 +135,7 @@ class _Query:
         except duckdb.Error as error:
             raise self._failure(error) from None
 
-    def _attempt(self, text: str, usage: Usage, topics: list[str], write: Writer) -> None:
+    def _attempt(self, text: str, usage: ColumnUsage, topics: list[str], write: Writer) -> None:
         self._tables = [self._table(topic, usage) for topic in topics]
         sampled = [each for each in self._tables if not each.is_sample_whole]
         if any(doubts.computes_with_unknown_types(each, usage) for each in sampled):
@@ -172,7 +172,7 @@ class _Query:
             self._database.register(table.topic, empty)
         self._database.sql(text)
 
-    def _topics(self, usage: Usage) -> list[str]:
+    def _topics(self, usage: ColumnUsage) -> list[str]:
         listed = {each.name or "" for each in connecting.run(self._target, Client.metadata).topics}
         inexact = {name.lower() for name in usage.tables - listed}
         topics = sorted(x for x in listed if x in usage.tables or x.lower() in inexact)
@@ -187,7 +187,7 @@ class _Query:
                 self._warn(f"{name} can only mean the topic {last}; {_NEEDS_QUOTES}")
         return topics
 
-    def _table(self, topic: str, usage: Usage) -> _Table:
+    def _table(self, topic: str, usage: ColumnUsage) -> _Table:
         options = self._options
         if columns := self._schemas.get(topic):
             empty = self._database.sql(f"select unnest(null::struct({columns}))")
@@ -208,7 +208,7 @@ class _Query:
             self._warn(sentence)
         return table
 
-    def _warn_of_columns(self, usage: Usage) -> None:
+    def _warn_of_columns(self, usage: ColumnUsage) -> None:
         for table in self._tables:
             for sentence in doubts.warnings(table, usage):
                 self._warn(sentence)

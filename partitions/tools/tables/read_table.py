@@ -16,7 +16,7 @@ from metadata.input.units import SECONDS, duration_ms
 from partitions.tools import extras
 from partitions.tools.destination import ClusterChoice, cluster_of
 from partitions.tools.errors import Invalid
-from partitions.tools.tables.options import SAMPLE, Offsets, Options
+from partitions.tools.tables.options import SAMPLE, Offsets, TableOptions
 from partitions.tools.target import (
     CLIENT_CONFIG_VARIABLE,
     DEFAULT_TIMEOUT_S,
@@ -77,7 +77,7 @@ def read_table(
         raise ImportError(sentence)
     from partitions.tools.tables.table import TopicTable
 
-    options = Options(
+    options = TableOptions(
         since_ms=_milliseconds("since", since),
         until_ms=_milliseconds("until", until),
         lateness_ms=_lateness_ms(lateness),

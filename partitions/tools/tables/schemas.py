@@ -20,11 +20,11 @@ from partitions.tools.registry_client import serdes
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
 from partitions.tools.tables.formats.avro import AvroDecoder
-from partitions.tools.tables.formats.decoding import Decoder
+from partitions.tools.tables.formats.decoding import SchemaDecoder
 from partitions.tools.tables.formats.json_values import JsonDecoder
 from partitions.tools.tables.formats.resolution import Shape
 from partitions.tools.tables.formats.selection import Selection
-from partitions.tools.tables.formats.steps import SAME, Step
+from partitions.tools.tables.formats.steps import SAME, ConversionStep
 from partitions.tools.target import Target
 
 _FRAME_BYTES: Final = 5
@@ -32,32 +32,32 @@ VERSIONS_MAX: Final = 100
 """So many of a subject's newest versions give columns even if the sample has no record of them."""
 
 
-class Group(NamedTuple):
+class RowGroup(NamedTuple):
     """Some keys or values of a batch, with the numbers of their rows."""
 
     rows: pa.Array
     values: pa.BinaryArray
 
-    def part(self, start: int, size: int) -> Group:
-        return Group(self.rows.slice(start, size), self.values.slice(start, size))
+    def part(self, start: int, size: int) -> RowGroup:
+        return RowGroup(self.rows.slice(start, size), self.values.slice(start, size))
 
-    def where(self, wanted: pa.BooleanArray) -> Group:
+    def where(self, wanted: pa.BooleanArray) -> RowGroup:
         if not wanted.false_count:
             return self
-        return Group(self.rows.filter(wanted), self.values.filter(wanted))
+        return RowGroup(self.rows.filter(wanted), self.values.filter(wanted))
 
 
-def _grouped(pairs: list[tuple[int, bytes]]) -> Group:
+def _grouped(pairs: list[tuple[int, bytes]]) -> RowGroup:
     rows, values = zip(*pairs, strict=True)
-    return Group(pa.array(rows, pa.int64()), pa.array(values, pa.binary()))
+    return RowGroup(pa.array(rows, pa.int64()), pa.array(values, pa.binary()))
 
 
 def by_schema(
     values: pa.BinaryArray, headers: list[Any], field: str
-) -> dict[int | UUID | None, Group]:
+) -> dict[int | UUID | None, RowGroup]:
     """The values that are not null, without their frames, by the schema that they name."""
     name = serdes.HEADERS[field]
-    present = Group(pa.array(np.flatnonzero(values.is_valid())), values.drop_null())
+    present = RowGroup(pa.array(np.flatnonzero(values.is_valid())), values.drop_null())
     if not len(present.rows):
         return {}
     if not any(key == name for some in filter(None, headers) for key, _ in some):
@@ -73,11 +73,11 @@ def by_schema(
     return {schema: _grouped(pairs) for schema, pairs in found.items()}
 
 
-def _without_start(group: Group, size: int) -> Group:
-    return Group(group.rows, pc.binary_replace_slice(group.values, 0, size, b""))
+def _without_start(group: RowGroup, size: int) -> RowGroup:
+    return RowGroup(group.rows, pc.binary_replace_slice(group.values, 0, size, b""))
 
 
-class Refusal(NamedTuple):
+class RefusingDecoder(NamedTuple):
     """The decoder of values that cannot be decoded."""
 
     cause: str
@@ -94,32 +94,32 @@ class Refusal(NamedTuple):
         values: pa.BinaryArray,
         wanted: pa.DataType,
         selection: Selection = None,
-        step: Step = SAME,
+        step: ConversionStep = SAME,
     ) -> pa.Array:
         raise InvalidData(self.cause)
 
 
 @dataclass(frozen=True)
-class Version:
+class SchemaVersion:
     """A schema, and for Protobuf one of its messages. Plain JSON has no `id`."""
 
     id: int | UUID | None
     message: str | None
-    decoder: Decoder = field(compare=False)
+    decoder: SchemaDecoder = field(compare=False)
     format: str = field(default="JSON", compare=False)
     text: str = field(default="", compare=False)
 
 
-class History(NamedTuple):
+class SchemaHistory(NamedTuple):
     """The versions that give a topic its columns. Both lists begin with the newest."""
 
-    written: list[Version]
-    unwritten: list[Version]
-    of_subject: set[Version]
+    written: list[SchemaVersion]
+    unwritten: list[SchemaVersion]
+    of_subject: set[SchemaVersion]
     """These are in the topic's own subject."""
 
 
-class Schemas:
+class TopicSchemas:
     """The schemas of a topic's keys or values. The registry is only asked when one is needed."""
 
     def __init__(self, target: Target, topic: str, field: str) -> None:
@@ -133,23 +133,25 @@ class Schemas:
         return RegistryClient(registry_of(self._target))
 
     @cached_property
-    def _lookup(self) -> serdes.Decoder:
-        return serdes.Decoder(self._client)
+    def _lookup(self) -> serdes.RegistryDecoder:
+        return serdes.RegistryDecoder(self._client)
 
-    def versions(self, wanted: int | UUID, group: Group) -> Iterator[tuple[Version, Group]]:
+    def versions(
+        self, wanted: int | UUID, group: RowGroup
+    ) -> Iterator[tuple[SchemaVersion, RowGroup]]:
         """The values of one schema with their decoders. Raises Failed about the registry."""
         try:
             schema = self._lookup.schema(self._topic, self._field, wanted)
         except InvalidData as error:
-            yield Version(wanted, None, Refusal(str(error))), group
+            yield SchemaVersion(wanted, None, RefusingDecoder(str(error))), group
             return
         is_protobuf = schema.schema_type == "PROTOBUF"
         for message, some in _by_message(schema, group) if is_protobuf else [(None, group)]:
             yield self._version(wanted, schema, message), some
 
-    def _version(self, number: int | UUID, schema: Any, message: str | None) -> Version:
+    def _version(self, number: int | UUID, schema: Any, message: str | None) -> SchemaVersion:
         decoder = self._decoder(schema, message)
-        return Version(number, message, decoder, schema.schema_type, schema.canonical)
+        return SchemaVersion(number, message, decoder, schema.schema_type, schema.canonical)
 
     def ids_of(self, field: str) -> list[int]:
         """The schemas of the topic's subject for keys or values, if the user may list them."""
@@ -164,7 +166,7 @@ class Schemas:
             self._subjects[subject] = found
         return self._subjects[subject]
 
-    def history(self, written: Collection[Version]) -> History:
+    def history(self, written: Collection[SchemaVersion]) -> SchemaHistory:
         """A later schema has a higher id, unless it was registered in another subject before.
         So subjects decide the order as far as they can."""
         listed = list(self._of_subject([each.message for each in written if each.message]))
@@ -183,9 +185,9 @@ class Schemas:
             ordered = [next(in_order) if each in known else each for each in ordered]
         unwritten = [each for each in listed if each not in same.values()]
         own = {*listed, *(each for each in written if same[each] in listed)}
-        return History(ordered[::-1], unwritten[::-1], own)
+        return SchemaHistory(ordered[::-1], unwritten[::-1], own)
 
-    def _of_subject(self, messages: list[str]) -> Iterator[Version]:
+    def _of_subject(self, messages: list[str]) -> Iterator[SchemaVersion]:
         for number in dict.fromkeys(self.ids_of(self._field)):
             with suppress(InvalidData, NotFound, Denied):
                 schema = self._lookup.schema(self._topic, self._field, number)
@@ -193,15 +195,15 @@ class Schemas:
                 used = [each for each in own if each in messages] if messages else own[:1]
                 for message in used if own else [None]:
                     version = self._version(number, schema, message)
-                    if not isinstance(version.decoder, Refusal):
+                    if not isinstance(version.decoder, RefusingDecoder):
                         yield version
 
 
-def _number(version: Version) -> int:
+def _number(version: SchemaVersion) -> int:
     return version.id if isinstance(version.id, int) else 0
 
 
-def _by_message(schema: Any, group: Group) -> list[tuple[str | None, Group]]:
+def _by_message(schema: Any, group: RowGroup) -> list[tuple[str | None, RowGroup]]:
     """A zero byte stands for the first message of a Protobuf schema, which is the usual one."""
     if schema.message_names() and not pc.starts_with(group.values, "\0").false_count:
         return [(schema.message_names()[0], _without_start(group, 1))]
@@ -215,7 +217,7 @@ def _by_message(schema: Any, group: Group) -> list[tuple[str | None, Group]]:
     return [(message, _grouped(pairs)) for message, pairs in found.items()]
 
 
-def decoder_of(schema: Any, message: str | None) -> Decoder:
+def decoder_of(schema: Any, message: str | None) -> SchemaDecoder:
     """The libraries of a format are imported when a topic has it."""
     try:
         if schema.schema_type == "AVRO":
@@ -225,9 +227,9 @@ def decoder_of(schema: Any, message: str | None) -> Decoder:
 
             return JsonDecoder(declared_type(schema.root), schema.root.get("title", str))
         if message not in schema.message_names():
-            return Refusal("It names no message of its schema.")
+            return RefusingDecoder("It names no message of its schema.")
         from partitions.tools.tables.formats.protobuf import ProtobufDecoder
 
         return ProtobufDecoder(schema.descriptor(message))
     except InvalidData as error:
-        return Refusal(str(error))
+        return RefusingDecoder(str(error))

@@ -11,23 +11,29 @@ from partitions.client.offsets import EARLIEST, LATEST
 from partitions.tools.admin.connecting import run
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
 from partitions.tools.errors import Denied, Failed
-from partitions.tools.tables.fetching import NOTHING_UNUSED, Gap, Records, Unused, fetch
-from partitions.tools.tables.latest import LatestValues
-from partitions.tools.tables.options import Offsets, Options
+from partitions.tools.tables.fetching import (
+    NOTHING_UNUSED,
+    DeletedRange,
+    RecordColumns,
+    Unused,
+    fetch,
+)
+from partitions.tools.tables.latest import LatestValueFilter
+from partitions.tools.tables.options import Offsets, TableOptions
 from partitions.tools.target import Target
 
 _ROUNDS_MAX: Final = 5
 """So often, `latest` reads on. Transactions leave unused offsets too, so there has to be an end."""
 
 
-class Snapshot:
+class TopicSnapshot:
     """The committed records that a topic has now, within the bounds of the options."""
 
     def __init__(
         self,
         target: Target,
         topic: str,
-        options: Options,
+        options: TableOptions,
         on_poll: Callable[[int], None],
         unused: Unused = NOTHING_UNUSED,
     ) -> None:
@@ -82,7 +88,7 @@ class Snapshot:
         size = self._options.sample
         return not size or sum(map(len, self.ranges.values())) <= size
 
-    def sample(self, is_enough: Callable[[], bool]) -> Iterator[Records]:
+    def sample(self, is_enough: Callable[[], bool]) -> Iterator[RecordColumns]:
         """Records from both ends of each partition. Offsets need not have values, so more follow
         until it `is_enough`: at last from outside the bounds, for an empty table's columns."""
         size, ranges = self._options.sample, self.ranges
@@ -98,35 +104,35 @@ class Snapshot:
             while not is_enough() and (records := next(further, None)):
                 yield records
 
-    def read(self) -> Iterator[Records | Gap]:
+    def read(self) -> Iterator[RecordColumns | DeletedRange]:
         """One pass over all records."""
         yield from self._latest() if self._options.latest else self._within(self.ranges)
         if run(self._target, Client.topic_id, self._topic) != self._topic_id:
             raise Failed(f"topic {self._topic} was deleted and created again while it was read")
 
-    def _within(self, ranges: dict[int, range]) -> Iterator[Records | Gap]:
+    def _within(self, ranges: dict[int, range]) -> Iterator[RecordColumns | DeletedRange]:
         for found in self._fetch(ranges):
-            yield self._in_time(found) if isinstance(found, Records) else found
+            yield self._in_time(found) if isinstance(found, RecordColumns) else found
 
-    def _fetch(self, ranges: dict[int, range]) -> Iterator[Records | Gap]:
+    def _fetch(self, ranges: dict[int, range]) -> Iterator[RecordColumns | DeletedRange]:
         return fetch(self._target, self._topic, ranges, self._on_poll, self._unused)
 
-    def _in_time(self, records: Records) -> Records:
+    def _in_time(self, records: RecordColumns) -> RecordColumns:
         if self._options.since_ms is not None:
             records = records.where(records.timestamps >= self._options.since_ms)
         if self._options.until_ms is not None:
             records = records.where(records.timestamps < self._options.until_ms)
         return records
 
-    def _latest(self) -> Iterator[Records | Gap]:
+    def _latest(self) -> Iterator[RecordColumns | DeletedRange]:
         """Compaction can remove a value for a newer one past the end, and leaves only an unused
         offset. So such partitions are read on, for the keys that have no row yet."""
-        latest, ranges = LatestValues(), self.ranges
+        latest, ranges = LatestValueFilter(), self.ranges
         for number in range(1 + _ROUNDS_MAX):
             latest.choose(_records(self._within(ranges)))
             counts: Counter[int] = Counter()
             for found in self._fetch(ranges):
-                if isinstance(found, Records):
+                if isinstance(found, RecordColumns):
                     counts.update(found.partitions.tolist())
                     found = latest.select(self._in_time(found), keyless=number == 0)
                 yield found
@@ -144,7 +150,9 @@ class Snapshot:
         )
 
         try:
-            rows = run(self._target, configs.describe, configs.Owner(configs.TOPIC, self._topic))
+            rows = run(
+                self._target, configs.describe, configs.ConfigOwner(configs.TOPIC, self._topic)
+            )
         except Denied:
             return True
         return not any(row["name"] == "cleanup.policy" and row["value"] == "delete" for row in rows)
@@ -159,7 +167,9 @@ class Snapshot:
         options = self._options
         return options.until_ms is not None or _bound(options.end_offset, partition, -1) >= 0
 
-    def _unknown_key(self, latest: LatestValues, partition: int, end: int) -> Iterator[Gap]:
+    def _unknown_key(
+        self, latest: LatestValueFilter, partition: int, end: int
+    ) -> Iterator[DeletedRange]:
         """No newer value can stand for the one at an end that the user has given."""
         cause = (
             "its key has no record before the given end, where compaction may have removed one; "
@@ -169,7 +179,7 @@ class Snapshot:
         for records in _records(self._fetch(later)):
             for key, offset in zip(records.keys.to_pylist(), records.offsets.tolist(), strict=True):
                 if key is not None and not latest.knows(key):
-                    yield Gap(partition, offset, cause)
+                    yield DeletedRange(partition, offset, cause)
                     return
 
 
@@ -178,6 +188,6 @@ def _bound(given: Offsets, partition: int, default: int) -> int:
     return default if offset is None else offset
 
 
-def _records(source: Iterator[Records | Gap]) -> Iterator[Records]:
+def _records(source: Iterator[RecordColumns | DeletedRange]) -> Iterator[RecordColumns]:
     """Gaps are left to the pass that gives the rows, which meets them too."""
-    return (each for each in source if isinstance(each, Records))
+    return (each for each in source if isinstance(each, RecordColumns))

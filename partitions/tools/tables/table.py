@@ -11,7 +11,7 @@ import pyarrow as pa
 
 from partitions.tools.errors import Invalid
 from partitions.tools.tables.columns import Column, Misfit
-from partitions.tools.tables.fetching import Gap, Records, Unused
+from partitions.tools.tables.fetching import DeletedRange, RecordColumns, Unused
 from partitions.tools.tables.formats.arrow_types import (
     JSON_TEXT,
     Path,
@@ -26,9 +26,9 @@ from partitions.tools.tables.formats.arrow_types import (
 )
 from partitions.tools.tables.formats.selection import Selection, is_selected, selected, within
 from partitions.tools.tables.layout import VALUE
-from partitions.tools.tables.options import Options, SampleTooSmall, UnreadableRecord
-from partitions.tools.tables.schemas import Schemas
-from partitions.tools.tables.snapshot import Snapshot
+from partitions.tools.tables.options import SampleTooSmall, TableOptions, UnreadableRecord
+from partitions.tools.tables.schemas import TopicSchemas
+from partitions.tools.tables.snapshot import TopicSnapshot
 from partitions.tools.target import Target
 
 _TIMESTAMP: Final = pa.timestamp("ms", "UTC")
@@ -50,7 +50,7 @@ class TopicTable:
         self,
         target: Target,
         topic: str,
-        options: Options,
+        options: TableOptions,
         on_poll: Callable[[int], None] = lambda count: None,
         *,
         selection: Selection = None,
@@ -68,11 +68,11 @@ class TopicTable:
         given = _given_type(options.schema)
         self._has_key = is_selected(selection, "_key")
         unused = Unused(keys=not self._has_key, timestamps=not is_selected(selection, "_timestamp"))
-        self._snapshot = Snapshot(target, topic, options, on_poll, unused)
+        self._snapshot = TopicSnapshot(target, topic, options, on_poll, unused)
         self._key = Column(
             "key",
             options.key_format if self._has_key else "bytes",
-            Schemas(target, topic, "key"),
+            TopicSchemas(target, topic, "key"),
             pa.null(),
             within(selection, "_key") if self._has_key else None,
             for_sql=for_sql,
@@ -80,7 +80,7 @@ class TopicTable:
         self._value = Column(
             "value",
             options.value_format,
-            Schemas(target, topic, "value"),
+            TopicSchemas(target, topic, "value"),
             given,
             _possible_fields(selection),
             for_sql=for_sql,
@@ -182,7 +182,7 @@ class TopicTable:
 
     def __iter__(self) -> Iterator[pa.RecordBatch]:
         for found in self._snapshot.read():
-            if isinstance(found, Gap):
+            if isinstance(found, DeletedRange):
                 yield self._row_of(found)
             elif len(found.offsets):
                 yield self._rows_of(found)
@@ -208,7 +208,7 @@ class TopicTable:
 
         return frame_of(self.read_all())
 
-    def _row_of(self, gap: Gap) -> pa.RecordBatch:
+    def _row_of(self, gap: DeletedRange) -> pa.RecordBatch:
         if not self._keeps_errors:
             raise UnreadableRecord(self.topic, *gap)
         row = {"_partition": gap.partition, "_offset": gap.offset, "_error": gap.cause}
@@ -218,7 +218,7 @@ class TopicTable:
         ]
         return pa.RecordBatch.from_arrays(columns, schema=self.schema)
 
-    def _rows_of(self, records: Records) -> pa.RecordBatch:
+    def _rows_of(self, records: RecordColumns) -> pa.RecordBatch:
         times = pa.array(records.timestamps, _TIMESTAMP, mask=records.timestamps == -1)
         columns = {
             "_partition": records.partitions,
@@ -289,7 +289,7 @@ def _used_fields(columns: Selection, names: dict[str, str]) -> Selection:
     return fields | {name: fields[folded(name)] for name in columns if folded(name) in fields}
 
 
-def _errors(records: Records, misfits: dict[int, Misfit]) -> dict[str, pa.Array]:
+def _errors(records: RecordColumns, misfits: dict[int, Misfit]) -> dict[str, pa.Array]:
     rows = range(len(records.offsets))
     causes = pa.array([misfits[n].cause if n in misfits else None for n in rows], pa.string())
     failed = pa.array(np.arange(len(rows)), mask=np.array(causes.is_null()))

@@ -20,7 +20,7 @@ _TABLES: Final = ("BASE_TABLE", "SUBQUERY", "JOIN")
 
 
 @dataclass(frozen=True)
-class Usage:
+class ColumnUsage:
     """A name counts for every table of the query."""
 
     tables: set[str]
@@ -33,7 +33,7 @@ class Usage:
     """For each name that the query does not define itself, it has the fields that it can mean."""
 
 
-def usage_of(database: DuckDBPyConnection, text: str) -> Usage:
+def usage_of(database: DuckDBPyConnection, text: str) -> ColumnUsage:
     """Raises Invalid for a statement that lists tables."""
     literal = text.replace("'", "''")
     serializing = f"select json_serialize_sql('{literal}', skip_null := true, skip_empty := true)"
@@ -47,7 +47,7 @@ def usage_of(database: DuckDBPyConnection, text: str) -> Usage:
     tree = json.loads(serialized, object_hook=collect)
     if tree["error"]:  # DuckDB gives no tree of a PIVOT.
         words = re.findall(r"[\w.-]+", text)
-        return Usage(set(words))
+        return ColumnUsage(set(words))
     return _Tree(tree["statements"][0]["node"], nodes).usage()
 
 
@@ -65,7 +65,7 @@ class _Tree:
     def _all(self, *kinds: str) -> list[Node]:
         return [each for each in self._nodes if each.get("type") in kinds]
 
-    def usage(self) -> Usage:
+    def usage(self) -> ColumnUsage:
         if any("query" not in each for each in self._all("SHOW_REF")):
             raise Invalid("each topic is a table, and `quorate topic list` shows them")
         named = [(node, path, self._meanings(path)) for node, path in self._names()]
@@ -76,7 +76,7 @@ class _Tree:
         aliases = {folded(each["alias"]) for each in self._nodes if "alias" in each}
         aliases -= self._table_names
         qualified = (each["qualified_name"]["path"] for each in self._tables)
-        return Usage(
+        return ColumnUsage(
             {each["table_name"] for each in self._tables},
             {".".join(parts): parts[-1] for parts in qualified if len(parts) > 1},
             None if self._stars else selection_of(paths + unnamed),

@@ -18,7 +18,7 @@ from typing import NamedTuple
 
 import cbor2
 
-from raftlog.cbor_schema import Bytes, Id, Int, Items, Maybe, SchemaError, Table, Text
+from raftlog.cbor_schema import Bytes, CborTable, Id, Int, Items, Maybe, SchemaError, Text
 from raftlog.disk.properties import Properties
 from raftlog.engine.network import timelines
 from raftlog.engine.network.timelines import Timeline
@@ -46,7 +46,7 @@ _ITEMS_MAX = 64
 _DEPTH_MAX = 4
 _VERSION = Int(0, 2**31 - 1)
 _REPLICAS = Bytes(HELLO_BYTES_MAX)
-_FIELDS = Table(
+_FIELDS = CborTable(
     {
         "cluster": Text(HELLO_BYTES_MAX),
         "node": Int(0, 2**31 - 1),
@@ -84,7 +84,7 @@ class IncompatibleDirectory(PeerFault):
     that the other logs the reason too."""
 
 
-class Process(NamedTuple):
+class PeerProcess(NamedTuple):
     """The last process of a node that a peer was connected to."""
 
     directory: bytes
@@ -120,7 +120,7 @@ class Hello(NamedTuple):
     first_round: int | None = None
     """The last group commit of the write-ahead log when this process opened it; see `identities`.
     None in earlier releases, which also do not know the frames ROUND and DUPLICATE_NODE."""
-    knows: Process | None = None
+    knows: PeerProcess | None = None
     """What this node knows about the other one."""
     timelines: Mapping[ReplicaId, Timeline] | None = None
     """This node's own timeline, and the latest run of each other node. Empty if it keeps none; None
@@ -210,7 +210,7 @@ def decode_hello(body: bytes) -> Hello:
             met=(fields["met"][:16], fields["met"][16:]),
             nonce=fields["nonce"],
             first_round=_ROUND.unpack(fields["first_round"])[0] if fields["first_round"] else None,
-            knows=Process(*_PROCESS.unpack(fields["knows"])) if fields["knows"] else None,
+            knows=PeerProcess(*_PROCESS.unpack(fields["knows"])) if fields["knows"] else None,
             timelines=None if runs is None else timelines.decode(runs),
         )
     except (InvalidCbor, SchemaError, StructError) as error:

@@ -5,7 +5,7 @@ directory has the same id, and lacks what came later. The group commits of the w
 that, because their numbers only rise, also across crashes:
 
 - A node sends the number of its last durable group commit ahead of its acknowledgements and votes
-  (`Links.flush`). Every peer remembers it, whichever groups it leads then or later.
+  (`PeerLinks.flush`). Every peer remembers it, whichever groups it leads then or later.
 - A hello has the group commit at which its process found the directory. If a peer has heard a later
   one from another process, the directory is stale. The peer refuses it before any frame, and the
   copy marks itself and ends.
@@ -40,9 +40,9 @@ from raftlog.disk.peer_rounds import PeerRound, read_rounds, write_rounds
 from raftlog.disk.stale_directory import mark_stale
 from raftlog.engine.engine import Engine
 from raftlog.engine.network import frames, timelines
-from raftlog.engine.network.handshake import HELLO_BYTES_MAX, Hello, Process, encode_hello
+from raftlog.engine.network.handshake import HELLO_BYTES_MAX, Hello, PeerProcess, encode_hello
 from raftlog.engine.network.known_timelines import KnownTimelines
-from raftlog.engine.network.refusals import Refusal, is_duplicate, is_first, judge, views
+from raftlog.engine.network.refusals import PeerRefusal, is_duplicate, is_first, judge, views
 from raftlog.engine.network.timelines import Timeline
 from raftlog.errors import DiskFailed, PeerFault
 from raftlog.logs import get_logger
@@ -196,7 +196,7 @@ class Identities:
                 f"{node}, with {_which_directory(theirs, known)}: two brokers have the same "
                 "node.id. The first one stays"
             )
-        if against is Refusal.FORK:
+        if against is PeerRefusal.FORK:
             self._refuse_fork(theirs, node, is_left_behind=not is_first(theirs, mine))
         if is_old:
             self._stale_nodes.add(node)
@@ -262,26 +262,28 @@ class Identities:
         if self._timelines is not None:
             _introduce(self._timelines, theirs)
 
-    def refusals(self) -> list[tuple[int, Refusal]]:
+    def refusals(self) -> list[tuple[int, PeerRefusal]]:
         """The nodes of which a process is kept out."""
-        found = [(node, Refusal.STALE_DIRECTORY) for node in sorted(self._stale_nodes)]
+        found = [(node, PeerRefusal.STALE_DIRECTORY) for node in sorted(self._stale_nodes)]
         if self._engine is not None:
             since_us = self._engine.reactor.now_us() - DUPLICATE_SHOWN_US
             for refusal, last in (
-                (Refusal.DUPLICATE_NODE, self._duplicates),
-                (Refusal.ACCUSER, self._accusers),
-                (Refusal.FORK, self._forked),
+                (PeerRefusal.DUPLICATE_NODE, self._duplicates),
+                (PeerRefusal.ACCUSER, self._accusers),
+                (PeerRefusal.FORK, self._forked),
             ):
                 found += [(node, refusal) for node in sorted(last) if last[node][1] > since_us]
         return found
 
-    def _known(self, node: int | None) -> Process | None:
+    def _known(self, node: int | None) -> PeerProcess | None:
         if node is None:
             return None
         hello, saved = self._accepted.get(node), self._saved.get(node)
         if hello is None:
             return (
-                None if saved is None else self._unless_clone(node, Process(*saved, answers=False))
+                None
+                if saved is None
+                else self._unless_clone(node, PeerProcess(*saved, answers=False))
             )
         heard, answers = 0, False
         if self._engine is not None:
@@ -290,17 +292,17 @@ class Identities:
         if saved is not None and saved.directory == hello.replica.directory:
             heard = heard or saved.round
         return self._unless_clone(
-            node, Process(hello.replica.directory, hello.incarnation, heard, answers)
+            node, PeerProcess(hello.replica.directory, hello.incarnation, heard, answers)
         )
 
-    def _unless_clone(self, node: int, process: Process) -> Process:
+    def _unless_clone(self, node: int, process: PeerProcess) -> PeerProcess:
         """What a process has written on a copy proves nothing against the original."""
         known = {} if self._timelines is None else self._timelines.all
         copies = timelines.on_copies(known.get(ReplicaId(node, process.directory), ()))
         is_clone = any(run.incarnation == process.incarnation for run in copies)
         return process._replace(round=0) if is_clone else process
 
-    def _check_own(self, mine: Hello, theirs: Hello, against: Refusal | None) -> None:
+    def _check_own(self, mine: Hello, theirs: Hello, against: PeerRefusal | None) -> None:
         node, known = theirs.replica.node, theirs.knows
         duplicate = (
             f"node {node} is connected to another process with node.id {mine.replica.node}, which "
@@ -308,14 +310,14 @@ class Identities:
         )
         if is_duplicate(mine, known):
             self._meet_duplicate(mine, theirs, duplicate, against)
-        if against is Refusal.FORK:
+        if against is PeerRefusal.FORK:
             self._refuse_fork(theirs, mine.replica.node, is_left_behind=is_first(mine, theirs))
         if against is not None:
             self._found_stale_directory(node)
             raise PeerFault(self._given_up)
 
     def _meet_duplicate(
-        self, mine: Hello, theirs: Hello, text: str, against: Refusal | None
+        self, mine: Hello, theirs: Hello, text: str, against: PeerRefusal | None
     ) -> NoReturn:
         """The peer is connected to another process of this node.
 
@@ -385,7 +387,7 @@ def _introduce(known: KnownTimelines, peer: Hello) -> None:
     known.accepted(peer.replica, peer.incarnation, own)
 
 
-def _which_directory(hello: Hello, known: Process | None) -> str:
+def _which_directory(hello: Hello, known: PeerProcess | None) -> str:
     if known is not None and known.directory == hello.replica.directory:
         return "a directory that was copied from it"
     return f"directory {hello.replica.directory.hex()}"

@@ -16,7 +16,7 @@ from typing import Final
 from raftlog.disk.known_peers import ENTRIES_MAX
 from raftlog.engine.engine import Engine
 from raftlog.engine.network import frames, timelines
-from raftlog.engine.network.timelines import Run, Timeline
+from raftlog.engine.network.timelines import Timeline, TimelineRun
 from raftlog.types import ReplicaId
 from raftlog.wal.wal import Wal
 
@@ -52,7 +52,7 @@ class KnownTimelines:
         self.all: dict[ReplicaId, Timeline] = {}
         self._load(engine.wal.control_records)
         first = engine.wal.first_round
-        run = Run(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
+        run = TimelineRun(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
         self._peers: dict[int, tuple[ReplicaId, int]] = {}
         """By node id, the directory and the incarnation of each peer that knows timelines."""
@@ -150,7 +150,7 @@ class KnownTimelines:
     def _send_all(self, node: int) -> None:
         self._engine.links.send_frame(node, frames.TIMELINES, [timelines.encode(self.all)])
 
-    def _run_of(self, node: int) -> Run | None:
+    def _run_of(self, node: int) -> TimelineRun | None:
         replica, incarnation = self._peers.get(node, (self._me, None))
         runs = reversed(self.all.get(replica, ()))
         return next((run for run in runs if run.incarnation == incarnation), None)

@@ -19,7 +19,7 @@ from raftlog.engine.network.heartbeats import (
 )
 from raftlog.engine.network.peer import Peer
 from raftlog.engine.network.transport import Transport
-from raftlog.engine.reachability import Reachability
+from raftlog.engine.reachability import PeerReachability
 from raftlog.histogram import Histogram
 from raftlog.messages import HeartbeatReply, Message, TimeoutNow
 from raftlog.ready import SoftState
@@ -52,7 +52,7 @@ class Traffic:
         self.round_trip_us = Histogram()
 
 
-class Links:
+class PeerLinks:
     """The peers, their output queues for this pass, and their heartbeats."""
 
     def __init__(
@@ -62,7 +62,7 @@ class Links:
         transport: Transport,
         timing: Timing,
         groups: dict[int, Group],
-        reachability: Reachability,
+        reachability: PeerReachability,
         touch: Callable[[Group], None],
         request_flush: Callable[[], None],
     ) -> None:

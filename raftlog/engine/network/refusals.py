@@ -8,11 +8,11 @@ from __future__ import annotations
 from enum import Enum
 
 from raftlog.engine.network import timelines
-from raftlog.engine.network.handshake import Hello, Process
+from raftlog.engine.network.handshake import Hello, PeerProcess
 from raftlog.engine.network.timelines import Timeline
 
 
-class Refusal(Enum):
+class PeerRefusal(Enum):
     """Why a process of a node is kept out."""
 
     STALE_DIRECTORY = "old_copy"  # the released spelling
@@ -23,7 +23,7 @@ class Refusal(Enum):
     """It is on the other side of a fork."""
 
 
-def is_stale(hello: Hello, known: Process | None) -> bool:
+def is_stale(hello: Hello, known: PeerProcess | None) -> bool:
     """Has the process of `hello` found less in its directory than `known` had made durable?"""
     return (
         known is not None
@@ -34,23 +34,23 @@ def is_stale(hello: Hello, known: Process | None) -> bool:
     )
 
 
-def judge(hello: Hello, other: Hello) -> Refusal | None:
+def judge(hello: Hello, other: Hello) -> PeerRefusal | None:
     """What the sender of `other` has against the directory of `hello`: STALE_DIRECTORY, FORK or
     nothing. Both nodes come to the same result."""
     own, news = views(hello, other)
     copies = timelines.revealed(own, news)
     if any(run.has_voted for run in copies):
-        return Refusal.FORK
+        return PeerRefusal.FORK
     if any(run.recovery == own[-1].recovery for run in timelines.among(copies, own)):
-        return Refusal.STALE_DIRECTORY
+        return PeerRefusal.STALE_DIRECTORY
     clones = {run.incarnation for run in timelines.on_copies(timelines.merged(own, news))}
     if other.knows is None or other.knows.incarnation in clones or not is_stale(hello, other.knows):
         return None
     has_voted = any(run.has_voted for run in own if run.incarnation == hello.incarnation)
-    return Refusal.FORK if has_voted else Refusal.STALE_DIRECTORY
+    return PeerRefusal.FORK if has_voted else PeerRefusal.STALE_DIRECTORY
 
 
-def is_duplicate(hello: Hello, known: Process | None) -> bool:
+def is_duplicate(hello: Hello, known: PeerProcess | None) -> bool:
     """Is `known` another process than that of `hello`, and still there?"""
     return (
         known is not None

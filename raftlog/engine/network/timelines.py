@@ -39,7 +39,7 @@ _RUN: Final = Struct(">QqIQQ??")
 _HEAD: Final = Struct(">i16sB")
 
 
-class Run(NamedTuple):
+class TimelineRun(NamedTuple):
     """One process on a data directory, from its start to its end."""
 
     started_ms: int
@@ -62,11 +62,11 @@ class Run(NamedTuple):
         return self.started_ms, self.incarnation
 
 
-Timeline = tuple[Run, ...]
+Timeline = tuple[TimelineRun, ...]
 """The runs are in the order of their starts."""
 
 
-def merged(timeline: Timeline, news: Iterable[Run]) -> Timeline:
+def merged(timeline: Timeline, news: Iterable[TimelineRun]) -> Timeline:
     """The union of two views of a directory, with the more advanced view of each run."""
     runs = {run.key: run for run in timeline}
     for run in news:
@@ -78,7 +78,7 @@ def merged(timeline: Timeline, news: Iterable[Run]) -> Timeline:
     return tuple([runs[key] for key in sorted(runs)])
 
 
-def on_copies(timeline: Timeline) -> list[Run]:
+def on_copies(timeline: Timeline) -> list[TimelineRun]:
     """The runs that began on a copy, because an earlier run has written more than they found."""
     written: dict[int, int] = {}
     found = []
@@ -90,13 +90,13 @@ def on_copies(timeline: Timeline) -> list[Run]:
     return found
 
 
-def revealed(timeline: Timeline, news: Iterable[Run]) -> list[Run]:
+def revealed(timeline: Timeline, news: Iterable[TimelineRun]) -> list[TimelineRun]:
     """The runs on copies that `timeline` alone does not show."""
     known = {run.key for run in on_copies(timeline)}
     return [run for run in on_copies(merged(timeline, news)) if run.key not in known]
 
 
-def among(runs: Iterable[Run], timeline: Timeline) -> list[Run]:
+def among(runs: Iterable[TimelineRun], timeline: Timeline) -> list[TimelineRun]:
     """Those of `runs` that `timeline` has too, in any state."""
     keys = {run.key for run in timeline}
     return [run for run in runs if run.key in keys]
@@ -108,7 +108,7 @@ def latest(timeline: Timeline) -> Timeline:
     return tuple([run for run in timeline if run not in copies][-1:])
 
 
-def continued(timeline: Timeline, run: Run) -> Timeline:
+def continued(timeline: Timeline, run: TimelineRun) -> Timeline:
     """A directory's own timeline with the run that begins now.
 
     The previous run has ended where this one begins. The new run is sorted last whatever the clock
@@ -156,7 +156,7 @@ def decode(data: bytes) -> dict[ReplicaId, Timeline]:
             node, directory, count = _HEAD.unpack_from(data, position)
             position += _HEAD.size
             starts = range(position, position + count * _RUN.size, _RUN.size)
-            runs = [Run(*_RUN.unpack_from(data, start)) for start in starts]
+            runs = [TimelineRun(*_RUN.unpack_from(data, start)) for start in starts]
             timelines[ReplicaId(node, directory)] = shortened(tuple(sorted(runs)))
             position += count * _RUN.size
     except StructError as error:

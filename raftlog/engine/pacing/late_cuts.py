@@ -13,7 +13,7 @@ from functools import partial
 
 from raftlog.engine.group import Group
 from raftlog.engine.pacing.log_reads import LogReads, prepare_truncate
-from raftlog.engine.pauses import Event
+from raftlog.engine.pauses import PauseEvent
 from raftlog.errors import CorruptLog, WouldBlock
 from raftlog.ready import Ready
 from raftlog.types import Entry
@@ -50,7 +50,7 @@ class LateCuts:
     def add(self, group: Group, ready: Ready, *, must_wait: bool) -> None:
         """Queue a Ready that is staged: one that `must_wait`, or any that follows it."""
         if must_wait:
-            group.pause.begin(Event.CUT_STAGED, ready.number)
+            group.pause.begin(PauseEvent.CUT_STAGED, ready.number)
         group.pause.queue.append((ready, must_wait))
         if ready.truncate_from:
             group.truncations += 1
@@ -69,16 +69,16 @@ class LateCuts:
                 del pause.queue[0]
                 self._write(group, ready)
         except WouldBlock as error:
-            pause.change(Event.READ_BEGUN)
+            pause.change(PauseEvent.READ_BEGUN)
             self._reads.wait(error, partial(self._has_read, group))
             return
         except CorruptLog as error:
             group.take_offline(str(error))
         pause.queue.clear()
-        pause.change(Event.QUEUE_ENDED)
+        pause.change(PauseEvent.QUEUE_ENDED)
         group.node.repeat_commit()
         self._stored(group, pause.durable)
 
     def _has_read(self, group: Group) -> None:
-        group.pause.change(Event.READ_ENDED)
+        group.pause.change(PauseEvent.READ_ENDED)
         self.advance(group)

@@ -43,7 +43,7 @@ HELD_BACK_US = 5_000_000
 none has for as long."""
 
 
-class Backlog:
+class WriteBacklog:
     """Tells those who take writes whether they should wait for the disk."""
 
     def __init__(self) -> None:
@@ -91,7 +91,7 @@ class WriteBack:
     ) -> None:
         """`checkpoint` is `Checkpoints.step`, and `horizon_us` is that of `WalRecycler`."""
         self.limit_bytes = UNSYNCED_BYTES
-        self.backlog = Backlog()
+        self.backlog = WriteBacklog()
         self.refuses = False
         """Do leaders' appends have to wait?"""
         self.held = HeldAppends(deliver)

@@ -2,7 +2,7 @@
 
 The checker sees a replica at three moments: after every input to its core (`observed`), for every
 Ready before it is carried out (`decided`), and at the end of the engine's pass (`settled`). State
-that spans replicas and incarnations is in `History` and `Promises`.
+that spans replicas and incarnations is in `RunHistory` and `Promises`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from raftlog.messages import Message
 from raftlog.ready import Ready
 from raftlog.storage import LogReader
 from raftlog.testing.invariants.directory import DirectoryModel, Image
-from raftlog.testing.invariants.history import History, Violation
+from raftlog.testing.invariants.history import RunHistory, Violation
 from raftlog.testing.invariants.promises import Promises
 from raftlog.types import Configuration, Entry, EntryKind, ReplicaId, Role
 
@@ -28,7 +28,7 @@ class CheckedReplica(Protocol):
     id: ReplicaId
     incarnation: int
     directory: DirectoryModel
-    seen: Seen
+    seen: CheckedState
     applied: int
     """Index of the last entry applied to its state machine."""
 
@@ -49,7 +49,7 @@ class CheckedReplica(Protocol):
         """The next offset that the state machine expects."""
 
 
-class Seen:
+class CheckedState:
     """The state of an incarnation at the last check."""
 
     __slots__ = (
@@ -72,12 +72,12 @@ class Seen:
         """True if the log's configurations may have changed since the last comparison."""
 
 
-class Checker:
+class InvariantChecker:
     """Checks the invariants of one group, over all its replicas."""
 
     def __init__(self, probes: Counter[str], directories: Mapping[ReplicaId, DirectoryModel]):
         """`probes` counts how often each rare code path was taken."""
-        self.history = History()
+        self.history = RunHistory()
         self.promises = Promises(self.history)
         self.probes = probes
         self._directories = directories
@@ -87,7 +87,7 @@ class Checker:
     def started(self, subject: CheckedReplica) -> None:
         """A new incarnation has recovered its directory."""
         self.promises.restarted(subject.id, subject.directory.visible.hard_state)
-        subject.seen = seen = Seen()
+        subject.seen = seen = CheckedState()
         seen.commit = subject.directory.visible.meta.position.index
         seen.configuration = subject.node.configuration
 

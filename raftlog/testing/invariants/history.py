@@ -48,7 +48,7 @@ class Committed(NamedTuple):
     """Offset after the entry, which is the high watermark if it is the last one committed."""
 
 
-class History:
+class RunHistory:
     """The records of a whole run."""
 
     def __init__(self) -> None:

@@ -19,7 +19,7 @@ from raftlog.messages import (
     VoteRequest,
 )
 from raftlog.testing.invariants.directory import Image
-from raftlog.testing.invariants.history import History, Violation
+from raftlog.testing.invariants.history import RunHistory, Violation
 from raftlog.types import HardState, ReplicaId
 
 _OF_A_LEADER = (AppendRequest, Heartbeat, SnapshotChunk, TimeoutNow)
@@ -28,7 +28,7 @@ _OF_A_LEADER = (AppendRequest, Heartbeat, SnapshotChunk, TimeoutNow)
 class Promises:
     """The promises of every directory, over all its incarnations."""
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: RunHistory) -> None:
         self._history = history
         self._votes: dict[tuple[ReplicaId, int], ReplicaId] = {}
         self._terms: dict[ReplicaId, int] = {}

@@ -15,8 +15,8 @@ from dataclasses import replace
 from raftlog.core.timing import Timing
 from raftlog.testing.shrinking.formatting import kind_of
 from raftlog.testing.shrinking.player import Player
-from raftlog.testing.shrinking.schedule import SETTINGS, Event, Schedule
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.shrinking.schedule import SETTINGS, EventSchedule, ScheduleEvent
+from raftlog.testing.simulation.options import SimOptions
 
 EVENTS_MAX = 600_000
 """Limit of replayed events, about a minute. The search then ends with its best result."""
@@ -25,7 +25,9 @@ EVENTS_MAX = 600_000
 class Minimizer:
     """One search; `schedule` is the shortest so far that breaks `invariant`."""
 
-    def __init__(self, schedule: Schedule, invariant: str, events_max: int = EVENTS_MAX) -> None:
+    def __init__(
+        self, schedule: EventSchedule, invariant: str, events_max: int = EVENTS_MAX
+    ) -> None:
         self.schedule = schedule
         self.invariant = invariant
         self.replays = 0
@@ -47,7 +49,7 @@ class Minimizer:
         self._renumber()
         return True
 
-    def _holds_up(self, options: Options, events: Sequence[Event]) -> bool:
+    def _holds_up(self, options: SimOptions, events: Sequence[ScheduleEvent]) -> bool:
         """Keep this schedule, without its idle events, if it breaks the same invariant."""
         if self._left <= 0:
             return False
@@ -56,15 +58,15 @@ class Minimizer:
         played = Player(options).play(events)
         if played.invariant != self.invariant:
             return False
-        self.schedule = Schedule(options, tuple(played.events))
+        self.schedule = EventSchedule(options, tuple(played.events))
         return True
 
-    def _keep(self, wanted: Callable[[Event], bool]) -> bool:
+    def _keep(self, wanted: Callable[[ScheduleEvent], bool]) -> bool:
         events = self.schedule.events
         fewer = [event for event in events if wanted(event)]
         return len(fewer) < len(events) and self._holds_up(self.schedule.options, fewer)
 
-    def _map(self, change: Callable[[Event], Event]) -> bool:
+    def _map(self, change: Callable[[ScheduleEvent], ScheduleEvent]) -> bool:
         return self._holds_up(self.schedule.options, list(map(change, self.schedule.events)))
 
     # ----------------------------------------------------------------------------------- fewer
@@ -120,7 +122,7 @@ class Minimizer:
             self._map(lambda event: event._replace(at_us=-(-event.at_us // 1000) * 1000))
             self._one_by_one(lambda event: event._replace(at_us=0))
 
-    def _one_by_one(self, change: Callable[[Event], Event]) -> None:
+    def _one_by_one(self, change: Callable[[ScheduleEvent], ScheduleEvent]) -> None:
         position = 0
         while position < len(self.schedule.events):
             events = self.schedule.events
@@ -140,19 +142,19 @@ class Minimizer:
         self._map(lambda event: _renumbered(event, numbers))
 
 
-def _renumbered(event: Event, numbers: dict[int, int]) -> Event:
+def _renumbered(event: ScheduleEvent, numbers: dict[int, int]) -> ScheduleEvent:
     if event.word in ("write", "read"):
         return event._replace(number=numbers[event.number])
     return event
 
 
-def _group(event: Event) -> tuple[str, int, int, str]:
+def _group(event: ScheduleEvent) -> tuple[str, int, int, str]:
     return event.word, event.node, event.peer, kind_of(event.message)
 
 
-def _simpler(options: Options) -> Iterator[Callable[[Options], Options]]:
+def _simpler(options: SimOptions) -> Iterator[Callable[[SimOptions], SimOptions]]:
     """Changes of one option each, towards the defaults."""
-    usual, default = Options(seed=0), Timing()
+    usual, default = SimOptions(seed=0), Timing()
     yield lambda now: replace(now, nodes=min(3, now.nodes))
     for name in SETTINGS:
         if name != "nodes" and getattr(options, name) != getattr(usual, name):

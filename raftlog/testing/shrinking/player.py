@@ -19,18 +19,18 @@ from raftlog.ready import Ready
 from raftlog.testing.invariants.history import Violation, verdict
 from raftlog.testing.reactor import complete
 from raftlog.testing.shrinking.formatting import of_ready
-from raftlog.testing.shrinking.schedule import Event, Schedule
+from raftlog.testing.shrinking.schedule import EventSchedule, ScheduleEvent
 from raftlog.testing.shrinking.stage import (
     RecordingNetwork,
     SteppedProcess,
     SteppedReactor,
     no_latency,
 )
-from raftlog.testing.simulation.node import SimNode, World
-from raftlog.testing.simulation.options import Options
-from raftlog.testing.simulation.replica import Answer, Replica
+from raftlog.testing.simulation.node import RaftWorld, SimNode
+from raftlog.testing.simulation.options import SimOptions
+from raftlog.testing.simulation.replica import Answer, SimReplica
 from raftlog.testing.simulation.trace import Trace
-from raftlog.testing.simulation.workload import Operation, command
+from raftlog.testing.simulation.workload import SimOperation, command
 
 
 class _Node(SimNode):
@@ -43,7 +43,7 @@ class _Node(SimNode):
         return self.chosen_fate
 
 
-class _Replica(Replica):
+class _Replica(SimReplica):
     """A replica that adds its Readies to the transcript."""
 
     reported_commit = 0
@@ -64,29 +64,29 @@ class Played:
     """The result of a replay."""
 
     invariant: str = ""
-    """The broken invariant, as in `Failure`; empty if all held."""
+    """The broken invariant, as in `FailedSeed`; empty if all held."""
     detail: str = ""
-    events: list[Event] = field(default_factory=list)
+    events: list[ScheduleEvent] = field(default_factory=list)
     """The events that had an effect, each `deliver` with the frame that it delivered."""
     traces: list[list[str]] = field(default_factory=list)
     """The trace of each event, if requested."""
 
 
-class Player(World):
-    """A `World` in which time stands still between events."""
+class Player(RaftWorld):
+    """A `RaftWorld` in which time stands still between events."""
 
     process_type = SteppedProcess
     node_type = _Node
     replica_type = _Replica
 
-    def __init__(self, options: Options, *, tell: bool = False) -> None:
+    def __init__(self, options: SimOptions, *, tell: bool = False) -> None:
         self.tell = tell
         self.lines: list[str] = []
         self._stage = SteppedReactor(0)
         self._said = RecordingNetwork(self._stage)
         super().__init__(options, self._stage, self._said, Trace(whole=False))
-        self._trips: dict[int, Event] = {}
-        self._current: list[Event] = []
+        self._trips: dict[int, ScheduleEvent] = {}
+        self._current: list[ScheduleEvent] = []
         """The current event, after the `trip` that ended it, if any."""
         self._found: list[Exception] = []
 
@@ -101,7 +101,7 @@ class Player(World):
             self._current.insert(0, trip)
         self._say(f"n{node.id.node} is down")
 
-    def play(self, events: Iterable[Event]) -> Played:
+    def play(self, events: Iterable[ScheduleEvent]) -> Played:
         """Replay the events until one breaks an invariant or there are no more."""
         played = Played()
         try:
@@ -140,7 +140,7 @@ class Player(World):
 
     # --------------------------------------------------------------------------------- events
 
-    def _step(self, event: Event) -> bool:
+    def _step(self, event: ScheduleEvent) -> bool:
         """Carry out one event; False if it had no effect."""
         node = self.nodes.get(event.node)
         if not isinstance(node, _Node) or node.lost or node.alive == (event.word == "start"):
@@ -173,7 +173,7 @@ class Player(World):
             if trip.call:
                 node.disk.cut_at_call = node.disk.calls + trip.call
 
-    def _start(self, node: _Node, event: Event) -> bool:
+    def _start(self, node: _Node, event: ScheduleEvent) -> bool:
         self._stage.clock_us, self._stage.draws = event.at_us, event.draws
         trip = self._trips.get(event.node)
         self._set_trip(node)
@@ -190,13 +190,13 @@ class Player(World):
             self.lines.insert(0, f"n{event.node} is up, {'; '.join(logs)}")
         return True
 
-    def _crash(self, node: _Node, event: Event) -> bool:
+    def _crash(self, node: _Node, event: ScheduleEvent) -> bool:
         node.chosen_fate = event.fate
         node.stop()
         self._say(f"n{event.node} is down")
         return True
 
-    def _connect(self, node: _Node, event: Event) -> bool:
+    def _connect(self, node: _Node, event: ScheduleEvent) -> bool:
         other = self.by_node.get(event.peer)
         if other is None or other == node.id:
             return False
@@ -205,14 +205,14 @@ class Player(World):
         node.connected(event.peer)
         return True
 
-    def _disconnect(self, node: _Node, event: Event) -> bool:
+    def _disconnect(self, node: _Node, event: ScheduleEvent) -> bool:
         other = self.by_node.get(event.peer)
         if other is None or other == node.id or not node.engine.reachability.is_up(other):
             return False
         node.disconnected(event.peer)
         return True
 
-    def _deliver(self, node: _Node, event: Event) -> bool:
+    def _deliver(self, node: _Node, event: ScheduleEvent) -> bool:
         found = self._said.find(event)
         if found is None:
             return False
@@ -222,7 +222,7 @@ class Player(World):
         node.process.enter(partial(node.receive, event.peer, frame))
         return True
 
-    def _tick(self, node: _Node, event: Event) -> bool:
+    def _tick(self, node: _Node, event: ScheduleEvent) -> bool:
         process = node.process
         timer = process.next_timer()
         if timer is None:
@@ -234,16 +234,16 @@ class Player(World):
         process.run_timer()
         return True
 
-    def _pass(self, node: _Node, event: Event) -> bool:
+    def _pass(self, node: _Node, event: ScheduleEvent) -> bool:
         if not node.process.has_pass:
             return False
         node.process.enter(node.process.finish_pass)
         return True
 
-    def _sync(self, node: _Node, event: Event) -> bool:
+    def _sync(self, node: _Node, event: ScheduleEvent) -> bool:
         return self._return(node, background=False)
 
-    def _background(self, node: _Node, event: Event) -> bool:
+    def _background(self, node: _Node, event: ScheduleEvent) -> bool:
         return self._return(node, background=True)
 
     def _return(self, node: _Node, *, background: bool) -> bool:
@@ -253,24 +253,27 @@ class Player(World):
         node.process.enter(partial(complete, *jobs.pop(0)))
         return True
 
-    def _write(self, node: _Node, event: Event) -> bool:
-        def write(replica: Replica, operation: Operation, answer: Answer) -> bool:
+    def _write(self, node: _Node, event: ScheduleEvent) -> bool:
+        def write(replica: SimReplica, operation: SimOperation, answer: Answer) -> bool:
             payload = command(operation, self.options.payload_bytes)
             return replica.write(payload, event.span, answer)
 
         return self._ask(node, event, write)
 
-    def _read(self, node: _Node, event: Event) -> bool:
+    def _read(self, node: _Node, event: ScheduleEvent) -> bool:
         return self._ask(node, event, lambda replica, operation, answer: replica.ask(answer))
 
     def _ask(
-        self, node: _Node, event: Event, ask: Callable[[Replica, Operation, Answer], bool]
+        self,
+        node: _Node,
+        event: ScheduleEvent,
+        ask: Callable[[SimReplica, SimOperation, Answer], bool],
     ) -> bool:
         replica, number = self._replica(node, event), event.number
         if replica is None or number in replica.home.client_history.operations:
             return False
         client_history = replica.home.client_history
-        operation = Operation(number, event.span, client_history.longest)
+        operation = SimOperation(number, event.span, client_history.longest)
         client_history.operations[number] = operation
 
         def answer(outcome: str, base: int) -> None:
@@ -284,7 +287,7 @@ class Player(World):
             del client_history.operations[number]
         return accepted != [False]
 
-    def _transfer(self, node: _Node, event: Event) -> bool:
+    def _transfer(self, node: _Node, event: ScheduleEvent) -> bool:
         replica, target = self._replica(node, event), self.by_node.get(event.peer)
         if replica is None or target is None or not replica.leads:
             return False
@@ -293,14 +296,14 @@ class Player(World):
         node.process.enter(partial(replica.transfer, target))
         return True
 
-    def _campaign(self, node: _Node, event: Event) -> bool:
+    def _campaign(self, node: _Node, event: ScheduleEvent) -> bool:
         replica = self._replica(node, event)
         if replica is None or replica.leads:
             return False
         node.process.enter(replica.campaign)
         return True
 
-    def _change(self, node: _Node, event: Event) -> bool:
+    def _change(self, node: _Node, event: ScheduleEvent) -> bool:
         replica = self._replica(node, event)
         if replica is None:
             return False
@@ -320,11 +323,11 @@ class Player(World):
         return not refused
 
     @staticmethod
-    def _replica(node: _Node, event: Event) -> Replica | None:
+    def _replica(node: _Node, event: ScheduleEvent) -> SimReplica | None:
         replica = node.replicas.get(event.group)
         return replica if replica is not None and replica.alive else None
 
 
-def play(schedule: Schedule, *, tell: bool = False) -> Played:
+def play(schedule: EventSchedule, *, tell: bool = False) -> Played:
     """Replay a whole schedule."""
     return Player(schedule.options, tell=tell).play(schedule.events)

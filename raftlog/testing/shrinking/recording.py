@@ -12,13 +12,13 @@ from typing import Any
 
 from raftlog.testing.reactor import VirtualTimer
 from raftlog.testing.shrinking.formatting import of_frame
-from raftlog.testing.shrinking.schedule import Event
-from raftlog.testing.simulation.cluster import SimCluster
+from raftlog.testing.shrinking.schedule import ScheduleEvent
+from raftlog.testing.simulation.cluster import RaftSimulation
 from raftlog.testing.simulation.machine import OPERATION
 from raftlog.testing.simulation.node import SimNode
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.process import SimProcess
-from raftlog.testing.simulation.replica import Answer, Replica
+from raftlog.testing.simulation.replica import Answer, SimReplica
 from raftlog.types import ReplicaId
 
 _FIRST_READ = 1_000_000
@@ -104,7 +104,7 @@ class RecordedNode(SimNode):
         self._last, self._step = len(record), self.crash_in
         self._call = 0 if disk.cut_at_call is None else disk.cut_at_call - disk.calls
         at_us = self.process.clock_us if word != "start" else 0
-        record.append(Event(word, self.id.node, at_us, **fields))
+        record.append(ScheduleEvent(word, self.id.node, at_us, **fields))
 
     def take_draws(self) -> None:
         """Add the numbers drawn since the last event to that event."""
@@ -130,7 +130,7 @@ class RecordedNode(SimNode):
         if any(inside):
             step, call = (self._step if inside[0] else 0), (self._call if inside[1] else 0)
             at_us = self.cluster.record[self._last].at_us
-            trip = Event("trip", self.id.node, at_us, step=step, call=call, fate=fate)
+            trip = ScheduleEvent("trip", self.id.node, at_us, step=step, call=call, fate=fate)
             self.cluster.trips.append((self._last, trip))
         else:
             self.note("crash", fate=fate)
@@ -157,7 +157,7 @@ class RecordedNode(SimNode):
         super().receive(sender, frame)
 
 
-class RecordedReplica(Replica):
+class RecordedReplica(SimReplica):
     """A replica that records the requests of clients and operators."""
 
     host: RecordedNode
@@ -188,20 +188,20 @@ class RecordedReplica(Replica):
         self.host.note(word, group=self.home.id, **fields)
 
 
-class RecordedCluster(SimCluster):
-    """Runs exactly like a `SimCluster` with the same options, and records it."""
+class RecordedCluster(RaftSimulation):
+    """Runs exactly like a `RaftSimulation` with the same options, and records it."""
 
     process_type = RecordedProcess
     node_type = RecordedNode
     replica_type = RecordedReplica
 
-    def __init__(self, options: Options) -> None:
-        self.record: list[Event] = []
-        self.trips: list[tuple[int, Event]] = []
+    def __init__(self, options: SimOptions) -> None:
+        self.record: list[ScheduleEvent] = []
+        self.trips: list[tuple[int, ScheduleEvent]] = []
         self.reads = 0
         super().__init__(options)
 
-    def events(self) -> tuple[Event, ...]:
+    def events(self) -> tuple[ScheduleEvent, ...]:
         """All recorded events, in order."""
         for node in self.nodes.values():
             assert isinstance(node, RecordedNode)

@@ -1,8 +1,8 @@
 """A run as a list of inputs, and the text format of such a list.
 
-An `Event` is one input to one node: a frame arrives, a timer fires, a storage thread returns, a
-client or an operator makes a request, the process ends or starts. Events contain no randomness, so
-that `player` can replay the list, or any part of it.
+A `ScheduleEvent` is one input to one node: a frame arrives, a timer fires, a storage thread
+returns, a client or an operator makes a request, the process ends or starts. Events contain no
+randomness, so that `player` can replay the list, or any part of it.
 
 The format is that of the core's transcripts: blocks of commands, a line of four dashes, the
 resulting trace, an empty line; `#` begins a comment. The trace is for readers only. `parse` ignores
@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from raftlog.core.timing import Timing
 from raftlog.errors import Misconfigured
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.options import SimOptions
 
 DASHES = "----"
 SETTINGS = (
@@ -34,7 +34,7 @@ SETTINGS = (
 """The options that affect a schedule, besides the timing. They are in the `group` line."""
 
 
-class Event(NamedTuple):
+class ScheduleEvent(NamedTuple):
     """One input to `node`. Fields that the command does not use keep their defaults."""
 
     word: str
@@ -93,22 +93,22 @@ _DETAILS = {
     "trip": ("step", "call", "fate"),
     "crash": ("fate",),
 }
-_USUAL = Event("", 0)
+_USUAL = ScheduleEvent("", 0)
 
 
-class Schedule(NamedTuple):
+class EventSchedule(NamedTuple):
     """The options of a cluster and the events of a run."""
 
-    options: Options
-    events: tuple[Event, ...]
+    options: SimOptions
+    events: tuple[ScheduleEvent, ...]
 
 
 # ------------------------------------------------------------------------------------ to text
 
 
-def opening(options: Options) -> list[str]:
+def opening(options: SimOptions) -> list[str]:
     """The lines that set up the group."""
-    usual = Options(seed=0)
+    usual = SimOptions(seed=0)
     told = {name: getattr(options, name) for name in SETTINGS}
     group = [
         f"{name}={int(value)}"
@@ -126,7 +126,7 @@ def opening(options: Options) -> list[str]:
     return lines
 
 
-def command(event: Event) -> str:
+def command(event: ScheduleEvent) -> str:
     """The line for `event`."""
     who = f"n{event.node}"
     if event.word == "deliver":
@@ -142,7 +142,7 @@ def command(event: Event) -> str:
     return " ".join(parts)
 
 
-def _details(event: Event) -> Iterator[str]:
+def _details(event: ScheduleEvent) -> Iterator[str]:
     if event.word in ("write", "read"):
         yield f"op{event.number}"
     for name in _DETAILS.get(event.word, ()):
@@ -163,11 +163,11 @@ def of_us(us: int) -> str:
 # ---------------------------------------------------------------------------------- from text
 
 
-def parse(text: str) -> Schedule:
+def parse(text: str) -> EventSchedule:
     """Parse the schedule in a transcript; Misconfigured has the line that is invalid."""
     settings: dict[str, Any] = {}
     timing = Timing()
-    events: list[Event] = []
+    events: list[ScheduleEvent] = []
     for number, line in _commands(text):
         word, *rest = line.split(" ")
         try:
@@ -182,7 +182,7 @@ def parse(text: str) -> Schedule:
             raise Misconfigured(f"line {number} cannot be read: {line!r}: {error}") from None
     if not settings or not events:
         raise Misconfigured("a schedule opens with a `group` line, and events follow")
-    return Schedule(Options(seed=0, timing=timing, **settings), tuple(events))
+    return EventSchedule(SimOptions(seed=0, timing=timing, **settings), tuple(events))
 
 
 def _commands(text: str) -> Iterator[tuple[int, str]]:
@@ -197,7 +197,7 @@ def _commands(text: str) -> Iterator[tuple[int, str]]:
             yield number, line
 
 
-def _event(word: str, rest: list[str]) -> Event:
+def _event(word: str, rest: list[str]) -> ScheduleEvent:
     if word not in WORDS:
         raise ValueError(f"the commands are group, timing, {', '.join(WORDS)}")
     node, peer = _node(rest.pop(0)), 0
@@ -205,7 +205,7 @@ def _event(word: str, rest: list[str]) -> Event:
         peer = _node(rest.pop(0))
     if word == "deliver":
         node, peer = peer, node
-    event = Event(word, node, peer=peer)
+    event = ScheduleEvent(word, node, peer=peer)
     if rest and rest[0].startswith("at="):
         event = event._replace(at_us=_us(rest.pop(0)[3:]))
     if rest and rest[0].startswith("draws="):

@@ -18,10 +18,16 @@ from raftlog.testing.network import LinkQuality
 from raftlog.testing.shrinking.minimize import Minimizer
 from raftlog.testing.shrinking.player import Played, play
 from raftlog.testing.shrinking.recording import RecordedCluster
-from raftlog.testing.shrinking.schedule import DASHES, Event, Schedule, command, opening
-from raftlog.testing.simulation.cluster import SimCluster
-from raftlog.testing.simulation.options import SECOND_US, Options
-from raftlog.testing.simulation.runner import Failure, replay_command
+from raftlog.testing.shrinking.schedule import (
+    DASHES,
+    EventSchedule,
+    ScheduleEvent,
+    command,
+    opening,
+)
+from raftlog.testing.simulation.cluster import RaftSimulation
+from raftlog.testing.simulation.options import SECOND_US, SimOptions
+from raftlog.testing.simulation.runner import FailedSeed, replay_command
 
 RUNS_MAX = 200
 """Limit of cluster runs for shrinking the options."""
@@ -39,15 +45,15 @@ PLAIN = (
 LIVENESS = "a healed cluster"
 """The start of the names of all liveness invariants."""
 
-Change = Callable[[Options], Options]
+Change = Callable[[SimOptions], SimOptions]
 
 
 @dataclass(frozen=True, slots=True)
 class Shrunk:
     """A failure after shrinking."""
 
-    options: Options
-    schedule: Schedule | None
+    options: SimOptions
+    schedule: EventSchedule | None
     """The minimal schedule; None if only the options could be shrunk."""
     events: int
     """Number of events in the schedule; 0 without one."""
@@ -59,7 +65,7 @@ class Shrunk:
     """The output of `--save`: comments and, if there is a schedule, its transcript."""
 
 
-def shrink(options: Options, failure: Failure) -> Shrunk:
+def shrink(options: SimOptions, failure: FailedSeed) -> Shrunk:
     """Shrink the run of `options`, which ended with `failure`. Deterministic."""
     search = _Search(options, failure.invariant)
     search.run()
@@ -92,7 +98,7 @@ def shrink(options: Options, failure: Failure) -> Shrunk:
 class _Search:
     """Searches for the simplest options under which `invariant` breaks."""
 
-    def __init__(self, options: Options, invariant: str) -> None:
+    def __init__(self, options: SimOptions, invariant: str) -> None:
         self.options = options
         self.runs = 0
         self._invariant = invariant
@@ -113,14 +119,14 @@ class _Search:
         if options.timing.lease_reads and options.drift_ppm > options.timing.clock_drift_ppm:
             return  # with more drift than leases allow for, correct code fails too
         self.runs += 1
-        cluster = SimCluster(options)
+        cluster = RaftSimulation(options)
         if _broken(cluster) == self._invariant:
             end_us = -(-cluster.reactor.now_us() // 1000) * 1000
             self.options = replace(options, fault_phase_us=min(options.fault_phase_us, end_us))
 
 
-def _broken(cluster: SimCluster) -> str:
-    """Run the cluster; returns the broken invariant, as in `Failure.invariant`."""
+def _broken(cluster: RaftSimulation) -> str:
+    """Run the cluster; returns the broken invariant, as in `FailedSeed.invariant`."""
     try:
         cluster.run()
     except Exception as error:  # any exception of the code under test is a finding
@@ -128,9 +134,9 @@ def _broken(cluster: SimCluster) -> str:
     return ""
 
 
-def _changes(options: Options) -> Iterator[Change]:
+def _changes(options: SimOptions) -> Iterator[Change]:
     """All simplifying changes, the most effective ones first."""
-    plain = Options(seed=options.seed)
+    plain = SimOptions(seed=options.seed)
     for name in ("groups", "nodes"):
         yield _set(name, getattr(plain, name))
     for fault in options.faults:
@@ -159,14 +165,14 @@ def _set(name: str, value: object) -> Change:
     return lambda now: replace(now, **{name: value})  # type: ignore[arg-type]
 
 
-def _timed(options: Options, name: str, value: object) -> Options:
+def _timed(options: SimOptions, name: str, value: object) -> SimOptions:
     timing = options.timing._replace(**{name: value})  # type: ignore[arg-type]
     if not 0 < timing.heartbeat_us < timing.election_min_us <= timing.election_max_us:
         return options
     return replace(options, timing=timing)
 
 
-def _shorter(options: Options, fault_phase_us: int) -> Options:
+def _shorter(options: SimOptions, fault_phase_us: int) -> SimOptions:
     if fault_phase_us < SECOND_US // 100:
         return options
     return replace(options, fault_phase_us=fault_phase_us // 1000 * 1000)
@@ -175,20 +181,20 @@ def _shorter(options: Options, fault_phase_us: int) -> Options:
 # ----------------------------------------------------------------------------------- schedule
 
 
-def _schedule(options: Options, invariant: str) -> tuple[int, Minimizer | None, str]:
+def _schedule(options: SimOptions, invariant: str) -> tuple[int, Minimizer | None, str]:
     """Returns (number of recorded inputs, the finished search or None, the reason for None)."""
     if invariant.startswith(LIVENESS):
         return 0, None, "the verdict is about what did not happen after all faults had ended"
     cluster = RecordedCluster(options)
     _broken(cluster)
     events = cluster.events()
-    minimizer = Minimizer(Schedule(options, events), invariant)
+    minimizer = Minimizer(EventSchedule(options, events), invariant)
     if not minimizer.run():
         return len(events), None, "the recorded inputs alone do not break it"
     return len(events), minimizer, ""
 
 
-def transcript(schedule: Schedule) -> list[str]:
+def transcript(schedule: EventSchedule) -> list[str]:
     """The schedule as lines of text, each block with its trace."""
     played = play(schedule, tell=True)
     lines = opening(schedule.options)
@@ -205,9 +211,9 @@ def transcript(schedule: Schedule) -> list[str]:
 _CONSEQUENCES = ("deliver", "sync", "background", "pass", "connect")
 
 
-def _blocks(played: Played) -> Iterator[list[tuple[Event, list[str]]]]:
+def _blocks(played: Played) -> Iterator[list[tuple[ScheduleEvent, list[str]]]]:
     """Group the events into blocks: a cause, or several of a kind, with the effects."""
-    block: list[tuple[Event, list[str]]] = []
+    block: list[tuple[ScheduleEvent, list[str]]] = []
     for event, trace in zip(played.events, played.traces, strict=True):
         last = block[-1][0].word if block else event.word
         if event.word not in _CONSEQUENCES and last not in (event.word, "trip"):

@@ -10,7 +10,7 @@ from typing import Any
 from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor, VirtualTimer
 from raftlog.testing.shrinking.formatting import kind_of, of_frame
-from raftlog.testing.shrinking.schedule import Event
+from raftlog.testing.shrinking.schedule import ScheduleEvent
 from raftlog.testing.simulation.environment import Packet
 from raftlog.testing.simulation.process import SimProcess
 
@@ -104,7 +104,7 @@ class RecordingNetwork(VirtualNetwork[Packet]):
         self.said.setdefault((sender, target), {})[text] = item[1]
         self.kinds.setdefault((sender, target, kind_of(text)), []).append(text)
 
-    def find(self, event: Event) -> tuple[str, int, memoryview] | None:
+    def find(self, event: ScheduleEvent) -> tuple[str, int, memoryview] | None:
         """Find the (text, age, frame) that the event refers to; None if there is none."""
         said = self.said.get((event.peer, event.node), {})
         kind = self.kinds.get((event.peer, event.node, kind_of(event.message)), [])

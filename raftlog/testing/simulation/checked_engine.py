@@ -10,7 +10,7 @@ from raftlog.errors import PeerFault
 from raftlog.messages import Message
 from raftlog.ready import Ready
 from raftlog.storage import GroupLog
-from raftlog.testing.simulation.replica import Replica
+from raftlog.testing.simulation.replica import SimReplica
 from raftlog.types import Entry, EntryKind, HardState, ReplicaId, SnapshotMeta
 
 
@@ -19,7 +19,7 @@ class WatchedNode(Node):
 
     __slots__ = ("watcher",)
 
-    watcher: Replica
+    watcher: SimReplica
 
     def receive(self, now_us: int, sender: ReplicaId, message: Message) -> None:
         self.watcher.note("recv", sender, message)
@@ -95,7 +95,7 @@ def _raise_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
 
 
 class WatchedEngine(Engine):
-    """An engine whose groups belong to `Replica`s."""
+    """An engine whose groups belong to `SimReplica`s."""
 
     node_type = WatchedNode
 

@@ -1,8 +1,8 @@
 """A simulated cluster: nodes, network, disks, clients and a nemesis, from one seed.
 
 A run has three phases: faults, healing, and a check that the healed cluster serves requests. It
-returns a `Result` or raises: `Violation` for a broken invariant, any other exception for a defect
-that an assertion found first.
+returns a `SeedResult` or raises: `Violation` for a broken invariant, any other exception for a
+defect that an assertion found first.
 """
 
 from __future__ import annotations
@@ -15,12 +15,12 @@ from random import Random
 from raftlog.testing.invariants.history import Violation
 from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor
-from raftlog.testing.simulation.connections import Connections
+from raftlog.testing.simulation.connections import SimConnections
 from raftlog.testing.simulation.environment import Packet
 from raftlog.testing.simulation.group import SimGroup, totals
-from raftlog.testing.simulation.nemesis import Nemesis
-from raftlog.testing.simulation.node import SimNode, World
-from raftlog.testing.simulation.options import SECOND_US, Options
+from raftlog.testing.simulation.nemesis import SimNemesis
+from raftlog.testing.simulation.node import RaftWorld, SimNode
+from raftlog.testing.simulation.options import SECOND_US, SimOptions
 from raftlog.testing.simulation.trace import Trace
 
 CONVERGE_WITHIN_US = 10 * SECOND_US
@@ -28,7 +28,7 @@ CONVERGE_WITHIN_US = 10 * SECOND_US
 
 
 @dataclass(frozen=True, slots=True)
-class Result:
+class SeedResult:
     """The result of one seed."""
 
     seed: int
@@ -43,17 +43,17 @@ class Result:
     probes: Counter[str]
 
 
-class SimCluster(World):
+class RaftSimulation(RaftWorld):
     """The simulated cluster of one seed."""
 
-    def __init__(self, options: Options, *, whole_trace: bool = False) -> None:
+    def __init__(self, options: SimOptions, *, whole_trace: bool = False) -> None:
         reactor = VirtualReactor(options.seed)
         random = Random(f"network/{options.seed}")
         network: VirtualNetwork[Packet] = VirtualNetwork(reactor, random, options.quality)
         super().__init__(options, reactor, network, Trace(whole=whole_trace))
         self._clocks = Random(f"clocks/{options.seed}")
-        self.connections = Connections(self)
-        self.nemesis = Nemesis(self, self.restart, Random(f"nemesis/{options.seed}"))
+        self.connections = SimConnections(self)
+        self.nemesis = SimNemesis(self, self.restart, Random(f"nemesis/{options.seed}"))
         for node in self.nodes.values():
             self.restart(node)
         for group in self.groups.values():
@@ -85,7 +85,7 @@ class SimCluster(World):
 
     # ------------------------------------------------------------------------------------- run
 
-    def run(self) -> Result:
+    def run(self) -> SeedResult:
         """Run the fault phase, the healing and the final check; raises Violation.
 
         Garbage collection is disabled meanwhile, because it took a sixth of the time.
@@ -98,7 +98,7 @@ class SimCluster(World):
             if resting:
                 gc.enable()
 
-    def _run(self) -> Result:
+    def _run(self) -> SeedResult:
         groups = list(self.groups.values())
         self.reactor.run_until(self.options.fault_phase_us)
         self.nemesis.finish()
@@ -109,7 +109,7 @@ class SimCluster(World):
         for node in self.nodes.values():
             if node.alive:
                 node.note_log()
-        return Result(
+        return SeedResult(
             self.options.seed,
             self.reactor.events,
             self.reactor.now_us(),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import combinations
 
-from raftlog.testing.simulation.node import World
+from raftlog.testing.simulation.node import RaftWorld
 
 LOOK_US = 10_000
 """Interval of the check for broken and new connections."""
@@ -23,10 +23,10 @@ class _Connection:
         """The incarnations of both processes."""
 
 
-class Connections:
+class SimConnections:
     """Reports peers to the engines, like a mesh of TCP connections."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: RaftWorld) -> None:
         self._reactor = world.reactor
         self._network = world.network
         self._nodes = world.nodes

@@ -6,7 +6,7 @@ from collections import Counter
 
 from raftlog.testing.network import VirtualNetwork
 from raftlog.testing.reactor import VirtualReactor
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.trace import Trace
 from raftlog.types import ZERO_POSITION, Configuration, ReplicaId, SnapshotMeta
 
@@ -19,7 +19,7 @@ class Environment:
 
     def __init__(
         self,
-        options: Options,
+        options: SimOptions,
         reactor: VirtualReactor,
         network: VirtualNetwork[Packet],
         trace: Trace,

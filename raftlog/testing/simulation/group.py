@@ -8,13 +8,13 @@ from functools import partial
 from random import Random
 
 from raftlog.core import members_of
-from raftlog.testing.invariants.checker import Checker
+from raftlog.testing.invariants.checker import InvariantChecker
 from raftlog.testing.invariants.directory import DirectoryModel
 from raftlog.testing.invariants.history import Violation
 from raftlog.testing.simulation.environment import Environment
-from raftlog.testing.simulation.options import SECOND_US, Options
-from raftlog.testing.simulation.replica import Replica
-from raftlog.testing.simulation.workload import Operation, OperationHistory, command
+from raftlog.testing.simulation.options import SECOND_US, SimOptions
+from raftlog.testing.simulation.replica import SimReplica
+from raftlog.testing.simulation.workload import OperationHistory, SimOperation, command
 from raftlog.types import ReplicaId
 
 CHUNK_TRIP_US = 5_000
@@ -32,16 +32,16 @@ class SimGroup:
     def __init__(self, cluster: Environment, number: int) -> None:
         self.id = number
         self.cluster = cluster
-        self.options: Options = cluster.options
+        self.options: SimOptions = cluster.options
         self.reactor = cluster.reactor
         self.directories = {i: DirectoryModel(cluster.birth) for i in cluster.by_node.values()}
-        self.checker = Checker(cluster.probes, self.directories)
-        self.replicas: dict[ReplicaId, Replica] = {}
+        self.checker = InvariantChecker(cluster.probes, self.directories)
+        self.replicas: dict[ReplicaId, SimReplica] = {}
         """The replicas of each node's newest incarnation that was up."""
         self.offline: set[ReplicaId] = set()
         """Replicas that are out of service for good."""
         self.client_history = OperationHistory()
-        self.clients: list[Client] = []
+        self.clients: list[SimGroupClient] = []
 
     def note(self, node: int, word: str, *details: object) -> None:
         """Add to the trace, with the group's number unless it is the first group."""
@@ -56,15 +56,15 @@ class SimGroup:
             think_us = SECOND_US  # so that the group hibernates in between
         seed = f"client/{options.seed}/{self.id}"
         self.clients = [
-            Client(self, Random(f"{seed}/{number}"), think_us) for number in range(count)
+            SimGroupClient(self, Random(f"{seed}/{number}"), think_us) for number in range(count)
         ]
 
-    def leader(self) -> Replica | None:
+    def leader(self) -> SimReplica | None:
         """The replica that leads in the highest term, as far as it knows."""
         leaders = [replica for replica in self.replicas.values() if replica.leads]
         return max(leaders, key=lambda replica: replica.node.term, default=None)
 
-    def went_offline(self, replica: Replica, reason: str) -> None:
+    def went_offline(self, replica: SimReplica, reason: str) -> None:
         """A replica went offline, which is a violation unless its disk was damaged."""
         self.note(replica.id.node, "offline", reason)
         if replica.id not in self.offline:
@@ -87,7 +87,7 @@ class SimGroup:
         self._before = self._written
         think_us = self.options.timing.heartbeat_us
         random = Random(f"prober/{self.options.seed}/{self.id}")
-        self.clients = [Client(self, random, think_us, read_share=0)]
+        self.clients = [SimGroupClient(self, random, think_us, read_share=0)]
 
     @property
     def served(self) -> bool:
@@ -106,7 +106,7 @@ class SimGroup:
             r.alive and r.applied == commit == r.node.last_index for r in members
         )
 
-    def members(self) -> list[Replica]:
+    def members(self) -> list[SimReplica]:
         """The replicas in the leader's configuration that can run; empty without a leader."""
         leader = self.leader()
         if leader is None:
@@ -140,7 +140,7 @@ class SimGroup:
         )
 
 
-class Client:
+class SimGroupClient:
     """A client that runs one operation after another until it is stopped."""
 
     def __init__(
@@ -174,7 +174,7 @@ class Client:
         self._later(lambda: self._time_out(operation), TIMEOUT_US)
         self._try(operation)
 
-    def _try(self, operation: Operation) -> None:
+    def _try(self, operation: SimOperation) -> None:
         """Ask the last known leader. After a refusal, which is no outcome, ask another replica."""
         if operation.outcome != "running":
             return
@@ -188,7 +188,7 @@ class Client:
         else:
             replica.process.enter(partial(self._ask, operation, replica))
 
-    def _ask(self, operation: Operation, replica: Replica) -> None:
+    def _ask(self, operation: SimOperation, replica: SimReplica) -> None:
         if operation.outcome != "running":
             return
 
@@ -203,16 +203,16 @@ class Client:
         else:
             self._elsewhere(operation)
 
-    def _elsewhere(self, operation: Operation) -> None:
+    def _elsewhere(self, operation: SimOperation) -> None:
         self._leader = None
         self._later(lambda: self._try(operation), int(RETRY_US * (0.5 + self._random.random())))
 
-    def _ended(self, operation: Operation, outcome: str, base: int) -> None:
+    def _ended(self, operation: SimOperation, outcome: str, base: int) -> None:
         if operation.outcome == "running":
             self._operations.finish(operation, outcome, base)
             self._later(self._next, int(self._random.expovariate(1) * self._think_us))
 
-    def _time_out(self, operation: Operation) -> None:
+    def _time_out(self, operation: SimOperation) -> None:
         if operation.outcome == "running":
             self._leader = None
             self._operations.finish(operation, "info")

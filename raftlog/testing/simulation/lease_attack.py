@@ -19,8 +19,8 @@ from functools import partial
 from random import Random
 
 from raftlog.testing.simulation.group import SimGroup
-from raftlog.testing.simulation.replica import Replica
-from raftlog.testing.simulation.workload import Operation, command
+from raftlog.testing.simulation.replica import SimReplica
+from raftlog.testing.simulation.workload import SimOperation, command
 from raftlog.types import Role
 
 STEP_US = 500
@@ -46,13 +46,13 @@ class LeaseAttack:
         self._group = group
         self._random = random
         self._after = after
-        self._leader: Replica | None = None
+        self._leader: SimReplica | None = None
         self.undisturbed = False
         """True while no other fault may start: a restart or a repair would end the attack."""
         self._term = 0
         self._end_us = self._lease_us = self._late_us = 0
-        self._elected: Replica | None = None
-        self._write: Operation | None = None
+        self._elected: SimReplica | None = None
+        self._write: SimOperation | None = None
 
     def begin(self) -> None:
         """Step 1."""
@@ -73,13 +73,13 @@ class LeaseAttack:
         self._set_links(leader)
         self._await_the_end_of_the_lease(leader)
 
-    def _set_clocks(self, leader: Replica) -> None:
+    def _set_clocks(self, leader: SimReplica) -> None:
         most = self._group.options.drift_ppm
         for replica in self._group.replicas.values():
             if replica.alive:
                 replica.process.set_drift(-most if replica is leader else most)
 
-    def _set_links(self, leader: Replica) -> None:
+    def _set_links(self, leader: SimReplica) -> None:
         network, nodes = self._group.cluster.network, self._group.cluster.by_node
         for one in nodes:
             for other in nodes:
@@ -89,7 +89,7 @@ class LeaseAttack:
 
     # ---------------------------------------------------------------------------------- step 2
 
-    def _await_the_end_of_the_lease(self, leader: Replica) -> None:
+    def _await_the_end_of_the_lease(self, leader: SimReplica) -> None:
         """Wait until the old lease has ended, because it would answer reads without a round."""
         if self._failed(leader):
             return
@@ -103,19 +103,19 @@ class LeaseAttack:
         self._after(answered_us + self._some(2_000), lambda: self._isolate(leader))
         self._press(leader)
 
-    def _silence(self, leader: Replica) -> None:
+    def _silence(self, leader: SimReplica) -> None:
         for node in self._group.cluster.by_node:
             if node != leader.id.node:
                 self._group.cluster.network.cut(leader.id.node, node)
 
-    def _isolate(self, leader: Replica) -> None:
+    def _isolate(self, leader: SimReplica) -> None:
         """Isolate the leader, before it can learn of its successor."""
         if self._leader is leader:
             self._group.cluster.network.isolate(leader.id.node, self._group.cluster.by_node)
 
     # --------------------------------------------------------------------------- steps 3 and 4
 
-    def _press(self, leader: Replica) -> None:
+    def _press(self, leader: SimReplica) -> None:
         if self._failed(leader):
             return
         self._lease_us = max(self._lease_us, leader.node.lease_until_us)
@@ -131,7 +131,7 @@ class LeaseAttack:
             self._write_and_read(leader, successor)
         self._after(STEP_US, lambda: self._press(leader))
 
-    def _campaign(self, leader: Replica) -> None:
+    def _campaign(self, leader: SimReplica) -> None:
         """Let the replica with the longest log campaign, unless it does already."""
         voters = [self._group.replicas[voter] for voter in leader.node.configuration.voters]
         able = [r for r in voters if r is not leader and r.alive and not r.process.paused]
@@ -139,12 +139,12 @@ class LeaseAttack:
         if usurper is not None and usurper.node.role in (Role.FOLLOWER, Role.PRE_CANDIDATE):
             usurper.process.enter(usurper.campaign)
 
-    def _note_election(self, leader: Replica, successor: Replica) -> None:
+    def _note_election(self, leader: SimReplica, successor: SimReplica) -> None:
         self._elected = successor
         if self._lease_us and leader.process.now_us() - self._lease_us <= ROUND_TRIP_US:
             self._group.checker.probes[IN_TIME] += 1
 
-    def _write_and_read(self, leader: Replica, successor: Replica) -> None:
+    def _write_and_read(self, leader: SimReplica, successor: SimReplica) -> None:
         if self._write is None or self._write.outcome == "fail":
             if successor.node.confirmed and not successor.process.paused:
                 self._write = self._append(successor)
@@ -153,7 +153,7 @@ class LeaseAttack:
 
     # ------------------------------------------------------------------------------ operations
 
-    def _append(self, replica: Replica) -> Operation:
+    def _append(self, replica: SimReplica) -> SimOperation:
         operation = self._group.client_history.invoke(1)
         payload = command(operation, self._group.options.payload_bytes)
         answer = partial(self._group.client_history.finish, operation)
@@ -165,7 +165,7 @@ class LeaseAttack:
         replica.process.enter(write)
         return operation
 
-    def _read(self, replica: Replica) -> None:
+    def _read(self, replica: SimReplica) -> None:
         operation = self._group.client_history.invoke(0)
         answer = partial(self._group.client_history.finish, operation)
 
@@ -180,11 +180,11 @@ class LeaseAttack:
     def _some(self, most_us: int) -> int:
         return int(self._random.random() * most_us)
 
-    def _trusts(self, leader: Replica) -> bool:
+    def _trusts(self, leader: SimReplica) -> bool:
         """True while the old leader answers reads by its lease."""
         return leader.process.now_us() < leader.node.lease_until_us
 
-    def _failed(self, leader: Replica) -> bool:
+    def _failed(self, leader: SimReplica) -> bool:
         """End the attack and return True if the old leader is gone or the time is over."""
         leads = leader.leads and leader.node.term == self._term and not leader.process.paused
         if leads and self._group.reactor.now_us() < self._end_us:

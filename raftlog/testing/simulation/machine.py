@@ -20,7 +20,7 @@ SLICE = 50
 """Number of items in one part of a snapshot."""
 
 
-class Machine:
+class SimMachine:
     """A `StateMachine` with a list of operations. Offset n was written by `operations[n]`."""
 
     __slots__ = ("digest", "operations")

@@ -13,9 +13,9 @@ from raftlog.errors import CorruptLog
 from raftlog.testing.network import LinkQuality
 from raftlog.testing.simulation.group import SimGroup
 from raftlog.testing.simulation.lease_attack import LeaseAttack
-from raftlog.testing.simulation.node import SimNode, World
+from raftlog.testing.simulation.node import RaftWorld, SimNode
 from raftlog.testing.simulation.operator import Operator
-from raftlog.testing.simulation.replica import ApplicationError, Replica
+from raftlog.testing.simulation.replica import ApplicationError, SimReplica
 from raftlog.types import Role
 
 WEATHERS = (
@@ -30,10 +30,12 @@ SYNC_MIN_US = 100
 NEED_TWO = ("partition", "one_way", "transfer", "flapping")
 
 
-class Nemesis:
+class SimNemesis:
     """Injects the faults chosen by a run's options."""
 
-    def __init__(self, cluster: World, restart: Callable[[SimNode], None], random: Random) -> None:
+    def __init__(
+        self, cluster: RaftWorld, restart: Callable[[SimNode], None], random: Random
+    ) -> None:
         self._cluster = cluster
         self._start = restart
         self._random = random
@@ -194,7 +196,7 @@ class Nemesis:
         if leader is not None:
             self._isolate(leader)
 
-    def _isolate(self, replica: Replica) -> None:
+    def _isolate(self, replica: SimReplica) -> None:
         self._cluster.network.isolate(replica.id.node, list(self._cluster.by_node))
         self._heal_later()
 

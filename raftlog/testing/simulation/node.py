@@ -16,9 +16,9 @@ from raftlog.testing.reactor import VirtualReactor
 from raftlog.testing.simulation.checked_engine import WatchedEngine
 from raftlog.testing.simulation.environment import Environment, Packet
 from raftlog.testing.simulation.group import SimGroup
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.process import SimProcess, SimulatedCrash
-from raftlog.testing.simulation.replica import ApplicationError, Replica
+from raftlog.testing.simulation.replica import ApplicationError, SimReplica
 from raftlog.testing.simulation.trace import Trace
 from raftlog.types import Buffer, ReplicaId
 from raftlog.wal.wal import Wal
@@ -32,7 +32,7 @@ KEPT_FREE_BYTES = 2048
 class SimNode:
     """A node over all its incarnations. Between two incarnations `alive` is False."""
 
-    def __init__(self, cluster: World, replica_id: ReplicaId) -> None:
+    def __init__(self, cluster: RaftWorld, replica_id: ReplicaId) -> None:
         options = cluster.options
         self.id = replica_id
         self.cluster = cluster
@@ -40,7 +40,7 @@ class SimNode:
         self.incarnation = -1
         self.process: SimProcess
         self.engine: WatchedEngine
-        self.replicas: dict[int, Replica] = {}
+        self.replicas: dict[int, SimReplica] = {}
         """The replicas of the newest incarnation, by group."""
         self.crash_in = 0
         """Number of steps until the process ends; 0: no crash is planned."""
@@ -297,17 +297,17 @@ class SimNode:
         self.disk.faults.pending.clear()
 
 
-class World(Environment):
+class RaftWorld(Environment):
     """The nodes, groups and network of a run. Subclasses decide which events happen."""
 
     process_type = SimProcess
     node_type = SimNode
-    replica_type = Replica
+    replica_type = SimReplica
     """The class of replicas, which `raftlog.testing.shrinking` overrides."""
 
     def __init__(
         self,
-        options: Options,
+        options: SimOptions,
         reactor: VirtualReactor,
         network: VirtualNetwork[Packet],
         trace: Trace,

@@ -13,7 +13,7 @@ from random import Random
 from raftlog.engine.reconfiguration import next_step
 from raftlog.errors import ChangeRefused, Misconfigured, NotLeader
 from raftlog.testing.simulation.group import SimGroup
-from raftlog.testing.simulation.replica import Replica
+from raftlog.testing.simulation.replica import SimReplica
 from raftlog.types import ReplicaId
 
 STEPS_MAX = 80
@@ -62,7 +62,7 @@ class Operator:
         if self._aim:
             self._later()
 
-    def _ask(self, leader: Replica) -> None:
+    def _ask(self, leader: SimReplica) -> None:
         active, probes = leader.node.configuration, self._group.checker.probes
         aim = tuple(sorted(self._aim))
         if set(active.voters) == self._aim and not active.outgoing and not active.learners:

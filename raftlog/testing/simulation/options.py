@@ -64,7 +64,7 @@ Random options rarely combine these.
 
 
 @dataclass(frozen=True, slots=True)
-class Options:
+class SimOptions:
     """One run. Times are virtual microseconds, probabilities 0..1."""
 
     seed: int
@@ -101,7 +101,7 @@ class Options:
     new behaviour meet as in an upgrade; -1: never."""
 
     @staticmethod
-    def draw(seed: int, *, seconds: float = 10) -> Options:
+    def draw(seed: int, *, seconds: float = 10) -> SimOptions:
         """Draw the options of `seed`."""
         random = Random(f"options/{seed}")
         chosen = random.sample(FAULTS, random.randint(0, 7))
@@ -114,7 +114,7 @@ class Options:
         if "membership" not in chosen and nodes > 2 and random.random() < 0.2:
             chosen.append(BIT_ROT)
         leases = size.random() < 0.3
-        options = Options(
+        options = SimOptions(
             seed=seed,
             nodes=nodes,
             spares=2 if "membership" in chosen else 0,
@@ -150,7 +150,7 @@ class Options:
         return _with_leases(options) if leases else options
 
 
-def _with_leases(options: Options) -> Options:
+def _with_leases(options: SimOptions) -> SimOptions:
     """The same options with lease reads, and with faults that test leases."""
     random = Random(f"leases/{options.seed}")
     chosen = {*options.faults, "coup", "transfer", SIEGE}

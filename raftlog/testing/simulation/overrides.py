@@ -1,6 +1,6 @@
 """Command-line options that override the options drawn from a seed.
 
-Every field of `Options` has an argument of its name; `--quality` and `--timing` take a list of
+Every field of `SimOptions` has an argument of its name; `--quality` and `--timing` take a list of
 fields. `arguments` and `override` are inverse to each other.
 """
 
@@ -12,11 +12,11 @@ from dataclasses import asdict, fields, replace
 from typing import Any
 
 from raftlog.testing.network import LinkQuality
-from raftlog.testing.simulation.options import ALL_FAULTS, SECOND_US, Options
+from raftlog.testing.simulation.options import ALL_FAULTS, SECOND_US, SimOptions
 
 _ELSEWHERE = ("seed", "fault_phase_us")
 """Fields with arguments of their own."""
-NAMES = tuple(item.name for item in fields(Options) if item.name not in _ELSEWHERE)
+NAMES = tuple(item.name for item in fields(SimOptions) if item.name not in _ELSEWHERE)
 NONE = "none"
 """An empty list of faults."""
 PLAIN = "plain"
@@ -31,11 +31,11 @@ def count(text: str) -> int:
     return number
 
 
-def arguments(options: Options) -> list[str]:
+def arguments(options: SimOptions) -> list[str]:
     """The arguments of `python -m raftlog.testing` for exactly these options."""
     seconds = f"{options.fault_phase_us / SECOND_US:.6f}".rstrip("0").rstrip(".")
     given = ["--seed", str(options.seed), "--seconds", seconds]
-    drawn = Options.draw(options.seed, seconds=float(seconds))
+    drawn = SimOptions.draw(options.seed, seconds=float(seconds))
     for name in NAMES:
         text = _text(getattr(drawn, name), getattr(options, name))
         if text:
@@ -48,11 +48,11 @@ def add_to(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("with --seed, instead of what the seed draws")
     for name in NAMES:
         told = f"of {', '.join(ALL_FAULTS)}; or {NONE}" if name == "faults" else None
-        example = _example(getattr(Options(seed=0), name))
+        example = _example(getattr(SimOptions(seed=0), name))
         group.add_argument(_argument(name), metavar=example, help=told)
 
 
-def override(options: Options, given: argparse.Namespace) -> Options:
+def override(options: SimOptions, given: argparse.Namespace) -> SimOptions:
     """`options` with the given arguments applied; ValueError for an invalid one."""
     changed: dict[str, Any] = {}
     for name in NAMES:
@@ -65,7 +65,7 @@ def override(options: Options, given: argparse.Namespace) -> Options:
     return _checked(replace(options, **changed))
 
 
-def _checked(options: Options) -> Options:
+def _checked(options: SimOptions) -> SimOptions:
     """Return `options`, or raise ValueError if no run is possible with them."""
     known = ALL_FAULTS
     unknown = [fault for fault in options.faults if fault not in known]

@@ -1,7 +1,7 @@
 """Rare code paths that a sweep of seeds must take, because otherwise it does not test them.
 
-A probe is counted where its path runs (`Checker.probes`). The probes listed here must be above zero
-after many seeds. Code that handles a new kind of failure gets a probe.
+A probe is counted where its path runs (`InvariantChecker.probes`). The probes listed here must be
+above zero after many seeds. Code that handles a new kind of failure gets a probe.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ NUMBERS = ("seeds", "events", "simulated_us", "commits", "terms")
 COUNTERS = ("operations", "probes")
 
 
-class Progress:
+class SweepProgress:
     """The state of one sweep. `summary` has the totals so far; call `save` after more seeds."""
 
     def __init__(self, path: Path, sweep: dict[str, Any]) -> None:

@@ -10,17 +10,17 @@ from raftlog.disk.segment_log import SegmentLog
 from raftlog.engine import Engine, Group, MachineReplica, Outcome, SnapshotSink
 from raftlog.errors import GroupOffline, NotLeader, Overloaded
 from raftlog.ready import Ready
-from raftlog.testing.invariants.checker import Checker, Seen
+from raftlog.testing.invariants.checker import CheckedState, InvariantChecker
 from raftlog.testing.invariants.directory import DirectoryModel, Image
 from raftlog.testing.simulation.environment import Environment
-from raftlog.testing.simulation.machine import Machine
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.machine import SimMachine
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.process import SimProcess
 from raftlog.testing.simulation.workload import OperationHistory
 from raftlog.types import Entry, EntryKind, HardState, ReplicaId, Role, SnapshotMeta
 
 Answer = Callable[[str, int], None]
-"""Receives the result of an operation: answer(outcome, base), see `workload.Operation`."""
+"""Receives the result of an operation: answer(outcome, base), see `workload.SimOperation`."""
 NEVER = 1 << 62
 
 
@@ -33,13 +33,13 @@ class Home(Protocol):
 
     id: int
     cluster: Environment
-    options: Options
+    options: SimOptions
     directories: dict[ReplicaId, DirectoryModel]
-    checker: Checker
+    checker: InvariantChecker
     client_history: OperationHistory
 
     def note(self, node: int, word: str, *details: object) -> None: ...
-    def went_offline(self, replica: Replica, reason: str) -> None: ...
+    def went_offline(self, replica: SimReplica, reason: str) -> None: ...
 
 
 class Host(Protocol):
@@ -58,20 +58,20 @@ class Host(Protocol):
     def point(self) -> None: ...
 
 
-class Replica(MachineReplica[int]):
+class SimReplica(MachineReplica[int]):
     """One incarnation of a replica, which implements the checker's `CheckedReplica`."""
 
     def __init__(self, home: Home, host: Host) -> None:
-        self.machine: Machine
+        self.machine: SimMachine
         every = home.options.snapshot_every
-        super().__init__(Machine(), snapshot_entries=every or NEVER, snapshot_bytes=NEVER)
+        super().__init__(SimMachine(), snapshot_entries=every or NEVER, snapshot_bytes=NEVER)
         self.home = home
         self.host = host
         self.id: ReplicaId = host.id
         self.incarnation = host.incarnation
         self.process = host.process
         self.directory = home.directories[host.id]
-        self.seen = Seen()
+        self.seen = CheckedState()
         self._checker = home.checker
         self._probes = home.checker.probes
         self._decided = False

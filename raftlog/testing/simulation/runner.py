@@ -14,8 +14,8 @@ from dataclasses import dataclass, field
 
 from raftlog import launcher
 from raftlog.testing.invariants.history import Violation, verdict
-from raftlog.testing.simulation.cluster import Result, SimCluster
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.cluster import RaftSimulation, SeedResult
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.overrides import arguments
 
 TRACE_LINES = 60
@@ -24,7 +24,7 @@ _NO_BREAK = "\x1f"
 
 
 @dataclass(frozen=True, slots=True)
-class Failure:
+class FailedSeed:
     """A seed whose run failed."""
 
     seed: int
@@ -45,12 +45,12 @@ class Summary:
     terms: int = 0
     operations: Counter[str] = field(default_factory=Counter)
     probes: Counter[str] = field(default_factory=Counter)
-    failures: list[Failure] = field(default_factory=list)
+    failures: list[FailedSeed] = field(default_factory=list)
 
-    def add(self, outcome: Result | Failure) -> None:
+    def add(self, outcome: SeedResult | FailedSeed) -> None:
         """Add the result of one seed."""
         self.seeds += 1
-        if isinstance(outcome, Failure):
+        if isinstance(outcome, FailedSeed):
             self.failures.append(outcome)
             return
         self.events += outcome.events
@@ -70,21 +70,21 @@ class Summary:
         yield _table("paths", self.probes)
 
 
-def replay_command(options: Options) -> str:
+def replay_command(options: SimOptions) -> str:
     """The command line that reproduces a run."""
     return f"python -m raftlog.testing {' '.join(arguments(options))} --trace"
 
 
-def run_seed(options: Options) -> Result | Failure:
+def run_seed(options: SimOptions) -> SeedResult | FailedSeed:
     """Run one seed to its end or to its first violation."""
-    cluster = SimCluster(options)
+    cluster = RaftSimulation(options)
     try:
         return cluster.run()
     except Exception as error:  # any exception of the code under test is a finding
         return failure(cluster, error)
 
 
-def failure(cluster: SimCluster, error: Exception) -> Failure:
+def failure(cluster: RaftSimulation, error: Exception) -> FailedSeed:
     """Describe the error that ended a run."""
     options = cluster.options
     lines = [f"seed {options.seed} failed at {cluster.reactor.now_us()} us: {error!r}"]
@@ -92,7 +92,7 @@ def failure(cluster: SimCluster, error: Exception) -> Failure:
     if not isinstance(error, Violation):
         lines += traceback.format_exception(error)
     lines += [f"  options: {options}", f"  again:   {replay_command(options)}"]
-    return Failure(options.seed, verdict(error), "\n".join(lines))
+    return FailedSeed(options.seed, verdict(error), "\n".join(lines))
 
 
 def run_many(
@@ -108,7 +108,7 @@ def run_many(
     `summary` has the totals of earlier seeds, if any.
     """
     summary = Summary() if summary is None else summary
-    draws = (Options.draw(seed, seconds=seconds) for seed in seeds)
+    draws = (SimOptions.draw(seed, seconds=seconds) for seed in seeds)
     for outcome in _outcomes(draws, processes):
         summary.add(outcome)
         if on_progress is not None:
@@ -118,7 +118,7 @@ def run_many(
     return summary
 
 
-def _outcomes(draws: Iterable[Options], processes: int) -> Iterator[Result | Failure]:
+def _outcomes(draws: Iterable[SimOptions], processes: int) -> Iterator[SeedResult | FailedSeed]:
     if processes == 1:
         yield from map(run_seed, draws)
         return

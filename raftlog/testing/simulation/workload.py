@@ -18,7 +18,7 @@ from raftlog.testing.simulation.machine import OPERATION
 
 
 @dataclass(slots=True)
-class Operation:
+class SimOperation:
     """One write or read, from its invocation to the end of the run."""
 
     id: int
@@ -35,18 +35,18 @@ class OperationHistory:
     """The history of all operations of a run, with their outcomes."""
 
     def __init__(self) -> None:
-        self.operations: dict[int, Operation] = {}
+        self.operations: dict[int, SimOperation] = {}
         self.longest = 0
         """The longest length of the list that any operation has seen."""
         self.counts: Counter[str] = Counter()
 
-    def invoke(self, span: int) -> Operation:
+    def invoke(self, span: int) -> SimOperation:
         """A new operation begins."""
-        operation = Operation(len(self.operations) + 1, span, self.longest)
+        operation = SimOperation(len(self.operations) + 1, span, self.longest)
         self.operations[operation.id] = operation
         return operation
 
-    def finish(self, operation: Operation, outcome: str, base: int = 0) -> None:
+    def finish(self, operation: SimOperation, outcome: str, base: int = 0) -> None:
         """An operation ended. `base` is the first offset of an ok write, or the length read."""
         operation.outcome = outcome
         self.counts[f"{'write' if operation.span else 'read'} {outcome}"] += 1
@@ -78,7 +78,7 @@ class OperationHistory:
                 if whole or operation.end <= len(final):
                     self._present(operation, final)
 
-    def _present(self, operation: Operation, final: Sequence[int]) -> None:
+    def _present(self, operation: SimOperation, final: Sequence[int]) -> None:
         base = operation.end - operation.span
         if list(final[base : operation.end]) != [operation.id] * operation.span:
             raise Violation(
@@ -88,6 +88,6 @@ class OperationHistory:
             )
 
 
-def command(operation: Operation, size: int) -> bytes:
+def command(operation: SimOperation, size: int) -> bytes:
     """The command of a write, padded to at least `size` bytes."""
     return OPERATION.pack(operation.id, operation.span).ljust(size, b".")

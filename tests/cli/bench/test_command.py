@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from cli.bench.reading import Reader, whole_batches
+from cli.bench.reading import BenchReader, whole_batches
 from cli.bench.topics import PREFIX, topic_for
 from cli.exits import ExitCode
 from partitions.client import Client, TopicPartition, records, topics
@@ -75,7 +75,7 @@ def test_only_its_own_topic_is_deleted_also_after_ctrl_c(simulated, client):
 def test_each_batch_is_read_once_although_a_leader_is_lost(simulated, client):
     for number in [0, 1, 2] * 4:
         simulated.run(records.produce(client, TopicPartition("orders", number), BATCH))
-    reader, found = Reader(client, "orders", {0: 0, 1: 3, 2: 0}, fetch_bytes=1), []
+    reader, found = BenchReader(client, "orders", {0: 0, 1: 3, 2: 0}, fetch_bytes=1), []
     simulated.run(reader.connect())
     simulated.leader("orders", 0).kill()
     simulated.run(reader.read({0: 12, 1: 12, 2: 6}, found.extend))
@@ -85,7 +85,7 @@ def test_each_batch_is_read_once_although_a_leader_is_lost(simulated, client):
 def test_what_a_fetch_brings_beyond_the_end_is_left_for_the_next_read(simulated, client):
     for _ in range(3):
         simulated.run(records.produce(client, TopicPartition("orders", 0), BATCH))
-    reader = Reader(client, "orders", {0: 0}, fetch_bytes=2**20)
+    reader = BenchReader(client, "orders", {0: 0}, fetch_bytes=2**20)
     for end, wanted in ((3, [0]), (9, [3, 6])):
         found = []
         simulated.run(reader.read({0: end}, found.extend))

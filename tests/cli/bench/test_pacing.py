@@ -9,15 +9,17 @@ import pytest
 
 from cli.bench import page, report
 from cli.bench.pacing import Pacer
-from cli.bench.plan import Plan, Span
+from cli.bench.plan import BenchPlan, MeasurementLength
 from cli.bench.rounds import Round
-from cli.bench.statistics import INTERVALS_MAX, Histogram, Timeline
-from cli.bench.topics import Topic
+from cli.bench.statistics import INTERVALS_MAX, LatencyHistogram, Timeline
+from cli.bench.topics import BenchTopic
 
 RATE, COUNT, WARMUP = 500, 5000, 500
 """One second of warm-up, then ten that count."""
 TRIP_S = 0.002
-PLAN = Plan([b"x"], Span(10), Span(1), 1, False, RATE, None, True, 1, 1, {}, 1, 1)
+PLAN = BenchPlan(
+    [b"x"], MeasurementLength(10), MeasurementLength(1), 1, False, RATE, None, True, 1, 1, {}, 1, 1
+)
 
 
 @dataclass
@@ -39,7 +41,7 @@ class World:
         while self.queue:
             self.sleep(0.01)
         self.pacer.finish()
-        self.sides = [report.Side("<b>:1", [Round(Topic("t", 1, 1), paced=self.pacer)])]
+        self.sides = [report.Side("<b>:1", [Round(BenchTopic("t", 1, 1), paced=self.pacer)])]
         self.document = report.document(PLAN, {}, self.sides)
         (found,) = self.document["clusters"]
         return found["latency"], found["ok"], " ".join(found["remarks"])
@@ -130,11 +132,11 @@ def test_the_page_has_plots_and_keeps_names_as_text():
 
 
 def test_percentiles_are_never_too_low_and_merge():
-    halves = Histogram(), Histogram()
+    halves = LatencyHistogram(), LatencyHistogram()
     for number in range(1, 10_001):
         halves[number % 2].add(number / 1000)
     for share in (0.0001, 0.5, 0.99, 0.999, 1):
-        assert 10 * share <= Histogram(halves).at(share) <= 10.1 * share
+        assert 10 * share <= LatencyHistogram(halves).at(share) <= 10.1 * share
 
 
 def test_a_timeline_does_not_grow():

@@ -11,20 +11,20 @@ import pytest
 
 from cli.debug_bundle import brokers
 from cli.debug_bundle.collector import BROKERS_MAX, BundleRequest, collect
-from cli.debug_bundle.contents import Contents
+from cli.debug_bundle.contents import BundleContents
 from cli.shared_options import Address, Target
-from partitions.client import Client, ClientError, Failure
+from partitions.client import Client, ClientError, FailureStage
 from partitions.client.sockets import Sockets, run
-from partitions.tools.admin.broker_views import View, ask_brokers
+from partitions.tools.admin.broker_views import BrokerView, ask_brokers
 
 FIRST = Address("10.0.0.1", 9092)
 NAMED = 1_000
 
 
-def naming(address: Address) -> View:
+def naming(address: Address) -> BrokerView:
     """Itself and as many others, which no other answer names."""
     brokers = {n: Address(f"{address.host}.{n}", 9092) for n in range(1, NAMED)}
-    return View("c", None, {0: address, **brokers}, (), None)
+    return BrokerView("c", None, {0: address, **brokers}, (), None)
 
 
 @pytest.fixture
@@ -32,12 +32,12 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Address]:
     """Whom `ask_brokers` asked, of a cluster without an end."""
     addresses: list[Address] = []
 
-    async def ask(client: Client, address: Address) -> View:
+    async def ask(client: Client, address: Address) -> BrokerView:
         addresses.append(address)
         return naming(address)
 
     async def silent(*_: Any) -> None:
-        raise ClientError("gone", Failure.UNREACHABLE)
+        raise ClientError("gone", FailureStage.UNREACHABLE)
 
     monkeypatch.setattr("partitions.tools.admin.broker_views.view_of", ask)
     monkeypatch.setattr("partitions.client.sockets._Connection.open", silent)
@@ -50,7 +50,7 @@ def asked(monkeypatch: pytest.MonkeyPatch) -> list[Address]:
 def bundled(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, timeout_s: float) -> dict[str, str]:
     """What is missing, and why."""
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    contents = Contents(1 << 30)
+    contents = BundleContents(1 << 30)
     collect(contents, BundleRequest(Target((FIRST,), timeout_s)))
     status = next(each for each in contents.members if each.name == "cluster/status.json")
     assert status.data.count(b'"address"') <= BROKERS_MAX

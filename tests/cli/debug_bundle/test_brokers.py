@@ -17,10 +17,10 @@ from cli.debug_bundle import brokers, groups, metrics
 from cli.shared_options import Address
 from partitions import wire
 from partitions.client import ANY, ClientError
-from partitions.client.groups.descriptions import Listed
+from partitions.client.groups.descriptions import ListedGroupSummary
 from partitions.client.sockets import run
 from partitions.errors import ErrorCode
-from partitions.tools.admin.broker_views import View
+from partitions.tools.admin.broker_views import BrokerView
 from partitions.tools.admin.configs import BROKER, TOPIC, given
 from partitions.tools.client_settings.security import parse
 from partitions.tools.errors import Failed
@@ -58,7 +58,7 @@ def test_only_settings_that_are_no_defaults_are_given() -> None:
 
 
 def test_groups_are_described_while_there_is_time(monkeypatch: pytest.MonkeyPatch) -> None:
-    listed = [Listed(name, "Empty", "Classic", simple=True) for name in "abc"]
+    listed = [ListedGroupSummary(name, "Empty", "Classic", simple=True) for name in "abc"]
     rows = [each._asdict() for each in listed]
 
     async def listing(client: Any) -> Any:
@@ -164,7 +164,7 @@ def test_an_error_that_only_another_release_knows_is_a_row() -> None:
         offline_replicas=[],
     )
     topic = M.MetadataResponseTopic(error_code=0, name="t", is_internal=False, partitions=[part])
-    (row,) = brokers.topic_rows(View("c", None, {}, (topic,), None))
+    (row,) = brokers.topic_rows(BrokerView("c", None, {}, (topic,), None))
     assert row["error"] == "error 9999"
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from cli.debug_bundle import contents as archive
 from cli.debug_bundle import manifest
-from cli.debug_bundle.contents import Contents, Member, safe_name
+from cli.debug_bundle.contents import BundleContents, BundleFile, safe_name
 
 
 @pytest.mark.parametrize(
@@ -35,7 +35,7 @@ def test_names_stay_below_the_archives_directory(name: str, safe: str) -> None:
 
 
 def test_two_of_the_same_name_are_both_kept() -> None:
-    contents = Contents(100)
+    contents = BundleContents(100)
     contents.add("a:b", b"1")
     contents.add("a/b", b"2")
     contents.add("a;b", b"3")
@@ -44,7 +44,7 @@ def test_two_of_the_same_name_are_both_kept() -> None:
 
 def test_no_member_and_no_archive_is_larger_than_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(archive, "ITEM_BYTES_MAX", 40)
-    contents = Contents(100)
+    contents = BundleContents(100)
     for name in ("one", "two", "three", "four"):
         contents.add(name, b"x" * 50)
     contents.add("small", b"y" * 20)
@@ -69,7 +69,7 @@ def test_documents_have_a_row_on_each_line() -> None:
 
 def test_an_archive_is_private_and_never_written_over(tmp_path: Path) -> None:
     path = tmp_path / "b.tar.gz"
-    size = archive.write(path, "../root", [Member("m.txt", b"hello", 5)], 1_000_000)
+    size = archive.write(path, "../root", [BundleFile("m.txt", b"hello", 5)], 1_000_000)
     assert size == path.stat().st_size
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     with tarfile.open(path) as tar:
@@ -82,8 +82,8 @@ def test_an_archive_is_private_and_never_written_over(tmp_path: Path) -> None:
 
 
 def test_an_archive_that_cannot_be_finished_is_removed(tmp_path: Path) -> None:
-    def members() -> Iterator[Member]:
-        yield Member("a", b"1", 1)
+    def members() -> Iterator[BundleFile]:
+        yield BundleFile("a", b"1", 1)
         raise OSError(28, "No space left on device")
 
     with pytest.raises(OSError, match="No space"):
@@ -92,7 +92,7 @@ def test_an_archive_that_cannot_be_finished_is_removed(tmp_path: Path) -> None:
 
 
 def test_the_manifest_says_what_is_there_and_what_is_not() -> None:
-    contents = Contents(1000)
+    contents = BundleContents(1000)
     contents.add("a", b"123", 10)
     contents.miss("b", "no answer")
     made = datetime(2030, 1, 2, 3, 4, 5, tzinfo=UTC)

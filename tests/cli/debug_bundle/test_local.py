@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from cli.debug_bundle import local, locations
-from cli.debug_bundle.contents import Contents
+from cli.debug_bundle.contents import BundleContents
 from cli.dev import plan as plans
 from cli.dev import temporary
 from cli.shared_options import Address
@@ -123,7 +123,7 @@ def test_a_plan_that_is_none_is_not_waited_for_nor_a_failure(tmp_path: Path) -> 
 def test_settings_that_are_nested_too_deep_are_a_problem(tmp_path: Path) -> None:
     config = tmp_path / "broker.toml"
     config.write_text("a=" + "[" * 100_000)
-    contents = Contents(1 << 20)
+    contents = BundleContents(1 << 20)
     local.describe(contents, locations.of_config(config))
     assert b"nested too deep" in contents.members[0].data
 
@@ -133,7 +133,7 @@ def test_links_to_other_files_and_to_themselves_are_missing(tmp_path: Path) -> N
     (tmp_path / "meta.properties").symlink_to(tmp_path / "other")
     loop = tmp_path / "x.log"
     loop.symlink_to(loop)
-    contents = Contents(1 << 20)
+    contents = BundleContents(1 << 20)
     (place,) = locations.find([tmp_path], [], [])
     local.describe(contents, place)
     local.add_log(contents, "local/logs", loop)

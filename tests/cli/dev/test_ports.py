@@ -10,7 +10,7 @@ import pytest
 from cli.commands.dev import _services, welcome
 from cli.dev import directories, services
 from cli.dev import plan as plans
-from cli.dev.options import Options
+from cli.dev.options import DevOptions
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode
 from metadata.settings.loading import load_settings
@@ -34,8 +34,8 @@ def _own_profiles(tmp_path, monkeypatch):
 @contextmanager
 def announced(plan, **options):
     """The ready file's content and the welcome, while the services' ports are open."""
-    with _services(plan, Options(**options)) as (found, _):
-        supervisor = Supervisor(plan, Options(), print, services=found)
+    with _services(plan, DevOptions(**options)) as (found, _):
+        supervisor = Supervisor(plan, DevOptions(), print, services=found)
         yield supervisor.document(), welcome(plan, supervisor)
 
 

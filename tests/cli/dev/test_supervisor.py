@@ -17,8 +17,8 @@ import trio
 
 from cli.dev import plan as plans
 from cli.dev import ready
-from cli.dev.options import Options
-from cli.dev.plan import BrokerPlan, Plan
+from cli.dev.options import DevOptions
+from cli.dev.plan import BrokerPlan, DevPlan
 from cli.dev.services import Service
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode, exit_code
@@ -40,14 +40,14 @@ class Bench:
         refused: Mapping[int, str] | None = None,
         **options: Any,
     ) -> None:
-        self.plan: Plan = plans.create(root, nodes, port=0)
+        self.plan: DevPlan = plans.create(root, nodes, port=0)
         for broker in self.plan.brokers:
             broker.data.mkdir(parents=True)
         self.behaviours = dict(behaviours)
         self.said: list[str] = []
         self.ready = trio.Event()
         self.ready_file = root / "ready.json"
-        self.options = Options(ready_file=self.ready_file, **options)
+        self.options = DevOptions(ready_file=self.ready_file, **options)
         self.supervisor = Supervisor(
             self.plan, self.options, self.said.append, self.command, refused
         )

@@ -11,7 +11,7 @@ from click.shell_completion import BashComplete
 
 from cli.input import completion
 from cli.main import COMMANDS, VARIABLE, cli
-from partitions.client import Client, Coordinator, TopicPartition, offsets, topics
+from partitions.client import Client, CoordinatorDestination, TopicPartition, offsets, topics
 from partitions.tools.admin import connecting
 from tests.cli.conftest import Runner
 from tests.cli.mock_cluster import MockCluster
@@ -72,7 +72,9 @@ def test_groups_are_asked_of_every_broker(simulated) -> None:
     simulated.run(topics.create(client, "t"))
     for group in ("beta", *names):
         simulated.run(offsets.commit(client, group, {TopicPartition("t", 0): 0}))
-    assert len({simulated.run(client.coordinator(Coordinator(each))) for each in names}) > 1
+    assert (
+        len({simulated.run(client.coordinator(CoordinatorDestination(each))) for each in names}) > 1
+    )
     assert complete("group", "describe", "al") == names
 
 

@@ -13,9 +13,9 @@ from cli.monitoring.dashboards import DASHBOARDS, for_grafana
 from cli.monitoring.queries import of_job
 from docs.generators import chart
 from partitions.copy.metrics import SECTION
-from partitions.health_causes import OUTAGES, Cause
+from partitions.health_causes import OUTAGES, HealthCause
 from partitions.ops.collector import TABLE
-from raftlog.metrics.metric import Kind
+from raftlog.metrics.metric import MetricKind
 from tests.pages.test_references import ROOT, anchors
 
 ALERTS = [alert for group in alerts.GROUPS.values() for alert in group]
@@ -30,7 +30,7 @@ def series() -> dict[str, set[str]]:
     found: dict[str, set[str]] = {"up": set()}
     for metric in (each for same in (*TABLE.names.values(), SECTION.metrics) for each in same):
         labels = set(metric.labels)
-        if metric.kind is Kind.HISTOGRAM:
+        if metric.kind is MetricKind.HISTOGRAM:
             found |= {f"{metric.name}_sum": labels, f"{metric.name}_count": labels}
             found[f"{metric.name}_bucket"] = {*labels, "le"}
         else:
@@ -74,7 +74,7 @@ def test_every_outage_has_a_critical_alert_and_every_cause_a_row_in_the_manual()
     critical = " ".join(alert.query for alert in ALERTS if alert.severity == alerts.CRITICAL)
     assert [cause for cause in OUTAGES if cause.value not in critical] == []
     page = (ROOT / alerts.RUNBOOK).read_text()
-    assert [cause for cause in Cause if cause.value not in page] == []
+    assert [cause for cause in HealthCause if cause.value not in page] == []
 
 
 @pytest.mark.parametrize("name", DASHBOARDS)

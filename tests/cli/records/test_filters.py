@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from cli.records.filters import Filter, InvalidPattern
+from cli.records.filters import InvalidPattern, RecordFilter
 from cli.records.readable import without_needless_escapes
 from partitions.records import HEADER_BYTES, Record, build_batch, iter_records
 
@@ -34,7 +34,7 @@ def decode(record: Record, field: str):
     return (ORDER,) if field == "value" and record.value == FRAMED.value else None
 
 
-def finds(wanted: Filter, *records: Record) -> bool:
+def finds(wanted: RecordFilter, *records: Record) -> bool:
     batch = bytes(build_batch(records, base_timestamp=0))
     stored = list(iter_records(batch))
     return wanted.may_be_in(batch[HEADER_BYTES:]) and any(map(wanted.wants, stored))
@@ -44,11 +44,11 @@ def finds(wanted: Filter, *records: Record) -> bool:
 def test_texts_are_found_as_they_are_shown(record: Record) -> None:
     shown = ["MÜLLER", "ü", "🙂", '"status": "PAID"', '"status":"PAID"', '{ "sku": "b" }', "10.5"]
     for text in [*shown, 'a "b"', r"a \"b\"", "100599", "attempt=7"]:
-        assert finds(Filter(text, decode=decode), HAY, record), text
+        assert finds(RecordFilter(text, decode=decode), HAY, record), text
     for text in ("Möller", '"status": "OPEN"', "100598", "M üller"):
-        assert not finds(Filter(text, decode=decode), record), text
-    assert finds(Filter(value="M.ller", regex=True, decode=decode), record)
-    assert not finds(Filter(key="PAID", decode=decode), record)
+        assert not finds(RecordFilter(text, decode=decode), record), text
+    assert finds(RecordFilter(value="M.ller", regex=True, decode=decode), record)
+    assert not finds(RecordFilter(key="PAID", decode=decode), record)
 
 
 @pytest.mark.parametrize("record", [PLAIN, FRAMED], ids=["json", "schema"])
@@ -59,19 +59,19 @@ def test_conditions(record: Record) -> None:
     false = ["status=paid", "total>11", "status>5", "items.1.sku=a", "items.sku!=a", "paid=1"]
     false += ["missing!=1", "items=a", "total.a=1", "key.id=1"]
     for text in (*true, *false):
-        assert finds(Filter(fields=[text], decode=decode), record) == (text in true), text
-    assert not finds(Filter(fields=["total>9", "paid=false"], decode=decode), record)
+        assert finds(RecordFilter(fields=[text], decode=decode), record) == (text in true), text
+    assert not finds(RecordFilter(fields=["total>9", "paid=false"], decode=decode), record)
 
 
 def test_no_value_is_too_odd_for_a_condition() -> None:
     for value in (None, b"", b"[" * 100_000, b"9" * 5000, b'{"a":NaN}', b'{"a":1e999}', b"\xff{"):
-        assert not Filter(fields=["a>1"]).wants(Record(value=value))
+        assert not RecordFilter(fields=["a>1"]).wants(Record(value=value))
 
 
 @pytest.mark.parametrize("text", ["status", "=1", "a..b=1", "a" * 1000 + "=1"])
 def test_a_wrong_condition_gets_a_sentence(text: str) -> None:
     with pytest.raises(InvalidPattern, match=r"no condition|at most"):
-        Filter(fields=[text])
+        RecordFilter(fields=[text])
 
 
 @pytest.mark.parametrize("side", ["key", "value"])
@@ -83,19 +83,19 @@ def test_any_schema_id_is_noticed_behind_plain_records(schema_id: int, side: str
         return (ORDER,) if getattr(record, field) == framed else None
 
     plain = [Record(value=b"h" * size) for size in (1, 100, 20_000)]
-    assert finds(Filter("PAID", decode=decoded), *plain, HAY._replace(**{side: framed}), HAY)
+    assert finds(RecordFilter("PAID", decode=decoded), *plain, HAY._replace(**{side: framed}), HAY)
 
 
 @pytest.mark.parametrize("number", [70_000, -300])
 def test_any_number_is_noticed_behind_plain_records(number: int) -> None:
     data = number.to_bytes(4, signed=True)
     for record in (HAY._replace(key=data), HAY._replace(headers=(("n", data),))):
-        assert finds(Filter(str(number)), HAY, record)
+        assert finds(RecordFilter(str(number)), HAY, record)
 
 
 def test_plain_batches_without_the_word_are_passed_over() -> None:
     batch = bytes(build_batch([HAY] * 300, base_timestamp=0))
-    assert not Filter("needle").may_be_in(batch[HEADER_BYTES:])
+    assert not RecordFilter("needle").may_be_in(batch[HEADER_BYTES:])
 
 
 def test_json_keeps_its_meaning_without_needless_escapes() -> None:

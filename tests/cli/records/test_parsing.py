@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from cli.exits import ExitCode
-from cli.records.parsing import Outgoing, Text, json_records, text_records
+from cli.records.parsing import Outgoing, TextOptions, json_records, text_records
 from cli.records.rendering import formatter, json_lines
 from metadata.input.files import InvalidFile
 from tests.cli.conftest import Runner
@@ -46,7 +46,7 @@ class Shown:
 
 
 def text(data: bytes, **how: Any) -> list[Outgoing]:
-    return list(text_records(io.BytesIO(data), Text(**how)))
+    return list(text_records(io.BytesIO(data), TextOptions(**how)))
 
 
 def test_lines_of_text() -> None:

@@ -16,7 +16,7 @@ from cli.exits import ExitCode, exit_code
 from cli.shared_options import Address
 from cli.terminal import progress
 from cli.terminal.interrupts import Interrupts
-from cli.terminal.progress import Reachability
+from cli.terminal.progress import ReachabilityReporter
 from partitions.tools.errors import Terminated
 from partitions.tools.notices import waiting
 
@@ -29,7 +29,7 @@ def test_losing_every_broker_is_said_once_and_so_is_the_return(
 ) -> None:
     up: set[Address] = set()
     monkeypatch.setattr(progress, "LOOK_S", 0.0)
-    there = Reachability(PLACES[:1], up.__contains__)
+    there = ReachabilityReporter(PLACES[:1], up.__contains__)
     there.also(PLACES)
     there.look()
     assert capsys.readouterr().err == ""

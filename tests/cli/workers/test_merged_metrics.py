@@ -18,8 +18,8 @@ def page(connections: int, *, openmetrics: bool) -> bytes:
     waits.add(100)
     rows = [
         exposition.one("quorate_connections", connections),
-        exposition.Rows("quorate_requests_total", lambda: [(('{"\n',), 5)]),
-        exposition.Rows(
+        exposition.MetricRows("quorate_requests_total", lambda: [(('{"\n',), 5)]),
+        exposition.MetricRows(
             "quorate_request_duration_seconds", lambda: [(("Fetch",), waits.statistics())]
         ),
         *([exposition.one("quorate_ready", 1)] if connections > 1 else []),

@@ -8,7 +8,7 @@ import sys
 
 import trio
 
-from cli.workers.notifications import CHECKS_MAX, NotificationSocket, Watchdog
+from cli.workers.notifications import CHECKS_MAX, NotificationSocket, WorkerWatchdog
 from partitions.server.host.systemd import Notifier
 
 PATIENCE_S = 20.0
@@ -41,7 +41,7 @@ async def test_a_message_comes_with_the_process_that_sent_it() -> None:
 
 
 def test_a_worker_hangs_when_it_was_silent_for_several_checks() -> None:
-    watchdog = Watchdog()
+    watchdog = WorkerWatchdog()
     assert not any(watchdog.hangs() for _ in range(100)), "it may take long to read its log"
     watchdog.pinged()
     assert not any(watchdog.hangs() for _ in range(CHECKS_MAX))

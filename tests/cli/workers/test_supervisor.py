@@ -15,7 +15,7 @@ from cli.exits import ExitCode, exit_code
 from cli.workers import supervisor as supervisors
 from cli.workers.notifications import NotificationSocket
 from cli.workers.supervisor import WorkerSupervisor
-from cli.workers.worker import Worker, make_workers
+from cli.workers.worker import BrokerWorker, make_workers
 from metadata.settings.loading import load_settings
 from partitions.tools.errors import Failed
 from raftlog.disk.properties import FILE_NAME, DirectoryLock
@@ -30,14 +30,14 @@ sys.stdin.read()
 HANG = SERVE.replace('ready("")', 'status("it pings once\\nWATCHDOG=1")')
 
 
-def worker(node: int, code: str) -> Worker:
-    made = Worker({"node.id": str(node), "log.dirs": "/nowhere"}, ())
+def worker(node: int, code: str) -> BrokerWorker:
+    made = BrokerWorker({"node.id": str(node), "log.dirs": "/nowhere"}, ())
     made.command = [sys.executable, "-c", code]
     return made
 
 
 async def run_until(
-    workers: list[Worker], condition: Callable[[list[str]], bool], **environment: str
+    workers: list[BrokerWorker], condition: Callable[[list[str]], bool], **environment: str
 ) -> list[str]:
     """Run them until what was reported to systemd fulfils the condition; returns that."""
     systemd, lines = NotificationSocket(), list[str]()

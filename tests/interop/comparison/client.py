@@ -13,7 +13,7 @@ from partitions import wire
 from partitions.client.cluster import QUORUM_TOPIC
 from partitions.errors import ErrorCode
 from partitions.wire import ApiKey
-from partitions.wire.schema import Schema, load_index, load_schema
+from partitions.wire.schema import WireSchema, load_index, load_schema
 from tests.interop.comparison.normalization import Normalizer, by_liveness
 from tests.interop.comparison.sloppiness import sloppy
 from tests.partitions.wire.bodies import classes_of
@@ -97,7 +97,7 @@ class Client:
     def __init__(self, transcript: Transcript, client_id: str = "comparison") -> None:
         self._transcript = transcript
         self._client_id = client_id
-        self._open: tuple[socket.socket, wire.Client] | None = None
+        self._open: tuple[socket.socket, wire.WireClient] | None = None
         self.first_epoch = transcript.system.first_epoch
         self.past_ms = transcript.past_ms
         """Ten minutes before the run began: the same for both systems, unlike their clocks."""
@@ -182,7 +182,7 @@ class Client:
         if self._open is None:
             opened = socket.create_connection(self._transcript.system.address, RESPONSE_S)
             opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            self._open = opened, wire.Client(self._client_id)
+            self._open = opened, wire.WireClient(self._client_id)
             self._responses: list[tuple[int, Any]] = []
         if self._transcript.system.replicas[1:]:
             fields |= {name: new for name, old, new in _WITH_REPLICAS if fields.get(name) == old}
@@ -281,7 +281,7 @@ class Client:
         return response
 
 
-def schema_of(api: ApiKey) -> Schema:
+def schema_of(api: ApiKey) -> WireSchema:
     return load_schema(_INDEX[api].name)
 
 
@@ -296,7 +296,7 @@ def errors(value: Any) -> list[int]:
     return found
 
 
-def _build(schema: Schema, kind: str, value: Any) -> Any:
+def _build(schema: WireSchema, kind: str, value: Any) -> Any:
     if value is None or kind.removeprefix("[]") not in schema.structs:
         return value
     if kind.startswith("[]"):

@@ -18,7 +18,7 @@ from partitions.records import (
     parse_end_txn_marker,
     parse_header,
 )
-from partitions.wire.schema import Field, Schema
+from partitions.wire.schema import WireField, WireSchema
 
 FREE_TEXT = {"error_message", "batch_index_error_message"}
 """Not compared."""
@@ -129,7 +129,7 @@ class Normalizer:
         self._began_ms = _now_ms()
         self._numbers: dict[str, dict[Any, int]] = {}
 
-    def response(self, schema: Schema, version: int, response: Any) -> dict[str, Any]:
+    def response(self, schema: WireSchema, version: int, response: Any) -> dict[str, Any]:
         if schema.name in REWRITES:
             REWRITES[schema.name](response)
         return self._struct(schema, version, schema.response, response)
@@ -141,14 +141,14 @@ class Normalizer:
         numbers = self._numbers.setdefault(kind, {})
         return f"{kind} {numbers.setdefault(value, len(numbers) + 1)}"
 
-    def _struct(self, schema: Schema, version: int, kind: str, value: Any) -> dict[str, Any]:
+    def _struct(self, schema: WireSchema, version: int, kind: str, value: Any) -> dict[str, Any]:
         return {
             each.name: self._field(schema, version, each, getattr(value, each.name))
             for each in schema.fields(kind, version)
             if not _names(schema.name, each.name) & FREE_TEXT
         }
 
-    def _field(self, schema: Schema, version: int, field: Field, value: Any) -> Any:
+    def _field(self, schema: WireSchema, version: int, field: WireField, value: Any) -> Any:
         if value is None:
             return None
         if field.element in schema.structs:

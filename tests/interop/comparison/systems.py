@@ -9,7 +9,7 @@ from pathlib import Path
 from random import Random
 from unittest.mock import patch
 
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.kafka import KafkaSystem
 from metadata.settings.loading import environment_name
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from partitions.wire import ApiKey, supports
@@ -66,7 +66,7 @@ def kafka(directory: Path, nodes: tuple[int, ...] = (1,)) -> Iterator[Address]:
     directory.mkdir()
     settings = SETTINGS | KAFKA_SETTINGS | KAFKA_ASSIGNMENTS | (WITH_THREE if nodes[1:] else {})
     settings["min.insync.replicas"] = "1"  # the default of both, which the class would raise
-    brokers = Kafka(directory, nodes=nodes, heap="1g", settings=settings)
+    brokers = KafkaSystem(directory, nodes=nodes, heap="1g", settings=settings)
     try:
         brokers.begin()
         brokers.wait_until(brokers.listens)

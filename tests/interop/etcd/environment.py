@@ -7,7 +7,7 @@ import tarfile
 import venv
 from pathlib import Path
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.archives import extract
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
@@ -19,7 +19,7 @@ PIP = ("-m", "pip", "--quiet", "--disable-pip-version-check")
 
 
 def install() -> None:
-    """Make the environment, unless it is there. Raises Missing."""
+    """Make the environment, unless it is there. Raises MissingTool."""
     complete = DIRECTORY / REQUIREMENTS.name
     if complete.exists() and complete.read_text() == REQUIREMENTS.read_text():
         return
@@ -33,7 +33,7 @@ def install() -> None:
             [PYTHON, *PIP, *arguments], capture_output=True, text=True, check=False
         )
         if done.returncode:
-            raise Missing(f"pip could not {arguments[0]} it: {done.stderr.strip()[-500:]}")
+            raise MissingTool(f"pip could not {arguments[0]} it: {done.stderr.strip()[-500:]}")
     with tarfile.open(DIRECTORY / f"{AETCD}.tar.gz") as archive:
         extract(archive, DIRECTORY)
     complete.write_text(REQUIREMENTS.read_text())

@@ -12,7 +12,7 @@ from difflib import unified_diff
 from pathlib import Path
 from typing import Final
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.interop.etcd.servers import Servers, tools
 from tests.interop.results import FAILED, PASSED, Result
 
@@ -38,9 +38,9 @@ VARIES: Final = (
 
 
 def install() -> None:
-    """Raises Missing if there is no bash; etcdctl comes with etcd."""
+    """Raises MissingTool if there is no bash; etcdctl comes with etcd."""
     if shutil.which("bash") is None:
-        raise Missing("there is no bash on this machine")
+        raise MissingTool("there is no bash on this machine")
 
 
 def read(transcript: str) -> dict[str, str]:

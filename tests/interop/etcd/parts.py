@@ -18,7 +18,7 @@ class Part(NamedTuple):
 
     name: str
     install: Callable[[], None]
-    """Raises `kafka_jars.Missing`."""
+    """Raises `kafka_jars.MissingTool`."""
     run: Callable[[Servers], dict[str, Result]]
 
 

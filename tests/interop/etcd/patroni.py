@@ -14,7 +14,7 @@ from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 from typing import Any, Final
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from jepsen.systems.processes import Processes
 from tests.interop.etcd import environment
 from tests.interop.etcd.environment import PYTHON
@@ -49,22 +49,22 @@ ASK_S = 5.0
 
 
 def programs() -> Path:
-    """The directory of PostgreSQL's server. Raises Missing."""
+    """The directory of PostgreSQL's server. Raises MissingTool."""
     debian = Path("/usr/lib/postgresql").glob("*/bin/postgres")
     newest = max(debian, key=lambda path: int(path.parts[-3]), default=None)
     found = newest or shutil.which("postgres")
     if not found:
-        raise Missing("there is no PostgreSQL server: apt-get install postgresql")
+        raise MissingTool("there is no PostgreSQL server: apt-get install postgresql")
     return Path(found).parent
 
 
 def install() -> None:
-    """Raises Missing if PostgreSQL or Patroni cannot be run."""
+    """Raises MissingTool if PostgreSQL or Patroni cannot be run."""
     programs()
     environment.install()
     done = subprocess.run([*PATRONI, "--version"], capture_output=True, text=True, check=False)
     if done.returncode:
-        raise Missing(f"{' '.join(PATRONI)} fails: {done.stderr.strip()[-500:]}")
+        raise MissingTool(f"{' '.join(PATRONI)} fails: {done.stderr.strip()[-500:]}")
 
 
 def secure(servers: Servers) -> None:

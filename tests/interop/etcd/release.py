@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.interop import conda
 
 MODULE = "go.etcd.io/etcd/server/v3"
@@ -17,12 +17,12 @@ PATH = conda.ROOT / "etcd36" / "bin" / "etcd"
 
 
 def program() -> Path:
-    """The server, which is built at the first call. Raises Missing."""
+    """The server, which is built at the first call. Raises MissingTool."""
     path = PATH
     if path.exists():
         return path
     if shutil.which("go") is None:
-        raise Missing(f"etcd {VERSION} is built from its source: install Go")
+        raise MissingTool(f"etcd {VERSION} is built from its source: install Go")
     path.parent.mkdir(parents=True, exist_ok=True)
     with TemporaryDirectory(dir=path.parent) as name:
         for step in ("mod init reference", f"get {MODULE}@{VERSION}", f"build -o etcd {MODULE}"):
@@ -31,6 +31,6 @@ def program() -> Path:
                 command, cwd=name, capture_output=True, text=True, timeout=BUILD_S, check=False
             )
             if done.returncode:
-                raise Missing(f"go {step} has failed: {done.stderr.strip()[-300:]}")
+                raise MissingTool(f"go {step} has failed: {done.stderr.strip()[-300:]}")
         Path(name, "etcd").rename(path)
     return path

@@ -48,7 +48,7 @@ class Client:
     """It knows no transactions, and returns their markers as records."""
 
     def install(self) -> None:
-        """Raises `jars.Missing`."""
+        """Raises `jars.MissingTool`."""
         raise NotImplementedError
 
     def command(self) -> list[str]:
@@ -128,9 +128,9 @@ def _run(*command: str | Path) -> None:
             command, capture_output=True, text=True, timeout=INSTALL_S, check=False
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise jars.Missing(str(error)) from None
+        raise jars.MissingTool(str(error)) from None
     if done.returncode:
-        raise jars.Missing(done.stderr.strip()[-500:])
+        raise jars.MissingTool(done.stderr.strip()[-500:])
 
 
 OLD = (

@@ -26,8 +26,8 @@ from confluent_kafka.admin import (
 
 from cli.shared_options import Address
 from jepsen.clients.kafka import silent
-from jepsen.systems.brokers import Brokers
-from jepsen.systems.kafka import Kafka
+from jepsen.systems.brokers import BrokerSystem
+from jepsen.systems.kafka import KafkaSystem
 from metadata.settings.authentication import PLAIN_MODULE
 from partitions.errors import ErrorCode
 from partitions.records import iter_records, parse_header, split_batches
@@ -59,7 +59,7 @@ KAFKA_SETTINGS = {
 }
 
 
-class _SaslBrokers(Brokers):
+class _SaslBrokers(BrokerSystem):
     """Adds the listener to quorate or Kafka."""
 
     @cached_property
@@ -72,7 +72,7 @@ class _SaslBrokers(Brokers):
             settings[name] += f",LOGIN://{self.links.address(node)}:{self.sasl_ports[node]}"
         protocols = settings.get("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
         settings["listener.security.protocol.map"] = f"{protocols},LOGIN:SASL_PLAINTEXT"
-        return settings | (KAFKA_SETTINGS if isinstance(self, Kafka) else {})
+        return settings | (KAFKA_SETTINGS if isinstance(self, KafkaSystem) else {})
 
 
 class Cluster:
@@ -209,7 +209,7 @@ def now_ms() -> int:
 
 
 @contextmanager
-def running(system: type[Brokers]) -> Iterator[Cluster]:
+def running(system: type[BrokerSystem]) -> Iterator[Cluster]:
     """A new cluster of quorate or Kafka."""
     with TemporaryDirectory(prefix="quorate-interop-") as name:
         brokers = type(system.__name__, (_SaslBrokers, system), {})(Path(name))

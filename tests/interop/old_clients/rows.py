@@ -9,7 +9,7 @@ from functools import partial
 
 from confluent_kafka import KafkaException
 
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from tests.interop.old_clients.checks import CHECKS
 from tests.interop.old_clients.clients import OLD, Client
 from tests.interop.old_clients.cluster import running
@@ -32,7 +32,7 @@ def attempt(check: Callable[[], None]) -> Result:
 
 
 def run(
-    only: str, clients: Sequence[Client], systems: Sequence[type[Brokers]]
+    only: str, clients: Sequence[Client], systems: Sequence[type[BrokerSystem]]
 ) -> Iterator[tuple[str, list[Result]]]:
     """Each check, and what became of it on one cluster of each system."""
     rows = [(c, name, check) for c in clients for name, check in names(c).items() if only in name]

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.java import JavaProgram
 from tests.interop.programs.outputs import File, Topic, in_line
 from tests.interop.programs.program import EXPIRY_MS, REPLICAS, create_topics
@@ -74,7 +74,7 @@ class Connect(ConnectWorker):
 
     name = "Kafka Connect, file connectors"
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+    def __init__(self, directory: Path, clusters: Sequence[BrokerSystem]) -> None:
         super().__init__(directory, clusters)
         self._source, sink = directory / "source.txt", directory / "sink.txt"
         # The source has no keys: only a single partition keeps the order.

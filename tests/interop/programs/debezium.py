@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from jepsen.systems import kafka_jars
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from tests.interop.etcd import patroni
 from tests.interop.programs.connect import ConnectWorker
 from tests.interop.programs.outputs import Topic
@@ -83,7 +83,7 @@ class Debezium(ConnectWorker):
         patroni.programs()
         super().install()
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+    def __init__(self, directory: Path, clusters: Sequence[BrokerSystem]) -> None:
         super().__init__(directory, clusters)
         first, *further = [f"shop.public.{table}" for table in TABLES]
         self.outputs = [Topic(self.bootstraps[0], first, 1, _inserted, further)]

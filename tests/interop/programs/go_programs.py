@@ -7,8 +7,8 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from jepsen.systems.brokers import Brokers
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.brokers import BrokerSystem
+from jepsen.systems.kafka_jars import MissingTool
 from tests.interop.programs.outputs import Topic
 from tests.interop.programs.program import PARTITIONS, Program, create_topics, produce
 
@@ -26,13 +26,13 @@ class KafkaGo(Program):
     @classmethod
     def install(cls) -> None:
         if shutil.which("go") is None:
-            raise Missing("there is no go on this machine")
+            raise MissingTool("there is no go on this machine")
         command = ["go", "build", "-o", str(PROGRAM), "."]
         done = subprocess.run(command, cwd=MODULE, capture_output=True, text=True, check=False)
         if done.returncode:
-            raise Missing(f"go could not build it: {done.stderr.strip()[:500]}")
+            raise MissingTool(f"go could not build it: {done.stderr.strip()[:500]}")
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+    def __init__(self, directory: Path, clusters: Sequence[BrokerSystem]) -> None:
         super().__init__(directory, clusters)
         create_topics(self.bootstraps[0], "input", partitions=PARTITIONS)
         self.outputs = [Topic(self.bootstraps[0], "output", 1)]

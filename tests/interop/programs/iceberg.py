@@ -10,7 +10,7 @@ import fastavro
 import javaproperties
 
 from jepsen.systems import kafka_jars
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.connect import ConnectWorker
 from tests.interop.programs.outputs import Output
 from tests.interop.programs.program import EXPIRY_MS, create_topics, produce
@@ -56,7 +56,7 @@ class Iceberg(ConnectWorker):
     pom = Path(__file__).with_suffix(".xml")
     jars = kafka_jars.CACHE / "quorate" / "iceberg"
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+    def __init__(self, directory: Path, clusters: Sequence[BrokerSystem]) -> None:
         super().__init__(directory, clusters)
         create_topics(self.bootstraps[0], TOPIC)
         create_topics(self.bootstraps[0], "control-iceberg", partitions=1)

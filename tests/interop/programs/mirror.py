@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.java import JavaProgram
 from tests.interop.programs.outputs import Topic
 from tests.interop.programs.program import EXPIRY_MS, PARTITIONS, REPLICAS, create_topics, produce
@@ -20,7 +20,7 @@ class Mirror(JavaProgram):
     main = "org.apache.kafka.connect.mirror.MirrorMaker"
     clusters_needed = 2
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+    def __init__(self, directory: Path, clusters: Sequence[BrokerSystem]) -> None:
         super().__init__(directory, clusters)
         create_topics(self.bootstraps[0], TOPIC)
         self.outputs = [Topic(self.bootstraps[1], f"here.{TOPIC}", PARTITIONS)]

@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from jepsen.clients.kafka import silent
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from jepsen.systems.processes import Processes
 from tests.interop.programs.outputs import KEYS, Output, Topic, as_text
 
@@ -42,9 +42,9 @@ class Program(Processes, ABC):
     @classmethod
     @abstractmethod
     def install(cls) -> None:
-        """Raises `kafka_jars.Missing`."""
+        """Raises `kafka_jars.MissingTool`."""
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+    def __init__(self, directory: Path, clusters: Sequence[BrokerSystem]) -> None:
         """Create its topics, too."""
         super().__init__(directory, nodes=range(1, self.instances + 1))
         self.bootstraps = [cluster.bootstrap() for cluster in clusters]
@@ -88,7 +88,7 @@ class WordCount(Program):
     decode = staticmethod(as_text)
     counts: ClassVar[type[Topic]] = Topic
 
-    def __init__(self, directory: Path, clusters: Sequence[Brokers]) -> None:
+    def __init__(self, directory: Path, clusters: Sequence[BrokerSystem]) -> None:
         super().__init__(directory, clusters)
         create_topics(self.bootstraps[0], self.input, self.output, replicas=self.replicas)
         self.outputs = [self.counts(self.bootstraps[0], self.output, PARTITIONS, self.decode)]

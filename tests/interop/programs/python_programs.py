@@ -7,7 +7,7 @@ import venv
 from pathlib import Path
 from typing import ClassVar
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from tests.interop.programs.outputs import Recounted
 from tests.interop.programs.program import WordCount
 
@@ -38,7 +38,7 @@ class PythonProgram(WordCount):
             check=False,
         )
         if done.returncode:
-            raise Missing(f"pip could not install it: {done.stderr.strip()[-500:]}")
+            raise MissingTool(f"pip could not install it: {done.stderr.strip()[-500:]}")
         complete.write_text(REQUIREMENTS.read_text())
 
     def command(self, node: int) -> list[str]:

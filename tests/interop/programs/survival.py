@@ -20,7 +20,7 @@ from confluent_kafka.admin import (
 
 from jepsen.clients.client import Unsuitable
 from jepsen.clients.kafka import silent
-from jepsen.systems.brokers import Brokers
+from jepsen.systems.brokers import BrokerSystem
 from tests.interop.programs.program import Program
 from tests.interop.results import FAILED, PASSED, Result
 from tests.live.waiting import wait_for
@@ -32,7 +32,7 @@ LOGGED = 1200
 COMPACT_OFTEN = {"segment.ms": "2000", "min.cleanable.dirty.ratio": "0.01"}
 
 
-def attempt(kind: type[Program], system: type[Brokers]) -> Result:
+def attempt(kind: type[Program], system: type[BrokerSystem]) -> Result:
     """Run a program on new clusters; its output is the end of its log, and what went wrong."""
     with TemporaryDirectory(prefix="quorate-interop-") as name:
         directory = Path(name)
@@ -45,7 +45,7 @@ def attempt(kind: type[Program], system: type[Brokers]) -> Result:
         return Result(PASSED, "")
 
 
-def run(kind: type[Program], system: type[Brokers], directory: Path) -> None:
+def run(kind: type[Program], system: type[BrokerSystem], directory: Path) -> None:
     """Run a program on new clusters. Raises AssertionError if its output is wrong."""
     with ExitStack() as stack:
         clusters = []
@@ -76,7 +76,7 @@ def run(kind: type[Program], system: type[Brokers], directory: Path) -> None:
         kill_program(program)
 
 
-def lose_last(cluster: Brokers) -> None:
+def lose_last(cluster: BrokerSystem) -> None:
     """Kill a broker, and wait until it is fenced."""
     wait_for(partial(is_in_sync, cluster), IN_SYNC_S, "all brokers to be live")
     cluster.kill(cluster.nodes[-1])
@@ -90,7 +90,7 @@ def lose_last(cluster: Brokers) -> None:
     wait_for(is_fenced, IN_SYNC_S, "the broker to be fenced")
 
 
-def compact_often(cluster: Brokers) -> None:
+def compact_often(cluster: BrokerSystem) -> None:
     """The program's state then has to be restored from what a compaction has left."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap()}, logger=silent)
     topics = [each for each in admin.list_topics(timeout=ASK_S).topics if not each.startswith("__")]
@@ -105,7 +105,7 @@ def compact_often(cluster: Brokers) -> None:
         future.result(IN_SYNC_S)
 
 
-def kill_brokers(program: Program, clusters: Sequence[Brokers], node: int) -> None:
+def kill_brokers(program: Program, clusters: Sequence[BrokerSystem], node: int) -> None:
     """Kill this broker of every cluster, and start it again when the program has gone on."""
     program.feed()
     for cluster in clusters:
@@ -158,7 +158,7 @@ def catch_up(program: Program, when: str) -> None:
         raise AssertionError(f"{error}; last numbers {last} of {dict(program.fed)}") from error
 
 
-def is_in_sync(cluster: Brokers) -> bool:
+def is_in_sync(cluster: BrokerSystem) -> bool:
     """Whether every partition has all its replicas, so that the next broker may be killed."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap()}, logger=silent)
     try:

@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from jepsen.systems.kafka_jars import Missing
+from jepsen.systems.kafka_jars import MissingTool
 from partitions.testbroker import kafka_broker
 from tests.interop.results import FAILED, PASSED, Result
 
@@ -33,12 +33,12 @@ class Row(NamedTuple):
 
 def _build(directory: Path, *command: str) -> None:
     if shutil.which(command[0]) is None:
-        raise Missing(f"there is no {command[0]} on this machine")
+        raise MissingTool(f"there is no {command[0]} on this machine")
     done = subprocess.run(
         command, cwd=directory, capture_output=True, text=True, timeout=LIMIT_S, check=False
     )
     if done.returncode:
-        raise Missing(f"{command[0]} has failed: {done.stderr.strip()[-500:]}")
+        raise MissingTool(f"{command[0]} has failed: {done.stderr.strip()[-500:]}")
 
 
 def _install_node() -> None:

@@ -8,7 +8,7 @@ from cli.main import main
 from jepsen import runs
 from jepsen.checkers.verdict import Verdict
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
-from jepsen.simulated import Outcome, Plan
+from jepsen.simulated import RunOutcome, SimulationPlan
 from jepsen.simulated.stored_runs import save
 from jepsen.workloads import judging
 from tests.jepsen.checkers.histories import history
@@ -73,6 +73,8 @@ def test_a_workload_of_a_user_needs_only_what_it_tries(text, valid) -> None:
 def test_analyze_knows_what_a_simulation_found_inside_the_brokers(tmp_path, capsys) -> None:
     ops = [BEGUN, *history(f"{WRITE}; {READ}")]
     verdict = Verdict(False, {"divergent-replicas": ["replicas differ"]})
-    directory = save(tmp_path, Outcome(Plan("register", "quiet", 1), verdict, ops, "", 2, 0, ""))
+    directory = save(
+        tmp_path, RunOutcome(SimulationPlan("register", "quiet", 1), verdict, ops, "", 2, 0, "")
+    )
     assert main(["jepsen", "analyze", str(directory), "-o", "json"]) == 1
     assert json.loads(capsys.readouterr().out)["anomalies"] == {"divergent-replicas": 1}

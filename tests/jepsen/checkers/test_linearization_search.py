@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from jepsen.checkers.linearizability import judge
-from jepsen.checkers.linearization_search import Task, tasks
+from jepsen.checkers.linearization_search import SearchOperation, tasks
 from jepsen.checkers.models import IMPOSSIBLE, REGISTER, State
 from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 
@@ -58,7 +58,7 @@ def test_whatever_a_register_does_is_linearizable(seed: int) -> None:
     assert judge(simulate(Random(seed), 200), REGISTER).valid
 
 
-def by_force(left: list[Task], state: State) -> bool:
+def by_force(left: list[SearchOperation], state: State) -> bool:
     """The definition: there is an order with all completed operations that respects real time."""
     return all(task.ended == inf for task in left) or any(
         by_force([other for other in left if other is not task], after)

@@ -13,7 +13,7 @@ import metadata
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.key_value import CLIENTS
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
-from jepsen.workers import RunContext, Worker
+from jepsen.workers import ClientWorker, RunContext
 from jepsen.workloads import WORKLOADS
 from metadata.host.store import Store
 from metadata.store.errors import OutcomeUnknown, StoreError
@@ -53,14 +53,14 @@ class _Run(RunContext):
         self.record(INFO, NEMESIS, (RUN, None))
         async with trio.open_nursery() as workers:
             for number in range(WORKERS):
-                workers.start_soon(self._work, number, Worker.work)
+                workers.start_soon(self._work, number, ClientWorker.work)
             await self._disturb()
             self.healed = True
-        await self._work(0, Worker.read_all)
+        await self._work(0, ClientWorker.read_all)
         self.record(INFO, NEMESIS, (RUN, "done"))
 
-    async def _work(self, number: int, work: Callable[[Worker], Any]) -> None:
-        async with aclosing(Worker(self, number, Random(self._random.random()))) as worker:
+    async def _work(self, number: int, work: Callable[[ClientWorker], Any]) -> None:
+        async with aclosing(ClientWorker(self, number, Random(self._random.random()))) as worker:
             await work(worker)
 
     async def _disturb(self) -> None:

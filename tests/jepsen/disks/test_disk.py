@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from jepsen.disks.disk import Disk
+from jepsen.disks.disk import NodeDisk
 from jepsen.disks.fault_flags import ERROR, FULL, SLOW
 from jepsen.disks.unsynced_pages import PAGE_BYTES
 from jepsen.mutants import faulty_file_system
@@ -21,15 +21,15 @@ SIZE = 3 * PAGE_BYTES
 
 
 @pytest.fixture
-def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Disk:
+def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> NodeDisk:
     """A disk whose node is this process."""
-    disk = Disk(tmp_path / "disk", tmp_path / "files")
+    disk = NodeDisk(tmp_path / "disk", tmp_path / "files")
     replace_disk(monkeypatch, disk.directory)
     return disk
 
 
 @pytest.fixture
-def fs(disk: Disk) -> OsFileSystem:
+def fs(disk: NodeDisk) -> OsFileSystem:
     return OsFileSystem(disk.files)
 
 
@@ -50,7 +50,7 @@ def change(file: OsFile, random: Random) -> None:
 
 @pytest.mark.parametrize("seed", range(20))
 def test_a_loss_of_power_may_take_back_all_that_was_not_synced(
-    disk: Disk, fs: OsFileSystem, seed: int
+    disk: NodeDisk, fs: OsFileSystem, seed: int
 ) -> None:
     random = Random(seed)
     file = fs.open("log", create=True)
@@ -66,7 +66,7 @@ def test_a_loss_of_power_may_take_back_all_that_was_not_synced(
 
 @pytest.mark.parametrize("seed", range(20))
 def test_a_loss_of_power_takes_back_what_was_not_synced(
-    disk: Disk, fs: OsFileSystem, seed: int
+    disk: NodeDisk, fs: OsFileSystem, seed: int
 ) -> None:
     random = Random(seed)
     file = fs.open("log", create=True)
@@ -84,7 +84,7 @@ def test_a_loss_of_power_takes_back_what_was_not_synced(
     assert all(left in (old, new) for left, old, new in zip(*contents, strict=True))
 
 
-def test_all_of_it_may_be_lost_or_kept(disk: Disk, fs: OsFileSystem) -> None:
+def test_all_of_it_may_be_lost_or_kept(disk: NodeDisk, fs: OsFileSystem) -> None:
     left = set()
     for seed in range(20):
         file = fs.open(f"{seed}", create=True)
@@ -96,7 +96,7 @@ def test_all_of_it_may_be_lost_or_kept(disk: Disk, fs: OsFileSystem) -> None:
 
 
 def test_what_is_written_during_a_sync_is_not_safe_after_it(
-    disk: Disk, fs: OsFileSystem, monkeypatch: pytest.MonkeyPatch
+    disk: NodeDisk, fs: OsFileSystem, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(OsFile, "sync", lambda self: self.pwrite([b"new"], 0))
     left = set()
@@ -111,7 +111,7 @@ def test_what_is_written_during_a_sync_is_not_safe_after_it(
 
 
 def test_a_file_does_not_inherit_the_undo_log_of_a_removed_one(
-    disk: Disk, fs: OsFileSystem
+    disk: NodeDisk, fs: OsFileSystem
 ) -> None:
     for _ in range(3):  # the inode is reused immediately
         file = fs.open("log", create=True)
@@ -124,7 +124,7 @@ def test_a_file_does_not_inherit_the_undo_log_of_a_removed_one(
     assert (disk.files / "log").read_bytes() == b""
 
 
-def test_a_full_disk_keeps_what_it_has(disk: Disk, fs: OsFileSystem) -> None:
+def test_a_full_disk_keeps_what_it_has(disk: NodeDisk, fs: OsFileSystem) -> None:
     file = fs.open("log", create=True)
     file.pwrite([b"1234"], 0)
     disk.set(FULL, 1)
@@ -137,7 +137,7 @@ def test_a_full_disk_keeps_what_it_has(disk: Disk, fs: OsFileSystem) -> None:
     assert (file.pread(9, 0), fs.free_bytes() > 0) == (b"56790", True)
 
 
-def test_one_sync_fails(disk: Disk, fs: OsFileSystem) -> None:
+def test_one_sync_fails(disk: NodeDisk, fs: OsFileSystem) -> None:
     file = fs.open("log", create=True)
     disk.set(ERROR, 1)
     with pytest.raises(OSError) as failed:
@@ -146,7 +146,7 @@ def test_one_sync_fails(disk: Disk, fs: OsFileSystem) -> None:
     file.sync()
 
 
-def test_damage(disk: Disk) -> None:
+def test_damage(disk: NodeDisk) -> None:
     disk.files.mkdir()
     content = b"\1" * 100
     (disk.files / "log").write_bytes(content + bytes(1000))
@@ -162,7 +162,7 @@ def test_a_node_without_files_has_nothing_to_damage(tmp_path: Path) -> None:
     files = tmp_path / "files"
     files.mkdir()
     (files / "empty").touch()
-    disk = Disk(tmp_path / "disk", files)
+    disk = NodeDisk(tmp_path / "disk", files)
     assert disk.rot(Random(1)) == disk.truncate(Random(1)) == "no files"
 
 

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from jepsen.faults import FAULTS, new_fault
-from jepsen.faults.network import SHAPES, Partition
+from jepsen.faults.network import SHAPES, PartitionFault
 from jepsen.links.links import CLIENT, Effect, Link, Links
 from tests.jepsen.memory import LEADER, MemorySystem
 
@@ -72,7 +72,7 @@ def test_each_shape_has_a_meaning_for_few_nodes(shape: str, nodes: int) -> None:
 
 @pytest.mark.parametrize(
     ("name", "effect"),
-    [(name, kind.effect) for name, kind in FAULTS.items() if issubclass(kind, Partition)],
+    [(name, kind.effect) for name, kind in FAULTS.items() if issubclass(kind, PartitionFault)],
 )
 def test_a_fault_lasts_until_its_end_whatever_else_ends(name: str, effect: Effect) -> None:
     system = LinkedSystem()

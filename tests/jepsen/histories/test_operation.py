@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, Call, Op, calls, ended
+from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, HistoryCall, Op, calls, ended
 
 FIRST, SECOND, THIRD = (Op(INVOKE, process, "read") for process in (1, 2, 3))
 HISTORY = [
@@ -17,9 +17,9 @@ HISTORY = [
 
 def test_calls_are_in_the_order_in_which_they_began() -> None:
     assert list(calls(HISTORY)) == [
-        Call(FIRST, None),
-        Call(SECOND, HISTORY[3]),
-        Call(THIRD, HISTORY[5]),
+        HistoryCall(FIRST, None),
+        HistoryCall(SECOND, HISTORY[3]),
+        HistoryCall(THIRD, HISTORY[5]),
     ]
 
 

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from jepsen.links.kafka_relay import KafkaRelay, RequestFaults
-from jepsen.links.relay import CLOSED, Chunk
+from jepsen.links.relay import CLOSED, RelayedChunk
 from partitions import wire
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
-from partitions.wire import ApiKey, Client
+from partitions.wire import ApiKey, WireClient
 
 P, M = wire.produce, wire.metadata
 METADATA = M.MetadataRequest(topics=None)
@@ -33,7 +33,7 @@ class Connection:
 
     def __init__(self, request_faults: RequestFaults) -> None:
         self.relay = KafkaRelay(request_faults)
-        self.client = Client("test")
+        self.client = WireClient("test")
         self.arrived: list[tuple[ApiKey, int]] = []
         """The requests at the broker: API and correlation id."""
         self.delays: list[float] = []
@@ -78,12 +78,12 @@ def connection(request_faults: RequestFaults) -> Connection:
 
 
 def test_everything_passes_as_it_is_and_is_counted(request_faults: RequestFaults) -> None:
-    relay, client = KafkaRelay(request_faults), Client("test")
+    relay, client = KafkaRelay(request_faults), WireClient("test")
     data = client.ask(ApiKey.METADATA, 9, METADATA) + client.ask(ApiKey.PRODUCE, 9, write())
     passed = [each for at in range(len(data)) for each in relay.from_client(data[at : at + 1])]
     assert b"".join(each.data for each in passed) == data
     answer = b"".join(wire.encode_response(ApiKey.METADATA, 9, 1, M.MetadataResponse()))
-    assert list(relay.from_server(answer)) == [Chunk(answer, to_client=True)]
+    assert list(relay.from_server(answer)) == [RelayedChunk(answer, to_client=True)]
     assert request_faults.seen == {ApiKey.METADATA: 1, ApiKey.PRODUCE: 1}
 
 

@@ -11,7 +11,7 @@ import trio
 from trio.testing import MockClock
 
 from jepsen.links.proxy import DeliveryQueue, Direction, Directions, Proxy, ProxyThread
-from jepsen.links.relay import CLOSED, Chunk, PassThrough
+from jepsen.links.relay import CLOSED, PassThrough, RelayedChunk
 from raftlog import free_ports
 from raftlog.system import Address
 from tests.live.waiting import wait_for
@@ -198,10 +198,12 @@ def test_who_takes_nothing_is_sent_no_more(proxies: ProxyThread, server: Server)
 class Picky(PassThrough):
     """Answers `?` itself after a delay, closes the connection for `.`, and fails for `!`."""
 
-    def from_client(self, data: bytes) -> Iterable[Chunk]:
+    def from_client(self, data: bytes) -> Iterable[RelayedChunk]:
         assert data != b"!", "a mark that it does not know"
         if data == b"?":
-            return Chunk(b"1", to_client=True, after_s=0.01), Chunk(b"2", to_client=True)
+            return RelayedChunk(b"1", to_client=True, after_s=0.01), RelayedChunk(
+                b"2", to_client=True
+            )
         return (CLOSED,) if data == b"." else super().from_client(data)
 
 

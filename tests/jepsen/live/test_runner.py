@@ -22,9 +22,9 @@ from jepsen.faults.schedule import FaultSet
 from jepsen.histories.operation import FAIL, INFO, INVOKE, NEMESIS, OK, Op, calls
 from jepsen.links.links import Links
 from jepsen.live import runner
-from jepsen.live.runner import Plan, Run
+from jepsen.live.runner import LivePlan, LiveRun
 from jepsen.workloads import WORKLOADS
-from jepsen.workloads.register import Register
+from jepsen.workloads.register import RegisterWorkload
 from jepsen.workloads.workload import Invocation
 from tests.jepsen.memory import Logs, MemorySystem
 
@@ -101,8 +101,8 @@ async def run(
     system: MemorySystem, workload: str = "register", time_limit_s: float = 100
 ) -> list[Op]:
     history: list[Op] = []
-    plan = Plan(NAMES, time_limit_s, seed=1, clients=CLIENTS, rate=1000)
-    await Run(plan, system, WORKLOADS[workload](), history.append).run()
+    plan = LivePlan(NAMES, time_limit_s, seed=1, clients=CLIENTS, rate=1000)
+    await LiveRun(plan, system, WORKLOADS[workload](), history.append).run()
     return history
 
 
@@ -188,10 +188,10 @@ async def test_a_run_ends_though_a_client_never_opens_or_closes(step, monkeypatc
     assert not ended.is_set()
     may_end.set()
     assert await trio.to_thread.run_sync(ended.wait, 60)
-    assert Register().judge(history).valid
+    assert RegisterWorkload().judge(history).valid
 
 
-class Endless(Register):
+class Endless(RegisterWorkload):
     def last(self, process: int) -> Invocation:
         return "read", [0, None]
 
@@ -274,9 +274,9 @@ def test_ctrl_c_heals_all_and_is_no_more_than_that() -> None:
             super().kill(node)
 
     system = Interrupted()
-    plan = Plan(NAMES, 100, seed=1)
+    plan = LivePlan(NAMES, 100, seed=1)
     with pytest.raises(KeyboardInterrupt):
-        Run(plan, system, Register(), lambda _: None).go(lambda _: None)
+        LiveRun(plan, system, RegisterWorkload(), lambda _: None).go(lambda _: None)
     assert not system.down
 
 
@@ -299,9 +299,9 @@ async def test_faults_go_on_while_they_last(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(runner, "fault_sets", lambda *_: iter([FaultSet(0, ["flapping"], 100)]))
     system = MemorySystem()
     system.links = links = ChangingLinks()
-    plan = Plan(["flapping"], 100, seed=1)
+    plan = LivePlan(["flapping"], 100, seed=1)
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(Run(plan, system, Register(), lambda _: None).run)
+        nursery.start_soon(LiveRun(plan, system, RegisterWorkload(), lambda _: None).run)
         await links.again.wait()
         nursery.cancel_scope.cancel()
 
@@ -317,7 +317,9 @@ async def test_faults_go_on_while_they_last(monkeypatch: pytest.MonkeyPatch) -> 
     ],
 )
 def test_clients_show_an_effect_that_the_system_does_not_tell(f, outcome, took_s, effect) -> None:
-    made = runner.Run(runner.Plan([], 1, 1), MemorySystem(), WORKLOADS["register"](), [].append)
+    made = runner.LiveRun(
+        runner.LivePlan([], 1, 1), MemorySystem(), WORKLOADS["register"](), [].append
+    )
     made.now_ns = lambda: 1
     made.record("invoke", 0, (f, [0, 1]))
     made.now_ns = lambda: 1 + took_s * 10**9

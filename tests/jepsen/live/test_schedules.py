@@ -18,10 +18,10 @@ from jepsen.faults.network import between
 from jepsen.histories.operation import NEMESIS
 from jepsen.links.kinds import KINDS
 from jepsen.links.links import Links
-from jepsen.live.runner import Plan, Run
+from jepsen.live.runner import LivePlan, LiveRun
 from jepsen.reports.fault_windows import windows
 from jepsen.user_errors import failover_of
-from jepsen.workloads.register import Register
+from jepsen.workloads.register import RegisterWorkload
 from raftlog import free_ports
 from tests.jepsen.memory import LEADER, MemorySystem
 
@@ -39,7 +39,7 @@ class BusyLinks(Links):
         return self._hits
 
 
-class VirtualRun(Run):
+class VirtualRun(LiveRun):
     """The nemesis alone, on trio's virtual clock."""
 
     def now_ns(self):
@@ -61,7 +61,9 @@ def without_threads(monkeypatch):
 def ran(faults, limit_s=20, seed=1, system=None, **options):
     """Returns the faults of a run, and its figures."""
     system, history = system or MemorySystem(links=BusyLinks()), []
-    run = VirtualRun(Plan(faults, limit_s, seed, **options), system, Register(), history.append)
+    run = VirtualRun(
+        LivePlan(faults, limit_s, seed, **options), system, RegisterWorkload(), history.append
+    )
     trio.run(run._disturb, clock=trio.testing.MockClock(autojump_threshold=0))
     assert {op.process for op in history} <= {NEMESIS}
     return windows(history), run.figures()
@@ -92,7 +94,7 @@ def test_a_fault_that_the_time_limit_has_left_no_effect_is_repeated():
 
 
 def test_a_named_fault_that_never_ran_is_doubted():
-    run = Run(Plan(["kill"], 1, 1), MemorySystem(), Register(), [].append)
+    run = LiveRun(LivePlan(["kill"], 1, 1), MemorySystem(), RegisterWorkload(), [].append)
     verdict = Verdict(True, figures=run.figures())
     runs._doubt_faults(verdict, ["kill"])
     assert verdict.valid is None
@@ -192,7 +194,7 @@ def test_nodes_that_bypass_the_links_are_noticed(kind):
             return process
 
         def is_noticed(*faults):
-            run = Run(Plan(faults, 1, 1), system, Register(), [].append)
+            run = LiveRun(LivePlan(faults, 1, 1), system, RegisterWorkload(), [].append)
             return doubts.BYPASSED in run.figures()[doubts.UNTESTED]
 
         start(2, SERVER, links.listens(2)).stdout.readline()

@@ -16,7 +16,7 @@ import asyncssh
 import pytest
 
 from jepsen.links import namespaces
-from jepsen.remote.logins import Login, Ssh
+from jepsen.remote.logins import Ssh, SshLogin
 
 PATIENCE_S = 120.0
 SSHD = shutil.which("sshd") or shutil.which("sshd", path="/usr/sbin")
@@ -85,7 +85,7 @@ class Cluster:
             assert holder.stdout.readline() == b"ready\n", "cannot start sshd"
 
     def ssh(self, *nodes: int, **options) -> Ssh:
-        logins = [Login(self.addresses[node]) for node in nodes or self.addresses]
+        logins = [SshLogin(self.addresses[node]) for node in nodes or self.addresses]
         return Ssh(logins, **{"user": "root", "timeout_s": PATIENCE_S} | options)
 
     def run(self, node: int, script: str) -> str:

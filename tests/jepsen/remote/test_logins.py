@@ -7,7 +7,7 @@ import pytest
 from click.testing import CliRunner
 
 from cli.commands.jepsen.machines import machine_options
-from jepsen.remote.logins import Login, Ssh
+from jepsen.remote.logins import Ssh, SshLogin
 
 
 def given(*arguments):
@@ -32,7 +32,10 @@ def test_a_file_of_machines(tmp_path):
     file = tmp_path / "nodes"
     file.write_bytes("# ours\r\nn1\r\n\r\n me@example.org@10.0.0.2:2222 # new\r\n".encode("utf-16"))
     nodes, ssh = given(f"--nodes-file={file}")
-    assert (nodes, ssh.logins) == (2, [Login("n1"), Login("10.0.0.2", "me@example.org", 2222)])
+    assert (nodes, ssh.logins) == (
+        2,
+        [SshLogin("n1"), SshLogin("10.0.0.2", "me@example.org", 2222)],
+    )
     assert "cannot be combined" in given(f"--nodes-file={file}", "--nodes=2")
     for text, refusal in ("n1\nn2 n3\n", "line 2: write one"), ("#\n", "names no machine"):
         file.write_text(text)
@@ -55,6 +58,6 @@ def test_refusals(arguments, refusal):
 
 def test_the_recorded_arguments_repeat_a_run(tmp_path):
     (file := tmp_path / "a file").touch()
-    logins = [Login("a", "me", 1), Login("b")]
+    logins = [SshLogin("a", "me", 1), SshLogin("b")]
     for ssh in Ssh(logins), Ssh(logins, "you", 2, file, file, False, True, 7, (file,), "/d", True):
         assert given(*ssh.arguments()) == (2, ssh)

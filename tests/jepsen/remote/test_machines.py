@@ -11,7 +11,7 @@ import pytest
 
 from jepsen.clients.client import Unsuitable
 from jepsen.links.links import CLIENT
-from jepsen.remote.logins import Login
+from jepsen.remote.logins import SshLogin
 from jepsen.remote.machines import open_machines
 from tests.jepsen.remote.service import Service
 from tests.jepsen.remote.sshd import PATIENCE_S
@@ -173,7 +173,7 @@ def test_the_agent_the_configuration_and_unchecked_hosts(machine, monkeypatch, t
     (machine.home / ".ssh/config").write_text(
         f"Host n1\nHostName {address}\nUser guest\nPort 2222\n"
     )
-    ssh = machine.ssh(user=None)._replace(logins=[Login("n1")])
+    ssh = machine.ssh(user=None)._replace(logins=[SshLogin("n1")])
     monkeypatch.setenv("SSH_AUTH_SOCK", str(tmp_path / "a"))
     with subprocess.Popen(["ssh-agent", "-Da", "a"], cwd=tmp_path, stdout=subprocess.PIPE) as agent:
         try:

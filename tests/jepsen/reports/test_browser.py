@@ -59,7 +59,7 @@ def test_an_anomaly_is_explained_drawn_and_linked(browser, tmp_path):
     def script(text):
         return browser("execute/sync", script=text, args=[])
 
-    found, options = late_anomalies(), analysis.Options("append")
+    found, options = late_anomalies(), analysis.AnalysisOptions("append")
     verdict = analysis.judge(found, options)
     assert set(verdict.anomalies) == {"incompatible-order", "G-single-realtime"}
     page = analysis.save(tmp_path, tmp_path / "history.edn", found, options, verdict)
@@ -100,7 +100,7 @@ def test_every_example_of_a_sentence_leads_to_its_moment(browser, tmp_path):
     for workload, state in BROKEN.items():
         history = Loop(WORKLOADS[workload](), state()).run(Random(1))
         history.append(Op(INFO, NEMESIS, HEAL, None, 1000 * len(history), [[2, "ended"]]))
-        found, options = completed(history), analysis.Options(workload)
+        found, options = completed(history), analysis.AnalysisOptions(workload)
         verdict = analysis.judge(found, options)
         assert {"ended"} < verdict.anomalies.keys()
         browser(

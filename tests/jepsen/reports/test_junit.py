@@ -5,11 +5,13 @@ from xml.etree.ElementTree import fromstring
 from jepsen.checkers.verdict import Verdict
 from jepsen.faults import evidence
 from jepsen.faults.evidence import Evidence
-from jepsen.reports.junit import Result, document
+from jepsen.reports.junit import JunitResult, document
 
 
 def parsed(*outcomes):
-    return fromstring(document([Result("shop", "set", {"seed": 1}, 2.5, it) for it in outcomes]))
+    return fromstring(
+        document([JunitResult("shop", "set", {"seed": 1}, 2.5, it) for it in outcomes])
+    )
 
 
 def test_only_a_valid_run_passes():

@@ -10,8 +10,8 @@ import pytest
 
 from jepsen import runs
 from jepsen.checkers.verdict import Verdict
-from jepsen.live.runner import Plan
-from jepsen.report_server import Server
+from jepsen.live.runner import LivePlan
+from jepsen.report_server import ReportServer
 
 SECRET = "secret"
 
@@ -22,7 +22,7 @@ def store(tmp_path: Path) -> Path:
     (tmp_path / SECRET).write_text(SECRET)
     store = tmp_path / "store"
     for workload, verdict in (("set", Verdict(False, {"lost": [1]})), ("bank", None)):
-        asked = runs.RunOptions("store", workload, Plan(["kill"], 10, 7))
+        asked = runs.RunOptions("store", workload, LivePlan(["kill"], 10, 7))
         runs.write_results(runs.new_directory(store, asked), asked, verdict)
     (store / "link").symlink_to(tmp_path)
     return store
@@ -30,7 +30,7 @@ def store(tmp_path: Path) -> Path:
 
 @pytest.fixture
 def connection(store: Path) -> Iterator[HTTPConnection]:
-    with Server(("127.0.0.1", 0), store) as server:
+    with ReportServer(("127.0.0.1", 0), store) as server:
         thread = Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         connection = HTTPConnection("127.0.0.1", server.server_port)
@@ -78,9 +78,9 @@ def test_a_path_outside_is_refused(connection: HTTPConnection, path: str) -> Non
 def test_a_silent_client_is_dropped_and_one_too_many_at_once(
     store: Path, monkeypatch: pytest.MonkeyPatch, clients_max: int, limit_s: float
 ) -> None:
-    monkeypatch.setattr(Server, "clients_max", clients_max)
-    monkeypatch.setattr(Server, "limit_s", limit_s)
-    with Server(("127.0.0.1", 0), store) as server:
+    monkeypatch.setattr(ReportServer, "clients_max", clients_max)
+    monkeypatch.setattr(ReportServer, "limit_s", limit_s)
+    with ReportServer(("127.0.0.1", 0), store) as server:
         with socket.create_connection(("127.0.0.1", server.server_port)) as silent:
             server.handle_request()
             assert silent.recv(1) == b""

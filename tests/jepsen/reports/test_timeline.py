@@ -4,13 +4,13 @@ from collections import defaultdict
 from itertools import pairwise
 
 from jepsen.histories.operation import INVOKE
-from jepsen.reports.moments import Line
+from jepsen.reports.moments import HistoryLine
 from jepsen.reports.timeline import AROUND, RED, draw, excerpts
 from tests.jepsen.checkers.transactions.store import Store
 
 
 def test_operations_of_a_column_do_not_overlap() -> None:
-    history = [Line(*each) for each in enumerate(Store(1).run(300, processes=5))]
+    history = [HistoryLine(*each) for each in enumerate(Store(1).run(300, processes=5))]
     cut = len(history) // 2
     columns = defaultdict(list)
     for box in draw(history[cut : cut + 50], ()).iter("rect"):
@@ -22,7 +22,7 @@ def test_operations_of_a_column_do_not_overlap() -> None:
 
 
 def test_an_operation_at_fault_is_seen_in_red() -> None:
-    history = [Line(*each) for each in enumerate(Store(1).run(300, processes=5))]
+    history = [HistoryLine(*each) for each in enumerate(Store(1).run(300, processes=5))]
     moment = next(place for place, op in history[200:] if op.type == INVOKE)
     start, around = excerpts(history, [moment], 10)
     assert start == history[:10]

@@ -7,7 +7,7 @@ import pytest
 from jepsen.simulated import SCENARIOS, run_seed, system
 from jepsen.simulated.faults import FAULTS
 from jepsen.simulated.scenarios import Scenario
-from jepsen.simulated.schedule import Step
+from jepsen.simulated.schedule import ScheduledFault
 from tests.soak import first
 
 
@@ -22,12 +22,15 @@ def effects(monkeypatch, steps):
 def test_a_fault_has_an_effect(name, monkeypatch):
     fault = f"{name}:one" if "one" in FAULTS[name].variants else name
     lasts_s = 0.3 if name == "partition" else 2
-    assert effects(monkeypatch, [Step(0.3, fault, lasts_s)]) == {name: True}
+    assert effects(monkeypatch, [ScheduledFault(0.3, fault, lasts_s)]) == {name: True}
 
 
 def test_no_fault_has_an_effect_on_dead_brokers(monkeypatch):
     monkeypatch.setattr(system, "try_start", lambda broker: None)  # only the last heal starts them
     names = sorted(FAULTS.keys() - {"kill", "rot"})
-    steps = [Step(1.5, name + ":one" * ("one" in FAULTS[name].variants), 0.01) for name in names]
-    found = effects(monkeypatch, [Step(0.1, "kill:all", 2), *steps])
+    steps = [
+        ScheduledFault(1.5, name + ":one" * ("one" in FAULTS[name].variants), 0.01)
+        for name in names
+    ]
+    found = effects(monkeypatch, [ScheduledFault(0.1, "kill:all", 2), *steps])
     assert found == {"kill": True, **dict.fromkeys(names, False)}

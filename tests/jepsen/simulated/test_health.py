@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from jepsen.simulated import Plan, simulate
+from jepsen.simulated import SimulationPlan, simulate
 from partitions.replicas import redundancy
 
 pytestmark = [pytest.mark.sim, pytest.mark.guard]
@@ -20,5 +20,5 @@ pytestmark = [pytest.mark.sim, pytest.mark.guard]
 )
 def test_a_mutant_of_the_judgement_is_caught(monkeypatch, judge, scenario, said):
     monkeypatch.setattr(redundancy, "is_in_sync", judge)
-    runs = (simulate(Plan("queue", scenario, seed)) for seed in range(1, 31))
+    runs = (simulate(SimulationPlan("queue", scenario, seed)) for seed in range(1, 31))
     assert any(said in str(each.verdict.anomalies) for each in runs)

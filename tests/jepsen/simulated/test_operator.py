@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from jepsen.runs import ADMINISTRATION
-from jepsen.simulated import Plan, mistakes, simulate
+from jepsen.simulated import SimulationPlan, mistakes, simulate
 from partitions.replicas.preferred_leaders import PreferredLeaders
 from partitions.testing import SimCluster
 from raftlog.errors import DiskFailed
@@ -19,16 +19,16 @@ pytestmark = pytest.mark.sim
 TRIES = 5
 
 
-def plans_with(mistake: str) -> Iterator[Plan]:
+def plans_with(mistake: str) -> Iterator[SimulationPlan]:
     for seed in count(1):
-        plan = Plan("queue", "operator", seed)
+        plan = SimulationPlan("queue", "operator", seed)
         if any(step.fault.startswith(mistake) for _, step in plan.steps()):
             yield plan
 
 
 @pytest.mark.guard
 def test_a_seed_has_much_administration_and_is_always_the_same() -> None:
-    plan = Plan("queue", "operator", 4)
+    plan = SimulationPlan("queue", "operator", 4)
     outcome = simulate(plan)
     assert (outcome.verdict.valid, outcome.verdict.anomalies) == (True, {})
     done = outcome.verdict.figures[ADMINISTRATION]
@@ -50,7 +50,7 @@ def test_a_mistake_happens_and_is_cured(mistake: str) -> None:
 
 def test_an_exception_of_a_periodic_task_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(PreferredLeaders, "check", lambda self: 1 // 0)
-    assert "ZeroDivisionError" in simulate(Plan("queue", "operator", 4)).verdict.anomalies
+    assert "ZeroDivisionError" in simulate(SimulationPlan("queue", "operator", 4)).verdict.anomalies
 
 
 def test_a_broker_that_ends_itself_fails_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -61,7 +61,10 @@ def test_a_broker_that_ends_itself_fails_the_run(monkeypatch: pytest.MonkeyPatch
 
     monkeypatch.setattr(PreferredLeaders, "check", fail)
     # The operators of a seed may switch this periodic task off.
-    found = (simulate(Plan("queue", "operator", seed)).verdict.anomalies for seed in range(TRIES))
+    found = (
+        simulate(SimulationPlan("queue", "operator", seed)).verdict.anomalies
+        for seed in range(TRIES)
+    )
     assert any("has ended itself" in str(anomalies) for anomalies in found)
 
 

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from jepsen.simulated.swarm.findings import CHECKED, Findings
-from jepsen.simulated.swarm.stops import Stop
+from jepsen.simulated.swarm.stops import StopScript
 from jepsen.simulated.swarm.tight_repair import TightRepair
 from metadata.cluster.reconciling.repair_space import RepairSpace
 from partitions.replicas import draining
@@ -33,7 +33,7 @@ def verdict_of(check):
     "faults", [(), ("kill",), ("cut",), ("disk-hang",), *MUTANTS], ids="+".join
 )
 def test_writes_go_on_after_a_permitted_stop(faults):
-    verdict = verdict_of(Stop(1, Random(1), faults))
+    verdict = verdict_of(StopScript(1, Random(1), faults))
     assert verdict.valid, verdict.anomalies
     assert faults in [("kill",), ("cut",)] or verdict.figures[CHECKED]["permitted stops"]
 
@@ -42,7 +42,7 @@ def test_writes_go_on_after_a_permitted_stop(faults):
 @pytest.mark.parametrize("faults", MUTANTS, ids="+".join)
 def test_a_stop_that_should_not_be_permitted_is_caught(faults, monkeypatch):
     monkeypatch.setattr(*MUTANTS[faults])
-    verdicts = (verdict_of(Stop(seed, Random(seed), faults)) for seed in range(10))
+    verdicts = (verdict_of(StopScript(seed, Random(seed), faults)) for seed in range(10))
     assert any("unsafe-stop" in each.anomalies for each in verdicts)
 
 

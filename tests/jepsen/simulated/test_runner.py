@@ -11,7 +11,7 @@ import pytest
 
 from jepsen.histories.operation import INVOKE, Op
 from jepsen.simulated import run_seed
-from jepsen.simulated.run import Run
+from jepsen.simulated.run import SimulatedRun
 from tests.jepsen.reports.links import assert_linked
 from tests.soak import first
 
@@ -64,11 +64,11 @@ def test_the_trace_names_what_happened() -> None:
 
 
 def test_an_exception_has_the_moment_of_the_last_operation(monkeypatch) -> None:
-    def run(self: Run) -> None:
+    def run(self: SimulatedRun) -> None:
         self.context.history.append(Op(INVOKE, 3, "send", [["send", 0, 1]], 5000))
         raise AssertionError("two leaders")
 
-    monkeypatch.setattr(Run, "run", run)
+    monkeypatch.setattr(SimulatedRun, "run", run)
     outcome = run_seed("queue", "quiet", 1)
     assert outcome.verdict.anomalies == {
         "AssertionError": ["two leaders\nafter process 3's send at 0.000005 s"]
@@ -77,9 +77,9 @@ def test_an_exception_has_the_moment_of_the_last_operation(monkeypatch) -> None:
 
 
 def test_an_exception_without_a_text_has_its_place(monkeypatch) -> None:
-    def run(self: Run) -> None:
+    def run(self: SimulatedRun) -> None:
         raise AssertionError
 
-    monkeypatch.setattr(Run, "run", run)
+    monkeypatch.setattr(SimulatedRun, "run", run)
     (said,) = run_seed("queue", "quiet", 1).verdict.anomalies["AssertionError"]
     assert said.startswith(f"test_runner.py:{run.__code__.co_firstlineno + 1} in run\n")

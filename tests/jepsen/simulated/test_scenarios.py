@@ -6,7 +6,7 @@ import os
 
 import pytest
 
-from jepsen.simulated import SCENARIOS, WORKLOADS, Plan, default_workloads, run_seed
+from jepsen.simulated import SCENARIOS, WORKLOADS, SimulationPlan, default_workloads, run_seed
 from jepsen.simulated import sweep as sweeping
 from jepsen.simulated.faults import FAULTS
 from jepsen.simulated.sweep import sweep
@@ -43,7 +43,9 @@ def test_one_seed_of_the_plainest(workload: str, scenario: str) -> None:
 @pytest.mark.guard
 def test_a_seed_of_each() -> None:
     """`make brokers-sim` runs more."""
-    plans = [Plan(each, name, 1) for name in SCENARIOS for each in default_workloads(name)]
+    plans = [
+        SimulationPlan(each, name, 1) for name in SCENARIOS for each in default_workloads(name)
+    ]
     digests = set()
     for outcome in sweep(plans, os.cpu_count() or 1):
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
@@ -57,9 +59,9 @@ def test_a_seed_of_each() -> None:
 @pytest.mark.sim
 @pytest.mark.guard
 def test_the_faults_that_no_scenario_has() -> None:
-    plans = [Plan("queue", name, SEED) for name in SCENARIOS if name != "swarm"]
+    plans = [SimulationPlan("queue", name, SEED) for name in SCENARIOS if name != "swarm"]
     aimed = {step.fault.partition(":")[0] for plan in plans for _, step in plan.steps()}
-    left = [Plan("queue", (name,), SEED) for name in FAULTS if name not in aimed]
+    left = [SimulationPlan("queue", (name,), SEED) for name in FAULTS if name not in aimed]
     for outcome in sweep(left, os.cpu_count() or 1):
         assert outcome.verdict.valid, (outcome.plan.command(), outcome.verdict.anomalies)
         met = {row["fault"] for row in outcome.verdict.figures["availability"]}
@@ -69,5 +71,5 @@ def test_the_faults_that_no_scenario_has() -> None:
 @pytest.mark.sim
 def test_mutants_are_applied_in_every_process(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sweeping, "builtins", monkeypatch)  # undo the patches of this process
-    plan = Plan("queue", "power", 1, only=(1,), mutants=("never-sync",))
+    plan = SimulationPlan("queue", "power", 1, only=(1,), mutants=("never-sync",))
     assert [outcome.verdict.valid for outcome in sweep([plan, plan], 1)] == [False, False]

@@ -3,10 +3,10 @@ from __future__ import annotations
 import pytest
 
 from jepsen.checkers.verdict import Verdict
-from jepsen.simulated import Outcome, Plan, shrinking
+from jepsen.simulated import RunOutcome, SimulationPlan, shrinking
 from jepsen.simulated.shrinking import shrink
 
-PLAN = Plan("queue", "storm", 1)
+PLAN = SimulationPlan("queue", "storm", 1)
 
 
 @pytest.mark.parametrize("needed", [set(), {0}, {2, 5}, set(range(8))])
@@ -15,12 +15,12 @@ def test_the_faults_that_a_failure_needs_are_found(
 ) -> None:
     runs = 0
 
-    def simulate(plan: Plan) -> Outcome:
+    def simulate(plan: SimulationPlan) -> RunOutcome:
         nonlocal runs
         runs += 1
         happens = needed <= {number for number, _ in plan.steps()}
         found = {"duplicate": ["7"]} if happens else {"stuck": [""]}
-        return Outcome(plan, Verdict(False, found), [], "", 0, 0, "")
+        return RunOutcome(plan, Verdict(False, found), [], "", 0, 0, "")
 
     monkeypatch.setattr(shrinking, "simulate", simulate)
     outcome = simulate(PLAN)

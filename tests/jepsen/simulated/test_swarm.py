@@ -17,11 +17,11 @@ import pytest
 
 from jepsen.faults import new_fault
 from jepsen.mutants import MUTANTS
-from jepsen.simulated import WORKLOADS, Plan, mistakes, operator, simulate, starts
+from jepsen.simulated import WORKLOADS, SimulationPlan, mistakes, operator, simulate, starts
 from jepsen.simulated import draw as tables
 from jepsen.simulated.draw import Draw, draw
 from jepsen.simulated.faults import FAULTS
-from jepsen.simulated.schedule import Step
+from jepsen.simulated.schedule import ScheduledFault
 from jepsen.simulated.swarm.delay_topics import waiting_in
 from jepsen.simulated.swarm.findings import CHECKED, Findings
 from jepsen.simulated.swarm.healing import Healing
@@ -29,7 +29,7 @@ from jepsen.simulated.swarm.ledgers import DELAY_TOPIC_CONFIGS
 from jepsen.simulated.swarm.watches import check_rest
 from jepsen.simulated.sweep import sweep, sweep_for
 from jepsen.workers import Awaited
-from jepsen.workloads.offsets import Offsets
+from jepsen.workloads.offsets import OffsetsWorkload
 from metadata.settings.delays import DELAY_TARGET
 from metadata.settings.effective import TopicConfig
 from metadata.settings.topics import IMPORT_SOURCE
@@ -51,7 +51,7 @@ NOT_DRAWN = {
 
 
 def plan_of(seed, given=None):
-    return Plan((given or draw(seed)).workload, "swarm", seed, given=given)
+    return SimulationPlan((given or draw(seed)).workload, "swarm", seed, given=given)
 
 
 def test_every_setting_of_topics_is_drawn_or_has_a_reason():
@@ -85,7 +85,7 @@ def test_no_replica_rots_while_operators_may_give_up_another():
 
 
 def test_clients_that_have_only_joined_by_the_heal_go_on_until_they_write():
-    awaited = Awaited(Offsets.expects)
+    awaited = Awaited(OffsetsWorkload.expects)
     assert (awaited.may_be_last("join", None), awaited.may_be_last("commit", [0, 1])) == (
         False,
         True,
@@ -142,7 +142,9 @@ def test_a_file_that_grows_at_rest_is_found():
 @pytest.mark.guard
 def test_a_seed_gives_the_same_run_in_another_process():
     given = Draw(
-        ledgers=(("room", "tiering"),), steps=(Step(0.3, "start-crash", 0.2),), tiny_share=1
+        ledgers=(("room", "tiering"),),
+        steps=(ScheduledFault(0.3, "start-crash", 0.2),),
+        tiny_share=1,
     )
     here = simulate(plan_of(1, given))
     assert here.verdict.valid, here.verdict.anomalies
@@ -188,7 +190,7 @@ def test_delay_topics_are_cancelled_in_retried_and_recovered():
         ledgers=(("room", "validation"), ("room",)),
         activities=("recovery",),
         settings=(("log.retention.check.interval.ms", "200"),),
-        steps=(Step(3, "start-crash", 0.2),),
+        steps=(ScheduledFault(3, "start-crash", 0.2),),
     )
     checked = Counter()
     for seed in range(1, 8):
@@ -206,7 +208,7 @@ def test_delay_topics_are_cancelled_in_retried_and_recovered():
     ("place", "mistake", "anomaly"),
     [
         ("", None, None),
-        ("backoff.Backoff.pause_us", lambda *given: 1, "skipped-backoff"),
+        ("backoff.RedeliveryBackoff.pause_us", lambda *given: 1, "skipped-backoff"),
         ("dead_letter_batch._sources", lambda *given: (), "lost-write"),
         ("dead_letter_batch.ADDED_KEY", "other", "changed-record"),
     ],
@@ -253,7 +255,7 @@ def test_five_brokers_heal_without_an_operator(seed):
     assert findings.checked["healings"]
 
 
-KILLS = tuple(Step(at_s, "kill:one learner", 1.5) for at_s in (1, 3))
+KILLS = tuple(ScheduledFault(at_s, "kill:one learner", 1.5) for at_s in (1, 3))
 CAUGHT_BY = {
     "count-only-finished-syncs": (
         Draw(lone_faults=("disk-hang",)),
@@ -265,7 +267,7 @@ CAUGHT_BY = {
         Draw(
             ledgers=(("retention",),) * 3,
             settings=(("log.retention.check.interval.ms", "500"),),
-            steps=(Step(3, "kill:one leader", 0.2),),
+            steps=(ScheduledFault(3, "kill:one leader", 0.2),),
         ),
         "early-deletion",
     ),

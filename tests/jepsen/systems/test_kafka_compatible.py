@@ -9,7 +9,7 @@ import pytest
 from jepsen import runs
 from jepsen.clients.client import Unsuitable
 from jepsen.faults import FAULTS
-from jepsen.live.runner import Plan
+from jepsen.live.runner import LivePlan
 from jepsen.systems.kafka_clients import KafkaClients
 from partitions.client import topics
 from partitions.client.groups.descriptions import list_groups
@@ -83,7 +83,7 @@ def test_a_start_that_fails_slowly_ends_the_wait_for_its_node(tmp_path) -> None:
 @pytest.mark.guard
 def test_a_start_that_fails_slowly_after_a_fault_ends_the_run(kafka, tmp_path) -> None:
     given = {"bootstrap": kafka.bootstrap, "start": SLOW_FAILURE, "stop": "true"}
-    plan = Plan(["restart"], 1, seed=1, clients=1, each_s=0.5, pace=4)
+    plan = LivePlan(["restart"], 1, seed=1, clients=1, each_s=0.5, pace=4)
     options = runs.RunOptions(NAME, "admin", plan, nodes=1, system_options=given)
     with pytest.raises(Unsuitable, match="start of node 1 ended with exit code 5"):
         runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
@@ -106,7 +106,7 @@ def test_a_running_cluster_is_left_as_it_was_found(kafka, tmp_path, workload) ->
     before = leftovers(clients, brokers)
     given = {"bootstrap": kafka.bootstrap, **logged(tmp_path, "start", "stop", "fault", "heal")}
     faults = ["command:one", "restart", "partition", "kill"]
-    plan = Plan(faults, 1, seed=1, clients=2, each_s=0.5, pace=4)
+    plan = LivePlan(faults, 1, seed=1, clients=2, each_s=0.5, pace=4)
     options = runs.RunOptions(NAME, workload, plan, nodes=1, system_options=given)
     verdict = runs.make(options, runs.new_directory(tmp_path, options), lambda progress: None)
     assert (verdict.anomalies, verdict.figures.get("left behind")) == ({}, None), verdict

@@ -16,9 +16,9 @@ from jepsen.histories.operation import FAIL, INFO, INVOKE, OK, Op
 from jepsen.reports import losses
 from jepsen.user_errors import check_result
 from jepsen.workloads import WORKLOADS, judging
-from jepsen.workloads.queue import KEYS, Queue, Subscribe
+from jepsen.workloads.queue import KEYS, QueueWorkload, Subscribe
 from jepsen.workloads.results import results_of
-from jepsen.workloads.share import Share
+from jepsen.workloads.share import ShareWorkload
 from jepsen.workloads.workload import Invocation, Workload
 from tests.jepsen.checkers.histories import history as parsed
 from tests.jepsen.memory import (
@@ -321,7 +321,7 @@ def test_the_seed_decides_what_is_done(name: str) -> None:
 
 
 def test_nobody_waits_for_records_that_were_deleted() -> None:
-    queue = Queue()
+    queue = QueueWorkload()
     queue.ended(Op(OK, 1, "send", [["send", 0, [4, 5]]]))
     queue.ended(Op(OK, 2, "trim", [[0, 5]]))
     assert queue.last(3) == ("assign", list(KEYS))
@@ -344,7 +344,7 @@ def test_the_group_always_has_a_member(end):
 def test_a_worker_polls_again_while_a_dead_letter_is_missing() -> None:
     """A new leader loads its share partition, and writes the dead letters it owes, at the first
     poll."""
-    share = Share()
+    share = ShareWorkload()
     share.ended(Op(OK, 1, "subscribe", [0]))
     share.ended(Op(OK, 1, "send", [["send", 0, [4, 5]]]))
     share.ended(Op(OK, 1, "acknowledge", {"key": 0, "done": [[4, REJECT]]}))

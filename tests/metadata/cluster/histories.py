@@ -217,9 +217,9 @@ class History:
         return r.PartitionHistory(*self.random.choice(moved), (), self.random.randint(1, 9))
 
     def _config(self) -> r.Record | None:
-        names = [(r.ResourceType.TOPIC, name) for name in self._names()]
-        names += [(r.ResourceType.BROKER, str(node)) for node in self.oracle.brokers]
-        kind, name = self.random.choice([*names, (r.ResourceType.BROKER, "")])
+        names = [(r.ConfigResourceType.TOPIC, name) for name in self._names()]
+        names += [(r.ConfigResourceType.BROKER, str(node)) for node in self.oracle.brokers]
+        kind, name = self.random.choice([*names, (r.ConfigResourceType.BROKER, "")])
         key = self.random.choice(["retention.ms", "segment.bytes"])
         value = self.random.choice([None, "1", "2", "ü"])
         if value is None:

@@ -39,8 +39,8 @@ SAMPLES: list[r.Record] = [
     r.PartitionHistory(uuid(5), 0, 3, (replica(1),), 7),
     r.PartitionRecreated(uuid(5), 0, 9),
     r.WishSet(r.OperationKind.REPLACE, 3, (4,)),
-    r.ConfigSet(r.ResourceType.TOPIC, "t", "retention.ms", None),
-    r.ConfigSet(r.ResourceType.BROKER, "", "log.retention.ms", "5"),
+    r.ConfigSet(r.ConfigResourceType.TOPIC, "t", "retention.ms", None),
+    r.ConfigSet(r.ConfigResourceType.BROKER, "", "log.retention.ms", "5"),
     r.AclSet(r.Acl(2, "t", 4, "User:a", "*", 3, 3), exists=False),
     r.ScramCredentialSet("a", 1, r.ScramCredential(b"salt", 4096, bytes(32), bytes(32))),
     r.ScramCredentialSet("a", 1, None),
@@ -183,7 +183,7 @@ def test_deep_nesting_is_refused_where_it_begins() -> None:
 
 def test_an_entry_over_the_limit_is_not_written() -> None:
     value = "v" * 32_768
-    configs = [r.ConfigSet(r.ResourceType.TOPIC, "t", f"k{n}", value) for n in range(64)]
+    configs = [r.ConfigSet(r.ConfigResourceType.TOPIC, "t", f"k{n}", value) for n in range(64)]
     assert len(encode_entry(configs[:63])) <= ENTRY_BYTES_MAX
     with pytest.raises(RecordError, match="an entry of"):
         encode_entry(configs)
@@ -203,7 +203,7 @@ def test_an_entry_over_the_limit_is_refused_before_it_is_parsed() -> None:
         r.BrokerFenced(1, 2**63),
         r.PartitionAssigned(uuid(1), 0, 0, (replica(1),), 0),
         r.PartitionAssigned(uuid(1), 0, 1, tuple(replica(n) for n in range(16)), 0),
-        r.ConfigSet(r.ResourceType.TOPIC, "t", "k", "v" * 32_769),
+        r.ConfigSet(r.ConfigResourceType.TOPIC, "t", "k", "v" * 32_769),
     ],
 )
 def test_what_could_not_be_read_is_not_written(record: r.Record) -> None:

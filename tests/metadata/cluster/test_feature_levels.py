@@ -23,19 +23,19 @@ from metadata.cluster.decisions import (
 from metadata.cluster.errors import MetadataError, UnknownRecord
 from metadata.cluster.feature_levels import FORMER_FEATURES, LEVEL_MAX
 from metadata.cluster.image import EMPTY_IMAGE, MetadataImage
-from metadata.cluster.machine import MetadataMachine
+from metadata.cluster.machine import MetadataStateMachine
 from metadata.cluster.records import (
     BrokerUnfenced,
     ClusterCreated,
     ConfigResource,
+    ConfigResourceType,
     FeatureLevelSet,
-    ResourceType,
 )
 from raftlog.types import LogPosition
 from tests.metadata.cluster.samples import after, registered
 
-TOPIC = ConfigResource(ResourceType.TOPIC, "t")
-BROKERS = ConfigResource(ResourceType.BROKER, "")
+TOPIC = ConfigResource(ConfigResourceType.TOPIC, "t")
+BROKERS = ConfigResource(ConfigResourceType.BROKER, "")
 
 
 def former_cluster() -> MetadataImage:
@@ -93,7 +93,7 @@ def test_brokers_that_a_former_controller_has_registered_have_to_confirm() -> No
 
 
 def test_a_cluster_of_a_later_level_is_refused_with_a_sentence() -> None:
-    machine = MetadataMachine()
+    machine = MetadataStateMachine()
     records = [ClusterCreated("c", LEVEL_MAX)]
     machine.apply(encode_entry(records), LogPosition(1, 1, 1))
     later = rf"at feature level {LEVEL_MAX + 1}.* run a later release"
@@ -104,7 +104,11 @@ def test_a_cluster_of_a_later_level_is_refused_with_a_sentence() -> None:
 
 def test_a_backoff_needs_level_8() -> None:
     image = after(former_cluster(), [FeatureLevelSet(7)])
-    setting = ConfigResource(ResourceType.GROUP, "workers"), "share.redelivery.backoff.ms", "1000"
+    setting = (
+        ConfigResource(ConfigResourceType.GROUP, "workers"),
+        "share.redelivery.backoff.ms",
+        "1000",
+    )
     with pytest.raises(MetadataError, match="share groups need feature level 8"):
         alter(image, *setting)
     alter(after(image, [FeatureLevelSet(8)]), *setting)

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import cbor2
 
-from metadata.cluster.reconciling.listing import Listed, decode_rows, encode_rows
+from metadata.cluster.reconciling.listing import ListedOperation, decode_rows, encode_rows
 from metadata.cluster.reconciling.problems import NO_MAJORITY, Cause, Problem
 
 ROWS = [
-    Listed("decommission", 3, is_done=True),
-    Listed("replace", 4, problem=Problem("broker 4 runs again: stop it")),
-    Listed("refill", 5, partitions_stuck=1, problem=NO_MAJORITY._replace(partition=("a-1", 2))),
-    Listed("move", -1, "t", 0, problem=NO_MAJORITY),
+    ListedOperation("decommission", 3, is_done=True),
+    ListedOperation("replace", 4, problem=Problem("broker 4 runs again: stop it")),
+    ListedOperation(
+        "refill", 5, partitions_stuck=1, problem=NO_MAJORITY._replace(partition=("a-1", 2))
+    ),
+    ListedOperation("move", -1, "t", 0, problem=NO_MAJORITY),
 ]
 
 
@@ -21,7 +23,7 @@ def received(values):
 
 
 def test_a_cause_does_not_depend_on_its_text():
-    reworded = [Listed("move", problem=Problem("too few are left", Cause.NO_MAJORITY))]
+    reworded = [ListedOperation("move", problem=Problem("too few are left", Cause.NO_MAJORITY))]
     assert received(encode_rows(ROWS + reworded)) == ROWS + reworded
 
 

@@ -22,7 +22,7 @@ class Rig:
     def set(self, resource: str, value: str | None, name: str = NAME) -> bool:
         """Whether the broker is told that its settings were touched."""
         position = LogPosition(self.image.position.index + 1, 1, 0)
-        record = r.ConfigSet(r.ResourceType.BROKER, resource, name, value)
+        record = r.ConfigSet(r.ConfigResourceType.BROKER, resource, name, value)
         self.image, delta = apply_records(self.image, [record], position)
         return self.live.touched(delta)
 

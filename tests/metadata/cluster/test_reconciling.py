@@ -10,15 +10,15 @@ from metadata.cluster import records as r
 from metadata.cluster.decisions.pending_operations import request_operation
 from metadata.cluster.image import apply_records
 from metadata.cluster.reconciling import moves
-from metadata.cluster.reconciling.history import STALLED_US, History
+from metadata.cluster.reconciling.history import STALLED_US, ReconcilerHistory
 from metadata.cluster.reconciling.moves import MOVES_MAX, RE_REPLICATIONS_MAX, nodes_of
-from metadata.cluster.reconciling.plan import Plan
+from metadata.cluster.reconciling.plan import ReconcilerPlan
 from metadata.cluster.reconciling.situation import (
     BalancingSettings,
-    Disk,
+    BrokerReport,
+    ClusterSituation,
+    DiskState,
     LedPartition,
-    Report,
-    Situation,
 )
 from tests.metadata.cluster.decisions.test_voters import image
 from tests.metadata.cluster.samples import replica
@@ -65,14 +65,16 @@ class Model:
             if 2 * len(voters & live - self.damaged) > len(voters):
                 led.append(LedPartition(each.group, size, tuple(good), tuple(voters - good)))
         reports = {
-            node: Report(
-                Disk(TOTAL, self.free(node), MINIMUM, self.free(node) < MINIMUM),
+            node: BrokerReport(
+                DiskState(TOTAL, self.free(node), MINIMUM, self.free(node) < MINIMUM),
                 tuple(led),
                 (1,) if node in self.damaged else (),
             )
             for node in live
         }
-        return Plan(Situation(self.image, BalancingSettings(is_enabled), reports, **known))
+        return ReconcilerPlan(
+            ClusterSituation(self.image, BalancingSettings(is_enabled), reports, **known)
+        )
 
     def step(self, **known):
         plan = self.plan(**known)
@@ -253,12 +255,14 @@ def test_a_plan_does_not_undo_what_an_operator_has_done_since():
 def test_a_drained_broker_does_not_get_the_vote_of_a_lost_one():
     model = Model([], down=(3,))
     for node, voters in ((4, (1, 2, 5)), (5, (1, 2, 3))):
-        model.apply(r.ConfigSet(r.ResourceType.BROKER, str(node), "broker.drain.enable", "true"))
+        model.apply(
+            r.ConfigSet(r.ConfigResourceType.BROKER, str(node), "broker.drain.enable", "true")
+        )
         assert model.plan(lost=frozenset({3})).voters == voters
 
 
 def test_copies_are_stalled_when_none_to_their_broker_comes_closer():
-    history = History()
+    history = ReconcilerHistory()
     for turn in range(3):
         history.note_copies({1: {7: 9, 8: 9 - turn}, 2: {7: 9 + turn}}, turn * STALLED_US)
     assert history.stalled(2 * STALLED_US) == {2}

@@ -5,25 +5,25 @@ from __future__ import annotations
 import pytest
 import trio
 
-from metadata.host.calls import Call, Calls
+from metadata.host.calls import AwaitedCall, AwaitedCalls
 from tests.metadata.host import virtual
 from tests.metadata.store.virtual import VirtualStore
 
 
 def test_each_call_has_its_own_time_out() -> None:
     store, waited_s = VirtualStore(1, nodes=1), []
-    calls = Calls(store.members[1].reactor, 1_000_000)
+    calls = AwaitedCalls(store.members[1].reactor, 1_000_000)
 
     async def wait(after_s: float) -> None:
         await trio.sleep(after_s)
         began = trio.current_time()
         with trio.fail_after(5):
-            assert not await calls.wait(Call())
+            assert not await calls.wait(AwaitedCall())
         waited_s.append(trio.current_time() - began)
 
     async def main(_: trio.Nursery) -> None:
         with trio.move_on_after(0.1):
-            await calls.wait(Call())
+            await calls.wait(AwaitedCall())
         async with trio.open_nursery() as nursery:
             for after_s in (0.2, 0.2, 0.7, 3):
                 nursery.start_soon(wait, after_s)

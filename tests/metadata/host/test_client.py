@@ -12,7 +12,7 @@ from metadata.host import client_connections
 from metadata.host.client import connect
 from metadata.host.opening import open_store
 from metadata.host.protection import Protection
-from metadata.rpc import UNREACHABLE, Answer, Rpc
+from metadata.rpc import UNREACHABLE, Rpc, RpcAnswer
 from raftlog import free_ports
 from raftlog.addresses import split
 from raftlog.errors import Misconfigured
@@ -73,7 +73,9 @@ def test_answers_that_nobody_takes_have_a_bound_for_all_together(
 ) -> None:
     most, frame = 4_000_000, bytes(500_000)
     monkeypatch.setattr(client_connections, "ALL_PENDING_BYTES_MAX", most)
-    connections = client_connections.Connections(lambda consume, view: consume(view), Protection())
+    connections = client_connections.StoreConnections(
+        lambda consume, view: consume(view), Protection()
+    )
     pairs = [socketpair() for _ in range(8)]
     for number, (mine, _) in enumerate(pairs):
         connections._streams[number] = Stream(
@@ -90,11 +92,13 @@ def test_answers_that_nobody_takes_have_a_bound_for_all_together(
 
 def test_a_call_over_a_closed_connection_fails_at_once() -> None:
     """Its caller tries another connection instead of waiting for the time-out."""
-    connections = client_connections.Connections(lambda consume, view: consume(view), Protection())
+    connections = client_connections.StoreConnections(
+        lambda consume, view: consume(view), Protection()
+    )
     connections.rpc = Rpc(VirtualReactor(1).process("client"), ReplicaId(0, b""), connections.send)
-    answers: list[Answer] = []
+    answers: list[RpcAnswer] = []
 
-    def answered(answer: Answer) -> None:
+    def answered(answer: RpcAnswer) -> None:
         answers.append(answer)
         if len(answers) < 3:
             ask()

@@ -18,7 +18,7 @@ from metadata.host.member import LocalStore
 from metadata.host.store import Store
 from metadata.store.member import StoreLimits
 from metadata.store.state.rows import VERSION
-from metadata.store.watchers import Changes, Watcher, Watchers
+from metadata.store.watchers import Changes, StoreWatchers, Watcher
 from tests.metadata.host import virtual
 from tests.metadata.host.programs import HOLD_S, TTL_S, Programs
 from tests.metadata.store.judging import judge
@@ -114,9 +114,9 @@ async def at_once(*_: object) -> bool:
 
 
 def only_the_newest(
-    watchers: Watchers,
+    watchers: StoreWatchers,
     watcher: Watcher,
-    take: Callable[[Watchers, Watcher], list[Changes]] = Watchers.take,
+    take: Callable[[StoreWatchers, Watcher], list[Changes]] = StoreWatchers.take,
 ) -> list[Changes]:
     return take(watchers, watcher)[-1:]
 
@@ -125,9 +125,9 @@ def only_the_newest(
 
 
 def no_deletions(
-    watchers: Watchers,
+    watchers: StoreWatchers,
     watcher: Watcher,
-    take: Callable[[Watchers, Watcher], list[Changes]] = Watchers.take,
+    take: Callable[[StoreWatchers, Watcher], list[Changes]] = StoreWatchers.take,
 ) -> list[Changes]:
     return [
         Changes(revision, [each for each in changes if each[0][VERSION] or watcher.end is None])
@@ -136,12 +136,12 @@ def no_deletions(
 
 
 def from_now(
-    watchers: Watchers,
+    watchers: StoreWatchers,
     key: bytes,
     end: bytes | None,
     after: int,
     wake: Callable[[], None],
-    add: Callable[..., Watcher] = Watchers.add,
+    add: Callable[..., Watcher] = StoreWatchers.add,
 ) -> Watcher:
     watcher = add(watchers, key, end, after, wake)
     if end is not None:
@@ -151,10 +151,13 @@ def from_now(
 
 MISTAKES = {
     "reads are not confirmed": ("metadata.host.member.LocalStore._current", at_once),
-    "a slow watch skips revisions": ("metadata.store.watchers.Watchers.take", only_the_newest),
-    "watches are not told of deletions": ("metadata.store.watchers.Watchers.take", no_deletions),
+    "a slow watch skips revisions": ("metadata.store.watchers.StoreWatchers.take", only_the_newest),
+    "watches are not told of deletions": (
+        "metadata.store.watchers.StoreWatchers.take",
+        no_deletions,
+    ),
     "what comes between a read and its watch is missed": (
-        "metadata.store.watchers.Watchers.add",
+        "metadata.store.watchers.StoreWatchers.add",
         from_now,
     ),
     "nobody waits for a lock": ("metadata.host.locks._turn", at_once),

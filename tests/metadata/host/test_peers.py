@@ -5,16 +5,16 @@ from __future__ import annotations
 from pathlib import Path
 from socket import create_server
 
-from metadata.host.peers import Peers
-from metadata.store.state.members import Listed
+from metadata.host.peers import StorePeers
+from metadata.store.state.members import ListedMember
 from raftlog.disk import OsFileSystem
 from raftlog.host import RaftHost, TrioReactor, format_quorum
 
 INITIAL_VOTERS = {node: ("127.0.0.1", 9000 + node) for node in (1, 2, 3)}
 
 
-def listed(*nodes: int) -> tuple[Listed, ...]:
-    return tuple([Listed(node, b"", f"127.0.0.1:{9000 + node}") for node in nodes])
+def listed(*nodes: int) -> tuple[ListedMember, ...]:
+    return tuple([ListedMember(node, b"", f"127.0.0.1:{9000 + node}") for node in nodes])
 
 
 class Host(RaftHost):
@@ -30,13 +30,13 @@ def test_who_was_removed_is_forgotten_and_who_comes_later_is_not(tmp_path: Path)
     format_quorum(tmp_path / "store", "test", INITIAL_VOTERS)
     directory = tmp_path / "store" / "1"
     host = Host(directory)
-    peers = Peers(OsFileSystem(directory), host, "127.0.0.1:9001")
+    peers = StorePeers(OsFileSystem(directory), host, "127.0.0.1:9001")
     assert host.peers() == {1, 2, 3}
     peers.changed(listed(1, 2, 4, 5), last=5)
     assert host.peers() == {1, 2, 4, 5}
 
     host = Host(directory)
-    peers = Peers(OsFileSystem(directory), host, "127.0.0.1:9001")
+    peers = StorePeers(OsFileSystem(directory), host, "127.0.0.1:9001")
     assert host.peers() == host.dialled() == {1, 2, 4, 5}
     peers.changed(listed(1, 2, 3, 4), last=4)  # as it was: this member applies the log again
     assert host.peers() == {1, 2, 3, 4, 5}

@@ -9,10 +9,10 @@ import random
 import pytest
 
 from metadata.input import files
-from metadata.input.files import InvalidFile, Kind
+from metadata.input.files import FileKind, InvalidFile
 from tests.metadata.input.saving import WAYS, saved
 
-SMALL = Kind("a test", 1024)
+SMALL = FileKind("a test", 1024)
 
 
 class Pipe(io.RawIOBase):

@@ -8,7 +8,7 @@ from typing import Any
 from metadata.cluster.decisions import TopicDefaults
 from metadata.cluster.image import MetadataImage
 from metadata.quorum.controller import Controller, ControllerSettings
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import Rpc, RpcAnswer
 from raftlog.engine import Outcome
 from raftlog.errors import NotLeader
 from raftlog.ready import SoftState
@@ -76,8 +76,8 @@ class Rig:
         self.settle(Outcome.DONE)
         self.app.group.proposed.clear()  # the cluster's creation
 
-    def ask(self, operation: str, arguments: Any) -> list[Answer]:
-        answers: list[Answer] = []
+    def ask(self, operation: str, arguments: Any) -> list[RpcAnswer]:
+        answers: list[RpcAnswer] = []
         self.client.call(ME.node, operation, arguments, answers.append, 60_000_000)
         return answers
 

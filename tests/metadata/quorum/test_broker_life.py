@@ -18,8 +18,8 @@ from metadata.quorum.client import (
 from metadata.quorum.controller_operations import HEARTBEAT, REGISTER, REGISTER_FEATURES
 from metadata.quorum.fetch import FETCH, SNAPSHOT
 from metadata.quorum.replica import MetadataReplica
-from metadata.rpc import REQUEST, Answer, OnAnswer, Rpc
-from raftlog.cbor_schema import ANYTHING, Kind
+from metadata.rpc import REQUEST, OnAnswer, Rpc, RpcAnswer
+from raftlog.cbor_schema import ANYTHING, CborSchema
 from raftlog.errors import PeerFault
 from raftlog.ready import SoftState
 from raftlog.testing.reactor import VirtualReactor
@@ -44,7 +44,7 @@ class Calls(Rpc):
         arguments: Any,
         on_answer: OnAnswer,
         timeout_us: int,
-        answer: Kind = ANYTHING,
+        answer: CborSchema = ANYTHING,
     ) -> None:
         self.asked.append((node, operation))
         self.answers.append(on_answer)
@@ -72,7 +72,7 @@ class Rig:
         self.lead(FORMER)
         self.life.start()
         self.run(1000)
-        self.rpc.answers[0](Answer(7))
+        self.rpc.answers[0](RpcAnswer(7))
         self.run(1000)
         assert self.rpc.asked == [(2, REGISTER_FEATURES), (2, HEARTBEAT)]
 
@@ -98,12 +98,12 @@ def test_a_new_controller_is_asked_at_once_whatever_the_former_one_owes() -> Non
 def test_what_the_former_controller_says_at_last_is_ignored() -> None:
     rig = Rig()
     rig.lead(NEXT)
-    rig.rpc.answers[1](Answer(error="UNREACHABLE", message="at the same time"))
+    rig.rpc.answers[1](RpcAnswer(error="UNREACHABLE", message="at the same time"))
     rig.run(1000)
-    rig.rpc.answers[1](Answer(error="STALE_BROKER_EPOCH", message="late"))
+    rig.rpc.answers[1](RpcAnswer(error="STALE_BROKER_EPOCH", message="late"))
     rig.run(1000)
     assert (rig.life.epoch, rig.rpc.asked[2:]) == (7, [(3, HEARTBEAT)])
-    rig.rpc.answers[2](Answer(True))
+    rig.rpc.answers[2](RpcAnswer(True))
     rig.run(2_100_000)
     assert rig.rpc.asked[2:] == [(3, HEARTBEAT)] * 2
 
@@ -111,11 +111,11 @@ def test_what_the_former_controller_says_at_last_is_ignored() -> None:
 def test_a_broker_says_once_why_it_is_not_registered_yet() -> None:
     """Its node is registered with a lost directory, whose session has to end."""
     rig = Rig()
-    rig.rpc.answers[1](Answer(error="STALE_BROKER_EPOCH", message="another directory"))
+    rig.rpc.answers[1](RpcAnswer(error="STALE_BROKER_EPOCH", message="another directory"))
     with capture_logs() as logs:
         for _ in range(3):
             rig.run(600_000)
-            refused = Answer(error="DUPLICATE_BROKER_REGISTRATION", message="node 1 is alive")
+            refused = RpcAnswer(error="DUPLICATE_BROKER_REGISTRATION", message="node 1 is alive")
             rig.rpc.answers[-1](refused)
     assert rig.rpc.asked[2:] == [(2, REGISTER_FEATURES)] * 3
     assert [each["reason"] for each in logs] == ["node 1 is alive"]
@@ -146,7 +146,7 @@ def test_a_controller_that_is_not_reached_is_asked_through_others_by_one_questio
     process = reactor.process("broker")
     rpc, holder = Calls(process), MetadataReplica(lambda reason: None)
     client = ControllerClient(process, rpc, holder, lambda replica: False, lambda: [2, 3])
-    answers: list[Answer] = []
+    answers: list[RpcAnswer] = []
 
     def run(duration_us: int) -> None:
         reactor.run_until(reactor.now_us() + duration_us)
@@ -157,14 +157,14 @@ def test_a_controller_that_is_not_reached_is_asked_through_others_by_one_questio
     assert rpc.asked == [], "an election would be over soon"
     run(400_000)
     assert [operation for _, operation in rpc.asked] == [PASS_ON] * 2
-    rpc.answers[0](Answer(error=NOT_CONTROLLER))
-    rpc.answers[1](Answer(True))
+    rpc.answers[0](RpcAnswer(error=NOT_CONTROLLER))
+    rpc.answers[1](RpcAnswer(True))
     run(100_000)
     through = rpc.asked[1][0]
     assert rpc.asked[2:] == [(through, PASS_ON)] * 99, "who could pass it on is asked by all"
     for answer in rpc.answers[2:]:
-        answer(Answer(True))
-    assert answers == [Answer(True)] * 100
+        answer(RpcAnswer(True))
+    assert answers == [RpcAnswer(True)] * 100
 
 
 @pytest.mark.parametrize("operation", [PASS_ON, FETCH, SNAPSHOT])
@@ -179,12 +179,12 @@ def test_what_is_no_question_to_the_controller_is_not_passed_on(operation: str) 
 
 def test_a_controller_of_an_earlier_release_gets_a_registration_without_features() -> None:
     rig = Rig()
-    rig.rpc.answers[1](Answer(error="STALE_BROKER_EPOCH"))
+    rig.rpc.answers[1](RpcAnswer(error="STALE_BROKER_EPOCH"))
     rig.run(1000)
     assert rig.rpc.asked[2:] == [(2, REGISTER_FEATURES)]
-    rig.rpc.answers[2](Answer(error="UNSUPPORTED_VERSION", message="unknown operation"))
+    rig.rpc.answers[2](RpcAnswer(error="UNSUPPORTED_VERSION", message="unknown operation"))
     rig.run(1000)
-    rig.rpc.answers[3](Answer(8))
+    rig.rpc.answers[3](RpcAnswer(8))
     rig.run(1000)
     assert rig.rpc.asked[3:] == [(2, REGISTER), (2, HEARTBEAT)]
     assert rig.life.epoch == 8

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 
 from metadata.quorum.controller_placement import LOOK_US, ControllerPlacement
-from metadata.rpc import Answer
+from metadata.rpc import RpcAnswer
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import Configuration, ReplicaId, Role
 
@@ -23,7 +23,7 @@ def test_only_a_present_voter_gets_the_leadership(
 ) -> None:
     """Node 1 leads without a connection to node 3. While it asks node 2, the voters change."""
     transfers: list[ReplicaId] = []
-    asked: list[Callable[[Answer], None]] = []
+    asked: list[Callable[[RpcAnswer], None]] = []
     node = SimpleNamespace(role=Role.LEADER, confirmed=True, me=ME, term=1, transferring=False)
     node.configuration = Configuration((ME, SECOND, THIRD))
     app: Any = SimpleNamespace(group=Mock(node=node, id=0, try_transfer=transfers.append))
@@ -38,7 +38,7 @@ def test_only_a_present_voter_gets_the_leadership(
     ControllerPlacement(reactor, rpc, engine, app).start()
     reactor.run_until(lambda: bool(asked), limit_us=5 * LOOK_US)
     node.configuration = Configuration(voters)
-    asked[0](Answer([1, 2, 3]))
+    asked[0](RpcAnswer([1, 2, 3]))
     assert transfers == to
-    asked[0](Answer([1, 2, 3]))
+    asked[0](RpcAnswer([1, 2, 3]))
     assert transfers == to, "a transfer that has failed is not repeated at once"

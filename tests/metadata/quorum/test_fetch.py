@@ -7,7 +7,7 @@ import pytest
 from metadata.cluster.image import decode_snapshot, state_hash
 from metadata.quorum import fetch
 from metadata.quorum.fetch import FETCH, POLL_US, SNAPSHOT
-from metadata.rpc import Answer
+from metadata.rpc import RpcAnswer
 from raftlog.types import EntryKind
 from tests.metadata.quorum.voters import INITIAL, TEN, Net, Step, entries
 
@@ -16,7 +16,7 @@ def test_a_snapshot_comes_in_chunks_and_entries_follow_it(monkeypatch: pytest.Mo
     monkeypatch.setattr(fetch, "CHUNK_BYTES_MAX", 64)
     net = Net()
     net.voter.commit(entries(TEN))
-    data, chunks, done, answers = b"", 0, False, list[Answer]()
+    data, chunks, done, answers = b"", 0, False, list[RpcAnswer]()
     wanted = 0  # the newest
     while not done:
         net.rpc.call(1, SNAPSHOT, [wanted, len(data), 1000], answers.append, POLL_US)
@@ -36,16 +36,16 @@ def test_what_is_compacted_needs_a_snapshot() -> None:
     net = Net()
     net.voter.commit(entries(TEN))
     net.voter.compact()
-    answers: list[Answer] = []
+    answers: list[RpcAnswer] = []
     net.rpc.call(1, FETCH, [5, 1000], answers.append, POLL_US)
     net.run(10_000)
-    assert answers == [Answer([[0, None, False], None])]
+    assert answers == [RpcAnswer([[0, None, False], None])]
 
 
 def test_a_second_poll_of_a_broker_ends_its_first() -> None:
     net = Net()
     net.voter.commit(entries(TEN))
-    answers: list[Answer] = []
+    answers: list[RpcAnswer] = []
     for _ in range(50):
         net.rpc.call(1, FETCH, [11, 1000], answers.append, 10_000_000)
     net.run(POLL_US // 2)
@@ -53,14 +53,14 @@ def test_a_second_poll_of_a_broker_ends_its_first() -> None:
     assert len(net.voter.source._polls) == 1
     net.run(POLL_US)
     assert len(answers) == 50
-    assert all(answer == Answer([[0, None, False], []]) for answer in answers)
+    assert all(answer == RpcAnswer([[0, None, False], []]) for answer in answers)
 
 
 def test_one_answer_is_bounded() -> None:
     net = Net()
     steps: list[Step] = [*INITIAL, *[None] * (fetch.ROWS_MAX + 10)]
     net.voter.commit(entries(steps))
-    answers: list[Answer] = []
+    answers: list[RpcAnswer] = []
     net.rpc.call(1, FETCH, [1, 1000], answers.append, 10_000_000)
     net.rpc.call(1, FETCH, [2, 1], answers.append, 10_000_000)
     net.run(10_000)

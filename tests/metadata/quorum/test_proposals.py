@@ -9,7 +9,7 @@ import pytest
 from metadata.quorum.client import NOT_CONTROLLER
 from metadata.quorum.controller import ITEMS_AT_ONCE
 from metadata.quorum.controller_operations import ALTER_CONFIGS, DELETE_TOPICS, HEARTBEAT
-from metadata.rpc import UNREACHABLE, Answer
+from metadata.rpc import UNREACHABLE, RpcAnswer
 from raftlog.engine import Outcome
 from tests.metadata.quorum.active import Rig
 
@@ -23,7 +23,7 @@ def alteration(changes: list[Any]) -> Any:
     return {"items": [item], "validate_only": False}
 
 
-def outcomes(answers: list[Answer]) -> list[str | None]:
+def outcomes(answers: list[RpcAnswer]) -> list[str | None]:
     """The error of each answer, or else of its first item."""
     return [answer.error or answer.value[1][0][0] for answer in answers]
 

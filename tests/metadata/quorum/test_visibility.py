@@ -10,7 +10,7 @@ from metadata.quorum import visibility
 from metadata.quorum.leader_notices import LeaderNotices
 from metadata.quorum.replica import MetadataReplica
 from metadata.quorum.visibility import LEADERS_KNOWN, ROUND_US, TopicVisibility
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import Rpc, RpcAnswer
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import ReplicaId
 
@@ -31,7 +31,7 @@ class Rig:
         TopicVisibility(
             process, self.rpc, ME, holder, leader_notices, lambda replica: True, lambda: True
         )
-        self.answers: list[Answer] = []
+        self.answers: list[RpcAnswer] = []
 
     def ask(self, arguments: Any) -> None:
         self.rpc.call(ME.node, LEADERS_KNOWN, arguments, self.answers.append, ROUND_US)
@@ -41,7 +41,7 @@ def test_a_question_ends_however_long_the_other_one_would_wait() -> None:
     rig = Rig()
     rig.ask([LATER, [b"t" * 16], 2**62])
     assert rig.reactor.run_until(lambda: bool(rig.answers), limit_us=2 * ROUND_US)
-    assert rig.answers == [Answer(value=False)]
+    assert rig.answers == [RpcAnswer(value=False)]
 
 
 def test_open_questions_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -49,4 +49,4 @@ def test_open_questions_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     rig = Rig()
     for _ in range(3):
         rig.ask([LATER, [], ROUND_US])
-    assert rig.answers == [Answer(value=True)]
+    assert rig.answers == [RpcAnswer(value=True)]

@@ -7,23 +7,23 @@ from typing import Any
 
 import pytest
 
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.watches import WatchStream
 from metadata.store.auth.permissions import KeyPermissions
 from metadata.store.auth.restart import UnappliedUsers
 from metadata.store.state.machine import StoreMachine
-from metadata.store.state.sessions import Sessions
+from metadata.store.state.sessions import SessionTable
 from tests.metadata.security import test_permissions as permissions
 from tests.metadata.security import test_services as services
 
-_limited, _open = KeyPermissions._limited, Sessions.open
+_limited, _open = KeyPermissions._limited, SessionTable.open
 
 
 def without_generation(self: KeyPermissions, actor: Any) -> Any:
     return _limited(self, actor._replace(generation=0) if isinstance(actor, tuple) else actor)
 
 
-def checked_before_the_wait(self: Backend, call: Any, serve: Any, request: Any) -> None:
+def checked_before_the_wait(self: EtcdBackend, call: Any, serve: Any, request: Any) -> None:
     self.when_current(call, lambda: serve(call, request))
 
 
@@ -45,7 +45,7 @@ MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
         BEHIND,
     ),
     "permissions are checked before a member is current": (
-        Backend,
+        EtcdBackend,
         "confirmed",
         checked_before_the_wait,
         BEHIND,
@@ -75,13 +75,13 @@ MUTANTS: dict[str, tuple[type, str, Any, Callable[[], None]]] = {
         permissions.test_a_lease_is_used_only_by_who_may_write_its_keys,
     ),
     "a session is anybody's": (
-        Sessions,
+        SessionTable,
         "check_owner",
         lambda *_: None,
         permissions.test_a_session_belongs_to_its_user,
     ),
     "ids of sessions are counted": (
-        Sessions,
+        SessionTable,
         "open",
         lambda self, *_: _open(self, 0),
         permissions.test_the_id_of_a_session_depends_on_what_its_client_has_drawn,

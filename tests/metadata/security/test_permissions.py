@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from metadata.etcd import snapshots as etcd_files
 from metadata.store import errors
 from metadata.store.auth import changes, table
-from metadata.store.auth.changes import MEMBER, Actor, AddToken, ChangeAuth, User
+from metadata.store.auth.changes import MEMBER, Actor, AddToken, ChangeAuth, RequestUser
 from metadata.store.auth.permissions import Ranges
 from metadata.store.errors import InvalidRequest, LoginRequired, PermissionDenied, SessionExpired
 from metadata.store.operations import (
@@ -42,7 +42,7 @@ from metadata.store.state.rows import VERSION
 from raftlog.types import LogPosition
 from tests.metadata.security.users import ENABLE, account, revocation
 
-ALICE, BOB, ROOT = User("alice"), User("bob"), User("root")
+ALICE, BOB, ROOT = RequestUser("alice"), RequestUser("bob"), RequestUser("root")
 KEYS = st.lists(st.sampled_from([b"\0", b"a", b"b"]), min_size=1, max_size=2).map(b"".join)
 RANGES = st.tuples(KEYS, st.none() | st.just(b"") | KEYS).filter(lambda r: not r[1] or r[0] < r[1])
 ALL_KEYS = [
@@ -153,7 +153,7 @@ def test_an_authentication_ends_with_its_password_or_its_user() -> None:
         [ChangeAuth(changes.REMOVE_USER, "alice"), again],
     ):
         machine = secured()
-        alice = User("alice", machine.state.auth.users["alice"].generation)
+        alice = RequestUser("alice", machine.state.auth.users["alice"].generation)
         machine.do(alice, Grant(1, 9))
         machine.do(ROOT, *change)
         with pytest.raises(LoginRequired):
@@ -164,7 +164,7 @@ def test_an_authentication_ends_with_its_password_or_its_user() -> None:
 
 def test_a_session_belongs_to_its_user() -> None:
     machine = secured()
-    alice, root = User("alice", relayed=False), User("root", relayed=False)
+    alice, root = RequestUser("alice", relayed=False), RequestUser("root", relayed=False)
     session = machine.write(0, 7, OpenSession(), alice)
     machine.write(session, 1, Put(b"alice/1", b"", previous=True), alice)
     machine.state.restore(b"".join(machine.state.snapshot()))

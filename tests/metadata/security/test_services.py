@@ -8,9 +8,9 @@ import pytest
 from structlog.testing import capture_logs
 
 from metadata.etcd.client_urls import ClientUrls
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.table import methods_of
-from metadata.rpc import Answer
+from metadata.rpc import RpcAnswer
 from metadata.store.auth import authenticator, changes, passwords, restart
 from metadata.store.auth.changes import ChangeAuth
 from metadata.store.auth.passwords import Hashing
@@ -43,7 +43,7 @@ INVALID_TOKEN = "etcdserver: invalid auth token"
 def test_only_an_authentication_and_probes_are_served_without_a_user() -> None:
     store = Secured()
     member = store.members[store.first]
-    for method in methods_of(Backend(member, ""), ClientUrls(member, "")):
+    for method in methods_of(EtcdBackend(member, ""), ClientUrls(member, "")):
         if not method.path.endswith(("/Authenticate", "/Watch")) and "health" not in method.path:
             assert store.result(VirtualCall(method).request()) == NO_USER, method.path
     watch = store.call(b"", "Watch").request(create_request={"key": b"a"})
@@ -169,7 +169,7 @@ def test_every_operation_needs_a_user_and_most_the_role_root() -> None:
         for name, (_, handler) in client.served._handlers.items():
             need = NEEDS.get(name)
             if need is None or (need.name == "USER" and client is nobody):
-                answers: list[Answer] = []
+                answers: list[RpcAnswer] = []
                 handler(ReplicaId(77, b""), ANYTHING, answers.append)
                 with pytest.raises(error):
                     client.result(answers)

@@ -18,7 +18,7 @@ from structlog.testing import capture_logs
 import metadata
 from metadata import Store, Tls
 from metadata.host.client import RemoteStore
-from metadata.host.client_connections import Connections, ask_once
+from metadata.host.client_connections import StoreConnections, ask_once
 from metadata.host.protection import Protection
 from metadata.rpc import Rpc
 from metadata.store.bootstrap import IS_NEEDED
@@ -145,7 +145,7 @@ async def is_needed(address: str, protection: Protection) -> Any:
     reactor = TrioReactor()
     async with trio.open_nursery() as nursery:
         await nursery.start(reactor.run)
-        connections = Connections(reactor.run_pass, protection)
+        connections = StoreConnections(reactor.run_pass, protection)
         connections.rpc = Rpc(reactor, ReplicaId(0, b""), connections.send)
         with pytest.MonkeyPatch.context() as patched:
             patched.setattr("metadata.host.client_connections.ANSWER_S", 60)

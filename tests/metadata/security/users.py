@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from metadata.etcd.call import OK
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import Rpc, RpcAnswer
 from metadata.store import errors
 from metadata.store.auth import changes
 from metadata.store.auth.changes import ChangeAuth
@@ -104,12 +104,12 @@ class Client:
             77, Guest(False, certified)
         )
 
-    def send(self, operation: str, arguments: Any) -> list[Answer]:
-        answers: list[Answer] = []
+    def send(self, operation: str, arguments: Any) -> list[RpcAnswer]:
+        answers: list[RpcAnswer] = []
         self._rpc.call(self._number, operation, arguments, answers.append, 60_000_000)
         return answers
 
-    def result(self, answers: list[Answer]) -> Any:
+    def result(self, answers: list[RpcAnswer]) -> Any:
         self._store.run_until(lambda: bool(answers))
         if answers[0].error == REFUSED:
             raise errors.decode(answers[0].value)

@@ -14,7 +14,7 @@ from metadata.settings import (
     ConfigType,
     Endpoint,
     Scope,
-    Voter,
+    VoterAddress,
     broker_definition,
     topic_definition,
 )
@@ -237,9 +237,9 @@ def test_voters() -> None:
     base64 = "AAECAwQFBgcICQoLDA0ODw"
     text = f"1@a:9093, 2@[::1]:9093:{directory.hex()},3@c:1:{base64}"
     assert parse("controller.quorum.voters", text) == (
-        Voter(1, "a", 9093, None),
-        Voter(2, "::1", 9093, directory),
-        Voter(3, "c", 1, directory),
+        VoterAddress(1, "a", 9093, None),
+        VoterAddress(2, "::1", 9093, directory),
+        VoterAddress(3, "c", 1, directory),
     )
 
 

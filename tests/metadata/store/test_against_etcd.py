@@ -15,7 +15,7 @@ from metadata.store import errors
 from metadata.store.errors import DuplicateKey, InvalidRequest, Refused
 from metadata.store.operations import Compact, Delete, Operation, Revoke, Txn
 from metadata.store.state.machine import StoreMachine, checked_write, encode_entry, encode_write
-from metadata.store.state.results import Rows
+from metadata.store.state.results import RangeRows
 from metadata.store.state.rows import MODIFIED, VERSION
 from raftlog.types import LogPosition
 from tests.interop.etcd import release
@@ -30,7 +30,7 @@ LENGTH = 50
 
 def unpacked(value: Any) -> Any:
     """An answer with lists for the rows of large results."""
-    return [unpacked(each) for each in value] if type(value) in (list, Rows) else value
+    return [unpacked(each) for each in value] if type(value) in (list, RangeRows) else value
 
 
 class Ours:

@@ -9,7 +9,7 @@ import pytest
 
 from metadata.store.bootstrap import INTRODUCTION, Bootstrapped, Introduction, New, decide
 from metadata.store.errors import MemberLost, NotAMember
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 
 ADDRESSES = ("a:1", "b:1", "c:1")
 
@@ -19,7 +19,9 @@ def new(address: str, directory: int = 0, addresses: tuple[str, ...] = ADDRESSES
 
 
 A, B, C = map(new, ADDRESSES)
-INITIAL_VOTERS = tuple([Listed(n, m.directory, m.address) for n, m in enumerate((A, B, C), 1)])
+INITIAL_VOTERS = tuple(
+    [ListedMember(n, m.directory, m.address) for n, m in enumerate((A, B, C), 1)]
+)
 STORE = Bootstrapped("id", INITIAL_VOTERS, INITIAL_VOTERS)
 
 
@@ -31,7 +33,7 @@ def test_the_lowest_address_bootstraps_once_all_have_answered() -> None:
 
 def test_one_member_bootstraps_alone() -> None:
     alone = new("a:1", addresses=("a:1",))
-    initial_voters = (Listed(1, alone.directory, "a:1"),)
+    initial_voters = (ListedMember(1, alone.directory, "a:1"),)
     assert decide(alone, {}, "id") == Bootstrapped("id", initial_voters, initial_voters)
 
 

@@ -18,7 +18,7 @@ from metadata.etcd.services import backend
 from metadata.store import lessor, member, service
 from metadata.store.auth import authenticator, passwords
 from metadata.store.auth.permissions import KeyPermissions
-from metadata.store.client_session import Session
+from metadata.store.client_session import StoreSession
 from metadata.store.errors import NoSpace, OutcomeUnknown, encode
 from metadata.store.operations import Grant, Put, Range
 from metadata.store.state import keyspace
@@ -68,7 +68,7 @@ def test_a_write_whose_response_fails_is_not_called_unwritten(monkeypatch: Any) 
     store = VirtualStore(1)
     client = EtcdClient(store)
     with monkeypatch.context() as patch, watching(expected="request"), capture_logs() as logs:
-        patch.setattr(backend.Backend, "fill_header", bug)
+        patch.setattr(backend.EtcdBackend, "fill_header", bug)
         for _ in range(3):
             assert "may have been applied" in client.ask("Put", key=b"a").text
     assert client.ask("Range", key=b"a").kvs[0].version == 3
@@ -101,13 +101,13 @@ def test_a_fault_in_a_check_of_permissions_or_authentication_denies(monkeypatch:
 @pytest.mark.parametrize(
     ("operation", "arguments", "owner", "name"),
     [
-        ("status", None, member.Member, "status"),
+        ("status", None, member.StoreMember, "status"),
         ("read", [list(Range(b"a", b"")), 0], service, "select"),
         ("read", [list(Range(b"a", b"")), None], Keyspace, "batches"),
         ("keep_alive", 1, service, "_left"),
         ("leases", 0, service, "_left"),
         ("describe_auth", [0, ""], KeyPermissions, "describe"),
-        ("snapshot", False, service.Snapshots, "begin"),
+        ("snapshot", False, service.SnapshotDownloads, "begin"),
         ("changes", 1, service, "_parts"),
     ],
 )
@@ -132,7 +132,7 @@ def test_a_write_that_is_refused_when_it_is_sent_again_has_an_unknown_outcome() 
         def submit(self, key: Any, write: bytes, on_answer: Any) -> None:
             sent.append(on_answer)
 
-    session = Session(Sender(), VirtualStore(1).members[1].reactor.random)
+    session = StoreSession(Sender(), VirtualStore(1).members[1].reactor.random)
     first, repeated = Asked(), Asked()
     session.write(Put(b"a", b""), first)
     session.write(Put(b"b", b""), repeated)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.store.level_marker import LevelMarker
+from metadata.store.level_marker import StoreLevelMarker
 from metadata.store.operations import Put
 from metadata.store.state.machine import encode_entry
 from raftlog.disk.properties import Properties, read_properties, write_properties
@@ -21,7 +21,7 @@ def store(monkeypatch):
         disk = replica.log._fs
         if not disk.exists("meta.properties"):
             write_properties(disk, Properties("c", engine.me.node, bytes(16), formatting=bytes(16)))
-        LevelMarker(disk, replica)
+        StoreLevelMarker(disk, replica)
         start(replica, engine, group, hard_state)
 
     monkeypatch.setattr(MachineReplica, "start", marking)

@@ -6,11 +6,11 @@ from collections.abc import Callable
 
 import pytest
 
-from metadata.rpc import Answer
+from metadata.rpc import RpcAnswer
 from metadata.store import member as module
 from metadata.store.errors import LeaseNotFound, NoSpace
 from metadata.store.lessor import GONE
-from metadata.store.member import HISTORY_MIN, Member, StoreLimits
+from metadata.store.member import HISTORY_MIN, StoreLimits, StoreMember
 from metadata.store.operations import Delete, Grant, Put, Range, Txn
 from metadata.store.reads import POSITION, TIMEOUT_US
 from metadata.store.state.keyspace import Keyspace
@@ -84,7 +84,7 @@ def test_a_write_that_is_long_on_its_way_is_not_sent_again(
 
 
 class TestCrowdedLeader:
-    def crowd(self, first: int) -> tuple[VirtualStore, Member, list[Asked]]:
+    def crowd(self, first: int) -> tuple[VirtualStore, StoreMember, list[Asked]]:
         """`first` writes are uncommitted, and five more arrive one by one."""
         store = VirtualStore(6)
         leader = store.leader()
@@ -148,7 +148,7 @@ def test_requests_during_a_round_of_the_leader_share_the_next(
     store = VirtualStore(6)
     member = store.members[store.leader()]
     rounds: list[Callable[[Outcome], None]] = []
-    answers: list[Answer] = []
+    answers: list[RpcAnswer] = []
     monkeypatch.setattr(member.replica, "read", rounds.append)
     for _ in range(3):
         member.rpc.call(member.me.node, POSITION, [], answers.append, TIMEOUT_US)

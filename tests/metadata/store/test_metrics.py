@@ -14,7 +14,7 @@ from docs.generators.store_metrics import document
 from metadata.etcd import messages
 from metadata.etcd.gateway.connection import GatewayConnection
 from metadata.etcd.grpc import GrpcConnection
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.host.etcd import api_of
 from metadata.store.metrics import collector
 from metadata.store.metrics.table import SECTIONS
@@ -41,7 +41,7 @@ def scraped(store: VirtualStore, number: int, name: str, **labels: str) -> float
 
 
 def id_of(store: VirtualStore, number: int) -> str:
-    return f"{Backend(store.members[number], 'cluster').member_id:x}"
+    return f"{EtcdBackend(store.members[number], 'cluster').member_id:x}"
 
 
 def test_the_page_is_what_the_table_makes() -> None:

@@ -6,12 +6,12 @@ from math import inf
 
 import pytest
 
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.health import probes_of
 from metadata.store.errors import Unavailable
 from metadata.store.operations import Put, Range
 from metadata.store.reads import Reads
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from tests.metadata.etcd.services.client import EtcdClient
 from tests.metadata.host import virtual
 from tests.metadata.security.users import Client
@@ -44,7 +44,7 @@ def test_stale_reads_of_clients_wait_until_the_member_has_caught_up(snapshot):
     watch = etcd.call("Watch").request(create_request={"key": b"a"})
     pages = []
     for path in ("/livez", "/readyz/serializable_read"):
-        probes_of(Backend(store.members[1], "cluster"))[path]({}, pages.append)
+        probes_of(EtcdBackend(store.members[1], "cluster"))[path]({}, pages.append)
     store.service.run(1)
     assert not any([own, read.responses, hashed.responses, watch.responses])
     assert [page.status for page in pages] == [200, 503]
@@ -86,7 +86,8 @@ def test_a_store_that_was_never_written_reads_as_empty():
 
 def test_a_member_that_is_not_among_the_first_ones_catches_up_too(monkeypatch):
     monkeypatch.setattr(
-        "tests.metadata.store.virtual.listed", lambda each: Listed(each.node, b"x" * 16, "a:1")
+        "tests.metadata.store.virtual.listed",
+        lambda each: ListedMember(each.node, b"x" * 16, "a:1"),
     )
     assert not VirtualStore(1).members[1].reads.need_not_ask(None)
 

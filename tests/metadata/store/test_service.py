@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from metadata.rpc import Answer, Rpc
+from metadata.rpc import Rpc, RpcAnswer
 from metadata.store.auth.guests import UNAVAILABLE, Guest
 from metadata.store.errors import InvalidRequest, TooLarge
 from metadata.store.operations import NESTED_MAX, Delete, OpenSession, Operation, Put, Range, Txn
@@ -31,8 +31,8 @@ class Client:
             CLIENT.node, Guest()
         )
 
-    def ask(self, operation: str, arguments: Any) -> list[Answer]:
-        answers: list[Answer] = []
+    def ask(self, operation: str, arguments: Any) -> list[RpcAnswer]:
+        answers: list[RpcAnswer] = []
         self._rpc.call(1, operation, arguments, answers.append, 10_000_000)
         return answers
 
@@ -46,7 +46,7 @@ def test_who_got_no_answer_in_time_begins_the_same_watch_again() -> None:
     client = Client(store)
     store.do(1, Put(b"a", b""))
     for after in (0, 0, 1):
-        assert client.ask("watch", [7, b"a", None, after]) == [Answer(2)]
+        assert client.ask("watch", [7, b"a", None, after]) == [RpcAnswer(2)]
     changes = client.ask("changes", 7)
     store.run_until(lambda: bool(changes))
     seen, found, _ = changes[0].value

@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 
 from metadata.store.errors import InvalidRequest, SessionExpired
 from metadata.store.state import sessions as module
-from metadata.store.state.sessions import Sessions
+from metadata.store.state.sessions import SessionTable
 
 
-def copied(sessions: Sessions) -> Sessions:
+def copied(sessions: SessionTable) -> SessionTable:
     """One that was restored from it."""
-    again = Sessions()
+    again = SessionTable()
     again.restore(*sessions.captured())
     return again
 
@@ -23,7 +23,7 @@ def copied(sessions: Sessions) -> Sessions:
 class Writer:
     """Applies its writes to sessions, and says what was applied."""
 
-    def __init__(self, sessions: Sessions) -> None:
+    def __init__(self, sessions: SessionTable) -> None:
         self.sessions = sessions
         self.applied: list[Any] = []
 
@@ -36,7 +36,7 @@ class Writer:
 
 
 def test_a_write_sent_again_has_the_same_answer_and_is_not_applied() -> None:
-    writer = Writer(Sessions())
+    writer = Writer(SessionTable())
     one, other = writer.sessions.open(), writer.sessions.open()
     answers = [writer.write(one, 1), writer.write(one, 3), writer.write(other, 1)]
     assert [writer.write(one, 1), writer.write(one, 3), writer.write(other, 1)] == answers
@@ -45,7 +45,7 @@ def test_a_write_sent_again_has_the_same_answer_and_is_not_applied() -> None:
 
 
 def test_a_copy_that_comes_after_its_answer_arrived_is_refused() -> None:
-    writer = Writer(Sessions())
+    writer = Writer(SessionTable())
     session = writer.sessions.open()
     for number in (1, 2, 3):
         writer.write(session, number)
@@ -62,7 +62,7 @@ def test_the_session_least_recently_used_ends_when_there_are_too_many(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "SESSIONS_MAX", 3)
-    writer = Writer(Sessions())
+    writer = Writer(SessionTable())
     first, second, third = (writer.sessions.open() for _ in range(3))
     writer.write(first, 1)
     fourth = writer.sessions.open()
@@ -77,7 +77,7 @@ def test_the_session_least_recently_used_ends_when_too_much_is_kept(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(module, "KEPT_BYTES_MAX", 10_000)
-    writer = Writer(Sessions())
+    writer = Writer(SessionTable())
     idle, busy = writer.sessions.open(), writer.sessions.open()
     writer.write(idle, 1, value=b"v" * 1_000)
     for number in range(1, 100):  # answers that arrived do not count
@@ -92,7 +92,7 @@ def test_the_session_least_recently_used_ends_when_too_much_is_kept(
 
 
 def test_a_large_answer_is_given_once_and_ends_its_session_only() -> None:
-    writer = Writer(Sessions())
+    writer = Writer(SessionTable())
     large, other = writer.sessions.open(), writer.sessions.open()
     value = [[b"v" * 1_000] * 300, True, 300]
     assert writer.write(large, 1, value=value)[2] == value
@@ -126,7 +126,7 @@ def test_restored_sessions_go_on_as_the_others_do(before: list[Any], after: list
         patch.setattr(module, "SESSIONS_MAX", 3)
         patch.setattr(module, "KEPT_BYTES_MAX", 600)
         patch.setattr(module, "ANSWER_BYTES_MAX", 200)
-        writer = Writer(Sessions())
+        writer = Writer(SessionTable())
         for each in before:
             step(writer, each)
         again = Writer(copied(writer.sessions))

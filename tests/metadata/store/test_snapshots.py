@@ -15,14 +15,14 @@ from metadata.store.snapshots import (
     IDLE_US,
     MAGIC,
     OPEN_MAX,
-    Snapshots,
+    SnapshotDownloads,
     read,
     sealed,
     successor,
 )
 from metadata.store.stale_snapshots import STALE
 from metadata.store.state.machine import StoreMachine, encode_entry, encode_write
-from metadata.store.watchers import Watchers
+from metadata.store.watchers import StoreWatchers
 from raftlog.types import LogPosition
 from tests.metadata.store.virtual import VirtualStore
 
@@ -77,7 +77,7 @@ async def test_who_knew_the_old_store_hears_that_it_is_gone(machine: StoreMachin
     _, error, _ = applied(new, Put(b"b", b""), session)
     assert isinstance(error, list)
     assert error[0] == SessionExpired.__name__
-    watcher = Watchers(new).add(b"a", None, machine.keys.revision, lambda: None)
+    watcher = StoreWatchers(new).add(b"a", None, machine.keys.revision, lambda: None)
     with pytest.raises(Compacted):
         watcher.take()
 
@@ -93,7 +93,7 @@ def test_a_member_hands_out_few_at_a_time_and_none_for_ever() -> None:
     store = VirtualStore(1)
     store.do(1, Put(b"a", b""))
     member = store.members[1]
-    snapshots = Snapshots(member.reactor, member.machine)
+    snapshots = SnapshotDownloads(member.reactor, member.machine)
     for client in range(OPEN_MAX):
         snapshots.begin(client)
     with pytest.raises(Unavailable):

@@ -10,7 +10,7 @@ import pytest
 from metadata.store.errors import Compacted
 from metadata.store.operations import prefix_end
 from metadata.store.state.machine import StoreMachine
-from metadata.store.watchers import Watcher, Watchers
+from metadata.store.watchers import StoreWatchers, Watcher
 
 
 def compacted(revision: int) -> StoreMachine:
@@ -26,7 +26,7 @@ def compacted(revision: int) -> StoreMachine:
 @pytest.mark.parametrize("after", [1, 2, 5])
 def test_what_a_snapshot_leaves_out_is_said_to_be_missing(after: int) -> None:
     leader, behind = compacted(8), StoreMachine()
-    watchers = Watchers(behind)
+    watchers = StoreWatchers(behind)
     woken: list[int] = []
     watcher = watchers.add(b"a", None, after, lambda: woken.append(after))
     behind.keys.restore(leader.keys.revision, 8, leader.keys.captured())
@@ -38,7 +38,7 @@ def test_what_a_snapshot_leaves_out_is_said_to_be_missing(after: int) -> None:
 
 def test_a_watch_from_where_the_snapshot_begins_misses_nothing() -> None:
     leader, behind = compacted(8), StoreMachine()
-    watchers = Watchers(behind)
+    watchers = StoreWatchers(behind)
     watcher = watchers.add(b"a", None, 7, lambda: None)
     behind.keys.restore(leader.keys.revision, 8, leader.keys.captured())
     watchers.applied()
@@ -48,7 +48,7 @@ def test_a_watch_from_where_the_snapshot_begins_misses_nothing() -> None:
 
 @pytest.mark.parametrize("end", [None, b"b", b"x"], ids=["key", "prefix", "range"])
 def test_a_watcher_that_is_removed_twice_leaves_nothing(end: bytes | None) -> None:
-    watchers = Watchers(StoreMachine())
+    watchers = StoreWatchers(StoreMachine())
     watcher = watchers.add(b"a", end, 1, lambda: None)
     watchers.remove(watcher)
     watchers.remove(watcher)
@@ -59,7 +59,7 @@ def test_a_watcher_that_is_removed_twice_leaves_nothing(end: bytes | None) -> No
 def test_exactly_those_are_woken_whose_range_has_changed() -> None:
     """Compared with a search through all watchers, for random ranges."""
     random, machine = Random(1), StoreMachine()
-    watchers = Watchers(machine)
+    watchers = StoreWatchers(machine)
     woken: set[int] = set()
     open_: dict[int, Watcher] = {}
     names = [bytes(random.choices(b"ab\xff", k=random.randint(1, 4))) for _ in range(40)]

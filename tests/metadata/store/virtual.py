@@ -8,10 +8,10 @@ from typing import Any
 
 from metadata.rpc import Rpc
 from metadata.store.errors import StoreError
-from metadata.store.member import Member, StoreLimits
+from metadata.store.member import StoreLimits, StoreMember
 from metadata.store.operations import Operation, Range
 from metadata.store.state.machine import StoreMachine
-from metadata.store.state.members import Listed
+from metadata.store.state.members import ListedMember
 from metadata.store.state.transactions import read
 from raftlog.testing import VirtualService
 from raftlog.types import ReplicaId
@@ -19,8 +19,8 @@ from raftlog.types import ReplicaId
 GROUP = 1
 
 
-def listed(replica: ReplicaId) -> Listed:
-    return Listed(*replica, f"member:{replica.node}")
+def listed(replica: ReplicaId) -> ListedMember:
+    return ListedMember(*replica, f"member:{replica.node}")
 
 
 class Asked:
@@ -42,7 +42,7 @@ class VirtualStore:
     def __init__(self, seed: int, limits: StoreLimits | None = None, **options: Any) -> None:
         self.limits = limits or StoreLimits()
         self.service = VirtualService(seed, lambda: {GROUP: StoreMachine()}, **options)
-        self.members: dict[int, Member] = {}
+        self.members: dict[int, StoreMember] = {}
         for number in self.service.nodes:
             self._attach(number)
 
@@ -55,7 +55,7 @@ class VirtualStore:
         replica = node.replicas[GROUP]
         hears = node.engine.reachability.hears
         initial_voters = tuple([listed(each) for each in self.service.initial_voters])
-        self.members[number] = Member(
+        self.members[number] = StoreMember(
             node.process, rpc, replica, node.id, self.limits, initial_voters, hears
         )
 

@@ -1,1 +1,1 @@
-"""Tests of the API handlers, driven through a Session with encoded requests."""
+"""Tests of the API handlers, driven through a KafkaSession with encoded requests."""

@@ -1,4 +1,4 @@
-"""A client without a socket: encodes requests into a Session, decodes what it answers."""
+"""A client without a socket: encodes requests into a KafkaSession, decodes what it answers."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from typing import Any
 
 from partitions import wire
 from partitions.api.registry import Handler
-from partitions.server import RequestBudget, Session, SessionLimits
-from raftlog.boundary import Boundary, Fault, boundary_of
+from partitions.server import KafkaSession, RequestBudget, SessionLimits
+from raftlog.boundary import Boundary, ContainedFault, boundary_of
 from tests.partitions.api.fakes import FakeServices
 
 
@@ -24,7 +24,7 @@ class Lines:
         self.warnings.append({"event": event, "peer": peer, **values})
 
     @property
-    def errors(self) -> list[Fault]:
+    def errors(self) -> list[ContainedFault]:
         return self._boundary.faults()
 
 
@@ -47,7 +47,7 @@ class Client:
         self.services = services
         self.log = Lines(boundary_of(services.sessions.reactor))
         self.wakes = 0
-        self.session = Session(
+        self.session = KafkaSession(
             replace(services.sessions, handlers={**services.sessions.handlers, **(handlers or {})}),
             connection_id=connection_id,
             peer=peer,
@@ -58,7 +58,7 @@ class Client:
             on_output=self._woken,
             **session,
         )
-        self._side = wire.Client("client")
+        self._side = wire.WireClient("client")
         self._left = b""
 
     def _woken(self) -> None:

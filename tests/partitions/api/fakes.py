@@ -10,11 +10,11 @@ from types import SimpleNamespace
 from typing import Any
 
 from metadata.cluster.feature_levels import LEVEL_MAX
-from metadata.cluster.image import Broker, Cluster, MetadataImage, Partition, Topic
+from metadata.cluster.image import BrokerImage, Cluster, MetadataImage, Partition, Topic
 from metadata.cluster.image.state import PartitionRef
 from metadata.cluster.leaders import Leader
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import BrokerRegistered, Listener
+from metadata.cluster.records import AdvertisedListener, BrokerRegistered
 from metadata.rpc import Rpc
 from metadata.settings import (
     BrokerLayers,
@@ -34,7 +34,7 @@ from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.groups.share.leader import GroupRules
 from partitions.errors import ErrorCode, KafkaError
 from partitions.loggers import Loggers
-from partitions.object_stores.seam import Listing
+from partitions.object_stores.seam import ObjectListing
 from partitions.records import BatchHeader, build_batch, parse_header, stamp
 from partitions.records.record import Record
 from partitions.replicas.interface import (
@@ -45,9 +45,9 @@ from partitions.replicas.interface import (
     TimestampedOffset,
     TrimOutcome,
 )
-from partitions.replicas.leadership_transfers import Begun, Transfer
+from partitions.replicas.leadership_transfers import Begun, LeadershipTransfer
 from partitions.replicas.tier_state import TakeOver
-from partitions.replicas.watchers import Watchers
+from partitions.replicas.watchers import ReplicaWatchers
 from partitions.security import (
     AllowAll,
     Authorizer,
@@ -61,7 +61,7 @@ from partitions.security.sasl.authentication import SaslRules
 from partitions.storage import AbortedTransaction, TransactionEnd
 from partitions.storage.readers.pool import ReadPool
 from raftlog.boundary import Boundary
-from raftlog.engine.pacing.write_back import Backlog
+from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.types import Buffer, ReplicaId
 
 
@@ -357,7 +357,7 @@ class FakeServices(BrokerServices):
         self.cluster_id = "test-cluster"
         self.reactor = ManualReactor()
         self.readers = ReadPool(None, self.reactor)
-        self.disk_backlog = Backlog()
+        self.disk_backlog = WriteBacklog()
         self.loggers = Loggers()
         self.group_settings = CoordinatorSettings()
         self.share_rules = GroupRules()
@@ -370,7 +370,7 @@ class FakeServices(BrokerServices):
         self.replicas: dict[tuple[bytes, int], FakeReplica] = {}
         self.leaders_version = 0
         self.has_space_to_follow = True
-        self.leader_changes = Watchers()
+        self.leader_changes = ReplicaWatchers()
         self.leaders: dict[int, Leader] = {}
         self.offline: set[tuple[int, int]] = set()
         """(group, node)"""
@@ -381,7 +381,7 @@ class FakeServices(BrokerServices):
         self.calls: list[tuple[str, Mapping[str, Any], Callable[[ControllerReply], None]]] = []
         self.allocations: list[Callable[[ProducerIdReply], None]] = []
         self.quorum_questions: list[Callable[[QuorumReply], None]] = []
-        self.moves: list[tuple[int, list[Transfer], Callable[[Begun], None]]] = []
+        self.moves: list[tuple[int, list[LeadershipTransfer], Callable[[Begun], None]]] = []
         """Leaderships that node (first) was asked to give away."""
         self.usage: DiskUsage | None = DiskUsage(1000, 400, ())
         """None: the file system does not answer."""
@@ -537,7 +537,7 @@ class FakeServices(BrokerServices):
         self.quorum_questions.append(on_done)
 
     def hand_over(
-        self, leader: int, moves: Sequence[Transfer], on_done: Callable[[Begun], None]
+        self, leader: int, moves: Sequence[LeadershipTransfer], on_done: Callable[[Begun], None]
     ) -> None:
         self.moves.append((leader, list(moves), on_done))
 
@@ -574,20 +574,20 @@ class FakeServices(BrokerServices):
         """An object store without objects."""
         return SimpleNamespace(
             folders=lambda prefix, done: done(()),
-            list=lambda *given, **named: given[-1](Listing((), False)),
+            list=lambda *given, **named: given[-1](ObjectListing((), False)),
         )
 
     def of_broker(self) -> Mapping[str, ConfigEntry]:
         return broker_entries(BrokerLayers())
 
 
-def broker(node: int, *, fenced: bool = False) -> Broker:
+def broker(node: int, *, fenced: bool = False) -> BrokerImage:
     """A broker with two listeners."""
     listeners = (
-        Listener("PLAIN", f"host{node}", 9000 + node, "PLAINTEXT"),
-        Listener("INSIDE", f"inside{node}", 7000 + node, "PLAINTEXT"),
+        AdvertisedListener("PLAIN", f"host{node}", 9000 + node, "PLAINTEXT"),
+        AdvertisedListener("INSIDE", f"inside{node}", 7000 + node, "PLAINTEXT"),
     )
-    return Broker(
+    return BrokerImage(
         BrokerRegistered(
             node=node,
             directory=bytes([node]) * 16,

@@ -7,11 +7,11 @@ from typing import Any
 
 from metadata.cluster.image import Cluster
 from partitions import wire
-from partitions.coordinators.groups.assigned.members import Position, Subscription
+from partitions.coordinators.groups.assigned.members import AssignmentPosition, Subscription
 from partitions.coordinators.groups.assigned.records import (
     ConsumerKey,
     GroupEpoch,
-    Kind,
+    KeyKind,
     encode_target,
     encode_target_epoch,
 )
@@ -30,7 +30,7 @@ from partitions.coordinators.groups.records import (
     encode_key,
     encode_value,
 )
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.records import Record
 from tests.partitions.api.client import Client
@@ -42,7 +42,7 @@ SUBSCRIPTION = b"\x00\x01" + b"\x00\x00\x00\x01" + b"\x00\x01t" + b"\xff\xff\xff
 """Of a consumer that reads topic `t`."""
 
 
-def record(change: Change) -> Record:
+def record(change: StateChange) -> Record:
     """As it lies in the log."""
     return Record(key=encode_key(change.key), value=encode_value(change.value))
 
@@ -52,7 +52,7 @@ def offset_record(
 ) -> Record:
     """A committed offset."""
     value = CommittedOffset(offset, 3, "note", 1_000, topic_id=topic_id)
-    return record(Change(OffsetKey(group, topic, partition), value))
+    return record(StateChange(OffsetKey(group, topic, partition), value))
 
 
 def group_record(group: str, generation: int = 1, session_ms: int = SESSION_MS) -> Record:
@@ -68,7 +68,7 @@ def group_record(group: str, generation: int = 1, session_ms: int = SESSION_MS) 
         assignment=b"assigned",
     )
     snapshot = GroupSnapshot("consumer", generation, "range", MEMBER, (member,))
-    return record(Change(GroupKey(group), encode_group(GroupValue(snapshot, 1_000))))
+    return record(StateChange(GroupKey(group), encode_group(GroupValue(snapshot, 1_000))))
 
 
 def consumer_group_records(group: str, topic_id: bytes = b"t".ljust(16, b"\0")) -> list[Record]:
@@ -76,15 +76,15 @@ def consumer_group_records(group: str, topic_id: bytes = b"t".ljust(16, b"\0")) 
     assigned = frozenset([(topic_id, 0)])
     member = Subscription(topics=("t",), rebalance_timeout_ms=SESSION_MS)
     values = {
-        ConsumerKey(group, Kind.GROUP): encode_group_epoch(GroupEpoch(1)),
-        ConsumerKey(group, Kind.TARGET_EPOCH): encode_target_epoch(1),
-        ConsumerKey(group, Kind.SUBSCRIPTION, MEMBER): encode_subscription(member),
-        ConsumerKey(group, Kind.TARGET, MEMBER): encode_target(assigned),
-        ConsumerKey(group, Kind.POSITION, MEMBER): encode_position(
-            Position(1, assigned=assigned), dict.fromkeys(assigned, 1)
+        ConsumerKey(group, KeyKind.GROUP): encode_group_epoch(GroupEpoch(1)),
+        ConsumerKey(group, KeyKind.TARGET_EPOCH): encode_target_epoch(1),
+        ConsumerKey(group, KeyKind.SUBSCRIPTION, MEMBER): encode_subscription(member),
+        ConsumerKey(group, KeyKind.TARGET, MEMBER): encode_target(assigned),
+        ConsumerKey(group, KeyKind.POSITION, MEMBER): encode_position(
+            AssignmentPosition(1, assigned=assigned), dict.fromkeys(assigned, 1)
         ),
     }
-    return [record(Change(key, value)) for key, value in values.items()]
+    return [record(StateChange(key, value)) for key, value in values.items()]
 
 
 def coordinating(

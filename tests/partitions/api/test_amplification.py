@@ -13,15 +13,15 @@ import pytest
 
 from metadata.settings import BrokerLayers, TopicEntries
 from partitions import wire
-from partitions.api import APIS, Api
+from partitions.api import APIS, ServedApi
 from partitions.api.data.fetch_wait import TARGET_BYTES
 from partitions.api.discovery.metadata_cache import BYTES_MAX, ENTRY_BYTES_MAX, MetadataCache
 from partitions.api.framework.context import EncodedBody
 from partitions.coordinators.groups.records import CommittedOffset, OffsetKey
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode
 from partitions.security import AllowAll
-from partitions.wire.schema import Field
+from partitions.wire.schema import WireField
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import AllowNothing, FakeServices
 from tests.partitions.api.groupkit import coordinating, group_record, record
@@ -64,10 +64,10 @@ def cases() -> list[Any]:
     ]
 
 
-def repeating(api: Api, version: int, many: Path, name: str, topic_id: bytes) -> Any:
+def repeating(api: ServedApi, version: int, many: Path, name: str, topic_id: bytes) -> Any:
     """A request with the same item TIMES times in one array, and once in the others."""
 
-    def value(field: Field, kind: str) -> Any:
+    def value(field: WireField, kind: str) -> Any:
         if kind == "uuid":
             return topic_id if api.key in BY_ID and version >= 6 else bytes(16)
         if kind == "bool":
@@ -102,10 +102,10 @@ def calls(action: Callable[[], object]) -> int:
 
 @pytest.mark.parametrize(("api", "version", "many"), cases())
 def test_the_same_item_many_times_costs_and_gets_no_more_than_in_proportion(
-    api: Api, version: int, many: Path
+    api: ServedApi, version: int, many: Path
 ) -> None:
     """Topic and group `t` exist; a long name is only refused, and so is who has no permissions."""
-    note = Change(OffsetKey("t", "t", 0), CommittedOffset(5, 3, "x" * 4000, 1_000))
+    note = StateChange(OffsetKey("t", "t", 0), CommittedOffset(5, 3, "x" * 4000, 1_000))
     services, _ = coordinating(group_record("t"), record(note), topic_partitions=PARTITIONS)
     (topic_id, _), *_ = services.replicas
     for name, authorizer in (("t", AllowAll()), (NAME, AllowAll()), (NAME, AllowNothing())):

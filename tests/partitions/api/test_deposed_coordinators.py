@@ -6,7 +6,7 @@ import pytest
 
 from partitions import wire
 from partitions.coordinators.runtime.open_changes import Producer
-from partitions.coordinators.transactions.transaction import Status
+from partitions.coordinators.transactions.transaction import TransactionStatus
 from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
@@ -24,11 +24,14 @@ M = wire.end_txn
 
 @pytest.mark.parametrize(
     "status, answer",
-    [(Status.COMPLETE_COMMIT, ErrorCode.NONE), (Status.EMPTY, ErrorCode.INVALID_TXN_STATE)],
+    [
+        (TransactionStatus.COMPLETE_COMMIT, ErrorCode.NONE),
+        (TransactionStatus.EMPTY, ErrorCode.INVALID_TXN_STATE),
+    ],
 )
 @pytest.mark.parametrize("leads", [False, True])
 def test_what_only_the_state_says_is_confirmed_first(
-    status: Status, answer: ErrorCode, leads: bool
+    status: TransactionStatus, answer: ErrorCode, leads: bool
 ) -> None:
     """The next coordinator may know another transaction of the same producer, still open: it would
     be lost if this one were taken for it."""

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.api import APIS, Api
+from partitions.api import APIS, ServedApi
 from partitions.errors import ErrorCode
-from partitions.wire.schema import Field, Schema
+from partitions.wire.schema import WireField, WireSchema
 from tests.own_process import in_own_process
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
@@ -51,7 +51,7 @@ ASKED_ONCE = {30, 31, 21008}
 """APIs that pass such an item on once: their clients make lists with repetitions."""
 
 
-def ordinary(api: Api, version: int) -> tuple[FakeServices, Any]:
+def ordinary(api: ServedApi, version: int) -> tuple[FakeServices, Any]:
     """A new broker, and an ordinary request to it."""
     services, topic_id = broker()
     return services, request(api.key, version, topic_id)
@@ -74,7 +74,7 @@ def is_answered(services: FakeServices, frame: bytes) -> bool:
 
 
 @EACH_VERSION
-def test_requests_that_are_cut_or_continued(api: Api, version: int) -> None:
+def test_requests_that_are_cut_or_continued(api: ServedApi, version: int) -> None:
     services, body = ordinary(api, version)
     content = framed([*request_pieces(api.key, version, body)])[4:]
     assert is_answered(services, framed([content]))
@@ -84,7 +84,7 @@ def test_requests_that_are_cut_or_continued(api: Api, version: int) -> None:
 
 
 @EACH_VERSION
-def test_lengths_that_lie(api: Api, version: int) -> None:
+def test_lengths_that_lie(api: ServedApi, version: int) -> None:
     services, body = ordinary(api, version)
     pieces = [*request_pieces(api.key, version, body)]
     lengths = [(at, piece) for at, piece in enumerate(pieces) if isinstance(piece, Length)]
@@ -109,7 +109,7 @@ def allocated_bytes(frame: bytes) -> int:
 
 
 @EACH_VERSION
-def test_odd_values_are_answered(api: Api, version: int) -> None:
+def test_odd_values_are_answered(api: ServedApi, version: int) -> None:
     schema = schema_of(api.key)
     services, body = ordinary(api, version)
     for field, value in oddities(schema, schema.request, version, body):
@@ -117,7 +117,7 @@ def test_odd_values_are_answered(api: Api, version: int) -> None:
         assert is_answered(services, frame), (version, field, value)
 
 
-def oddities(schema: Schema, name: str, version: int, body: Any) -> Iterator[tuple[str, Any]]:
+def oddities(schema: WireSchema, name: str, version: int, body: Any) -> Iterator[tuple[str, Any]]:
     """Each field of a request in turn, and each odd value that it has while this is suspended."""
     for field in schema.fields(name, version):
         usual = getattr(body, field.name)
@@ -130,7 +130,7 @@ def oddities(schema: Schema, name: str, version: int, body: Any) -> Iterator[tup
                 yield from oddities(schema, field.element, version, element)
 
 
-def odd_values(field: Field, version: int, usual: Any) -> list[Any]:
+def odd_values(field: WireField, version: int, usual: Any) -> list[Any]:
     """What a field may hold, and hardly ever does."""
     odd = [None] if field.nullable_in(version) else []
     if field.is_array:
@@ -153,7 +153,7 @@ def repeated(body: Any) -> Iterator[None]:
 
 
 @EACH_API
-def test_items_that_come_twice(api: Api) -> None:
+def test_items_that_come_twice(api: ServedApi) -> None:
     _, topic_id = broker()
     body = request(api.key, api.last, topic_id)
     for _ in repeated(body):

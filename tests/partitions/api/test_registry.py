@@ -11,8 +11,8 @@ from partitions.api import (
     APIS,
     BY_KEY,
     READS,
-    Api,
     ProducerIdReply,
+    ServedApi,
 )
 from partitions.api.framework.authorization import REFUSALS
 from partitions.api.permissions import (
@@ -150,7 +150,7 @@ def test_only_our_client_is_told_our_own_requests(name: str) -> None:
 
 
 @pytest.mark.parametrize("api, version", EVERY_VERSION, ids=IDS)
-def test_every_version_answers_without_error(api: Api, version: int) -> None:
+def test_every_version_answers_without_error(api: ServedApi, version: int) -> None:
     services, topic_id = broker()
     if api.key == 43:
         services.lead(100, 6, 2)  # node 1 is the preferred one
@@ -168,7 +168,7 @@ def test_every_version_answers_without_error(api: Api, version: int) -> None:
 
 
 @pytest.mark.parametrize("api, version", EVERY_VERSION, ids=IDS)
-def test_every_version_can_refuse(api: Api, version: int) -> None:
+def test_every_version_can_refuse(api: ServedApi, version: int) -> None:
     """A refusal is told in every version, once per item where there are items."""
 
     def refuses(*_: Any) -> Any:
@@ -180,7 +180,7 @@ def test_every_version_can_refuse(api: Api, version: int) -> None:
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name)
-def test_after_a_bug_only_a_read_is_answered(api: Api) -> None:
+def test_after_a_bug_only_a_read_is_answered(api: ServedApi) -> None:
     """Any error code could be taken as "not written"."""
     services, topic_id = broker()
     client = Client(services, handlers={api.key: lambda *_: 1 / 0})
@@ -210,7 +210,7 @@ class Asked(AllowAll):
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name.lower())
-def test_every_api_asks_for_its_permissions(api: Api) -> None:
+def test_every_api_asks_for_its_permissions(api: ServedApi) -> None:
     services, topic_id = broker()
     asked = services.authorizer = Asked()
     client = Client(services)
@@ -225,7 +225,7 @@ def test_every_api_asks_for_its_permissions(api: Api) -> None:
 
 
 @pytest.mark.parametrize("api", APIS, ids=lambda api: api.key.name.lower())
-def test_who_has_no_permissions_is_told_nothing(api: Api) -> None:
+def test_who_has_no_permissions_is_told_nothing(api: ServedApi) -> None:
     """Without permissions everything is refused, and nothing changes."""
     services, topic_id = broker()
     services.authorizer = AllowNothing()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions import wire
-from partitions.coordinators.transactions.transaction import Status
+from partitions.coordinators.transactions.transaction import TransactionStatus
 from partitions.errors import ErrorCode
 from tests.partitions.api.client import Client
 from tests.partitions.api.groupkit import coordinating
@@ -21,7 +21,9 @@ from tests.partitions.api.transactionkit import (
 @pytest.fixture
 def client() -> Client:
     services, _ = coordinating()
-    ended = OPEN._replace(status=Status.COMPLETE_COMMIT, partitions=frozenset(), started_ms=-1)
+    ended = OPEN._replace(
+        status=TransactionStatus.COMPLETE_COMMIT, partitions=frozenset(), started_ms=-1
+    )
     recent = ended._replace(started_ms=services.reactor.wall_ms())
     coordinate(services, transaction_record(ended, "old"), transaction_record(recent, "recent"))
     return Client(services)

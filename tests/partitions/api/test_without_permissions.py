@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.api import APIS, Api
+from partitions.api import APIS, ServedApi
 from partitions.security import AclAuthorizer
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
@@ -27,7 +27,7 @@ PUBLIC = {18}
 """ApiVersions tells everybody how often the metadata has changed, as in Kafka."""
 
 
-def versions(api: Api) -> Iterator[int]:
+def versions(api: ServedApi) -> Iterator[int]:
     """The versions, without those that tell ids apart."""
     yield from range(api.first, min(api.last + 1, BY_ID.get(api.key, 1000)))
 
@@ -43,7 +43,7 @@ def answer(services: FakeServices, frame: bytes) -> list[Any]:
 @pytest.mark.parametrize(
     "api", [api for api in APIS if api.key not in PUBLIC], ids=lambda api: api.key.name.lower()
 )
-def test_the_same_as_from_an_empty_broker(api: Api) -> None:
+def test_the_same_as_from_an_empty_broker(api: ServedApi) -> None:
     schema = schema_of(api.key)
     for version in versions(api):
         full, topic_id = broker()

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.coordinators.transactions.records import (
     TransactionKey,
     encode_key,
     encode_value,
 )
-from partitions.coordinators.transactions.transaction import Status, Transaction
+from partitions.coordinators.transactions.transaction import Transaction, TransactionStatus
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from partitions.records import Record
 from tests.partitions.api.fakes import FakeReplica, FakeServices
@@ -18,13 +18,13 @@ from tests.partitions.wire.bodies import classes_of
 
 NAME, PRODUCER, EPOCH = "x", 50, 3
 PLACES = frozenset([("t", 0), (CONSUMER_OFFSETS, 0)])
-OPEN = Transaction(PRODUCER, EPOCH, 60_000, Status.ONGOING, PLACES, started_ms=1_000)
+OPEN = Transaction(PRODUCER, EPOCH, 60_000, TransactionStatus.ONGOING, PLACES, started_ms=1_000)
 """A transaction with partition 0 of topic `t`, and with offsets."""
 
 
 def transaction_record(state: Transaction, name: str = NAME) -> Record:
     """As it lies in the log."""
-    change = Change(TransactionKey(name), state)
+    change = StateChange(TransactionKey(name), state)
     return Record(key=encode_key(change.key), value=encode_value(change.value))
 
 

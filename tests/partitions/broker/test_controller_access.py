@@ -7,11 +7,11 @@ from typing import Any
 
 import pytest
 
-from metadata.rpc import UNREADABLE, Answer
+from metadata.rpc import UNREADABLE, RpcAnswer
 from partitions.api.framework.services import ControllerReply, ProducerIdReply, QuorumReply
 from partitions.broker.controller_access import ControllerAccess, ProducerIds
 from partitions.errors import ErrorCode
-from raftlog.cbor_schema import Kind
+from raftlog.cbor_schema import CborSchema
 from tests.partitions.api.fakes import ManualReactor
 
 
@@ -25,15 +25,15 @@ class FakeClient:
         self,
         operation: str,
         arguments: Any,
-        on_answer: Callable[[Answer], None],
+        on_answer: Callable[[RpcAnswer], None],
         *,
         timeout_us: int,
-        answer: Kind,
+        answer: CborSchema,
     ) -> None:
         if self.value is None:
-            on_answer(Answer(error=UNREADABLE, message="unreadable"))
+            on_answer(RpcAnswer(error=UNREADABLE, message="unreadable"))
         else:
-            on_answer(Answer(answer.unpack(self.value)))
+            on_answer(RpcAnswer(answer.unpack(self.value)))
 
     def when_covered(self, index: int, on_done: Callable[[bool], None]) -> None:
         on_done(True)

@@ -2,11 +2,11 @@ from __future__ import annotations
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.live_settings import LiveSettings
-from metadata.cluster.records import ConfigResource, ResourceType
+from metadata.cluster.records import ConfigResource, ConfigResourceType
 from partitions.broker.group_settings import OwnSettings, Value
 
 NAME = "consumer.session.timeout.ms"
-FAST = ConfigResource(ResourceType.GROUP, "fast")
+FAST = ConfigResource(ConfigResourceType.GROUP, "fast")
 
 
 def test_own_settings_are_read_again_when_they_have_changed() -> None:

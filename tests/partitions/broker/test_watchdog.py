@@ -28,7 +28,7 @@ def started() -> tuple[SimCluster, SimBroker]:
 def status(broker: SimBroker, path: str) -> tuple[int, str]:
     nobody = ConnectionStatistics(*len(ConnectionStatistics._fields) * [0])
     sources = sources_of(broker.broker, RequestCounters(), lambda: nobody)
-    found = answer(sources, http.Request(path, ""))
+    found = answer(sources, http.HttpRequest(path, ""))
     return found.status, b"".join(found.body).decode()
 
 

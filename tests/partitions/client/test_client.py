@@ -15,11 +15,11 @@ from partitions.client import (
     Address,
     Client,
     ClientError,
-    Coordinator,
-    Failure,
-    Leader,
-    Node,
-    Retry,
+    CoordinatorDestination,
+    FailureStage,
+    LeaderDestination,
+    NodeDestination,
+    RetryPolicy,
     TopicPartition,
     offsets,
     records,
@@ -106,7 +106,7 @@ class Connection:
         self.is_closed = True
 
 
-def made(retry: Retry | None = None, **more: Any) -> tuple[Cluster, Client]:
+def made(retry: RetryPolicy | None = None, **more: Any) -> tuple[Cluster, Client]:
     cluster: Any = Cluster()
     return cluster, Client(cluster, [ONE, TWO], timeout_s=3, retry=retry, **more)
 
@@ -188,7 +188,11 @@ def test_an_error_has_the_brokers_code_and_message() -> None:
     cluster.script[ApiKey.CREATE_TOPICS] = [created(36, "it exists"), created(999, "news")]
     error = error_of(topics.create(client, "words"))
     assert str(error) == "b1:1: it exists [TOPIC_ALREADY_EXISTS]"
-    assert (error.failure, error.unknown, error.retriable) == (Failure.ERROR_CODE, False, False)
+    assert (error.failure, error.unknown, error.retriable) == (
+        FailureStage.ERROR_CODE,
+        False,
+        False,
+    )
     error = error_of(topics.create(client, "words"))
     assert (error.reason, error.unknown) == ("error 999: news", True)
 
@@ -199,11 +203,11 @@ def test_an_unreachable_cluster_fails_at_once_with_every_reason() -> None:
     error = error_of(topics.create(client, "words"))
     reasons = "b1:1 (connection refused), b2:2 (no connection within 3 s)"
     assert str(error) == f"no broker responds: {reasons}"
-    assert (error.failure, error.unknown, cluster.time_s) == (Failure.UNREACHABLE, False, 0)
+    assert (error.failure, error.unknown, cluster.time_s) == (FailureStage.UNREACHABLE, False, 0)
 
 
 def test_a_cluster_that_was_reached_is_waited_for_until_the_timeout() -> None:
-    cluster, client = made(Retry(2, backoff_s=0.5))
+    cluster, client = made(RetryPolicy(2, backoff_s=0.5))
     run(client.brokers())
     cluster.down = dict.fromkeys(BROKERS, ConnectionRefusedError("refused"))
     assert len(error_of(client.brokers()).causes) == 3
@@ -211,10 +215,10 @@ def test_a_cluster_that_was_reached_is_waited_for_until_the_timeout() -> None:
 
 
 def test_a_refused_authentication_is_not_retried() -> None:
-    cluster, client = made(Retry(2, wait_for_cluster=True))
-    cluster.down = {ONE: OSError("down"), TWO: ClientError("wrong password", Failure.SETTINGS)}
+    cluster, client = made(RetryPolicy(2, wait_for_cluster=True))
+    cluster.down = {ONE: OSError("down"), TWO: ClientError("wrong password", FailureStage.SETTINGS)}
     error = error_of(client.brokers())
-    assert (error.failure, cluster.time_s) == (Failure.SETTINGS, 0)
+    assert (error.failure, cluster.time_s) == (FailureStage.SETTINGS, 0)
     assert str(error.causes[1]) == "b2:2: wrong password"
 
 
@@ -252,7 +256,7 @@ def test_a_write_that_was_not_sent_has_certainly_failed(key: ApiKey) -> None:
     cluster, client = made(NO_RETRY)
     cluster.script[key] = [TimeoutError()]
     error = error_of(records.produce(client, WORDS, b""))
-    assert (error.failure, error.unknown, cluster.time_s) == (Failure.NO_RESPONSE, False, 0)
+    assert (error.failure, error.unknown, cluster.time_s) == (FailureStage.NO_RESPONSE, False, 0)
 
 
 def test_the_cancellation_of_a_move_is_not_repeated() -> None:
@@ -318,9 +322,9 @@ def test_a_leader_is_remembered_until_it_refuses_and_an_older_one_is_ignored() -
 @pytest.mark.parametrize(
     ("to", "sentence"),
     [
-        (Leader("typo", 0), "no such topic: typo [UNKNOWN_TOPIC_OR_PARTITION]"),
-        (Leader("words", 1), "words has no partition 1 [UNKNOWN_TOPIC_OR_PARTITION]"),
-        (Node(9), "broker 9 is not running [BROKER_NOT_AVAILABLE]"),
+        (LeaderDestination("typo", 0), "no such topic: typo [UNKNOWN_TOPIC_OR_PARTITION]"),
+        (LeaderDestination("words", 1), "words has no partition 1 [UNKNOWN_TOPIC_OR_PARTITION]"),
+        (NodeDestination(9), "broker 9 is not running [BROKER_NOT_AVAILABLE]"),
     ],
 )
 def test_what_does_not_exist_is_not_waited_for(to: Any, sentence: str) -> None:
@@ -343,7 +347,7 @@ def test_a_coordinator_is_found_with_old_and_new_versions(batched: bool) -> None
         found(node_id=3, host="b3", port=3),
     ]
     run(offsets.commit(client, "readers", {WORDS: 1}))
-    assert run(client.coordinator(Coordinator("readers"))) == 3
+    assert run(client.coordinator(CoordinatorDestination("readers"))) == 3
     assert cluster.nodes(ApiKey.OFFSET_COMMIT) == [3]
     assert len(cluster.nodes(ApiKey.FIND_COORDINATOR)) == 2
 
@@ -367,7 +371,7 @@ def listed(code_of: Callable[[int, int], int]) -> Callable[[int, Any], Any]:
 
 
 def test_each_leader_gets_one_request_and_only_failed_partitions_are_retried() -> None:
-    cluster, client = made(Retry(1))
+    cluster, client = made(RetryPolicy(1))
     cluster.leaders = {0: (1, 0), 1: (1, 0), 2: (2, 0), 3: (-1, 0)}
     before = cluster.metadata()
     cluster.leaders[1] = (3, 1)

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from partitions.client import Address, Client, ClientError, Failure
+from partitions.client import Address, Client, ClientError, FailureStage
 from partitions.client.dialing import dial
 from partitions.client.sockets import Sockets, run
 
@@ -34,7 +34,7 @@ def stuck(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_a_name_that_is_not_found_out_is_given_up() -> None:
     with pytest.raises(ClientError, match=r"name server does not answer within 0\.2 s") as caught:
         run(Client(Sockets("test"), [Address("localhost", 9092)], timeout_s=0.2).brokers())
-    assert caught.value.failure is Failure.UNREACHABLE
+    assert caught.value.failure is FailureStage.UNREACHABLE
 
 
 @pytest.mark.usefixtures("stuck")

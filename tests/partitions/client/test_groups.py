@@ -10,8 +10,8 @@ from partitions import wire
 from partitions.client import (
     Client,
     ClientError,
-    Coordinator,
-    Retry,
+    CoordinatorDestination,
+    RetryPolicy,
     TopicPartition,
     configs,
     offsets,
@@ -19,14 +19,14 @@ from partitions.client import (
     topics,
 )
 from partitions.client.groups import descriptions, resets
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.progress import positions, progress
 from partitions.client.groups.resets import Goal, Move
 from partitions.client.groups.share_consumer import (
     ACCEPT,
     RELEASE,
     RENEW,
-    Message,
+    AcquiredRecord,
     ShareConsumer,
     acquired_records,
 )
@@ -43,7 +43,7 @@ def started() -> tuple[SimCluster, Client]:
     """Three brokers. `words` has three records, of which the group `readers` has read one."""
     cluster = SimCluster(1)
     cluster.start()
-    retry = Retry(30, wait_for_cluster=True)
+    retry = RetryPolicy(30, wait_for_cluster=True)
     client = Client(cluster.network(), cluster.bootstrap, timeout_s=3, retry=retry)
 
     async def fill() -> None:
@@ -73,13 +73,13 @@ def test_a_coordinator_fails_during_a_description_or_a_reset(
     during: ApiKey, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cluster, client = started()
-    first = cluster.brokers[cluster.run(client.coordinator(Coordinator("readers")))]
+    first = cluster.brokers[cluster.run(client.coordinator(CoordinatorDestination("readers")))]
     watch(monkeypatch, lambda _, key, __: key is during and first.running and first.crash())
 
     async def story() -> None:
         group = await descriptions.describe(client, "readers")
         assert group is not None
-        assert (group.kind, group.state) == (Kind.CLASSIC, "Empty")
+        assert (group.kind, group.state) == (GroupProtocol.CLASSIC, "Empty")
         assert (group.coordinator == first.node) is first.running
         assert await resets.plan(client, {WORDS: Goal("shift", 1)}, {WORDS: 1}) == {
             WORDS: Move(1, 2)
@@ -128,14 +128,14 @@ def test_a_share_consumer_outlives_its_leader() -> None:
     failures: list[ClientError] = []
     member = ShareConsumer(client, "crew", "one", WORDS.topic, failures.append)
 
-    async def take() -> Message:
+    async def take() -> AcquiredRecord:
         while not (found := await member.fetch(1, 0.1)):
             pass
         return found[0]
 
     async def story() -> None:
         earliest = {"crew": {"share.auto.offset.reset": "earliest"}}
-        await configs.alter(client, configs.ResourceType.GROUP, earliest)
+        await configs.alter(client, configs.ConfigOwnerType.GROUP, earliest)
         first = await take()
         for kind in (RENEW, RELEASE):
             assert await member.acknowledge(first, kind) is None
@@ -153,8 +153,8 @@ def test_a_share_consumer_outlives_its_leader() -> None:
         assert failures
         await member.close()
         group = await descriptions.describe(client, "crew")
-        assert (group.kind, group.members) == (Kind.SHARE, [])
-        assert (await positions(client, "crew", Kind.SHARE))[WORDS].offset == 3
+        assert (group.kind, group.members) == (GroupProtocol.SHARE, [])
+        assert (await positions(client, "crew", GroupProtocol.SHARE))[WORDS].offset == 3
 
     cluster.run(story())
 

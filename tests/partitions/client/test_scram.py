@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.scram_credentials import Mechanism
+from metadata.cluster.scram_credentials import ScramMechanism
 from partitions.client.security.scram import FalseServer, authenticate
 from tests.partitions.security.sasl.test_scram import CHALLENGE, FINAL, FIRST, SIGNATURE
 
@@ -12,7 +12,7 @@ NONCE = "rOprNGfwEbeRWgbNEkqO"
 
 
 def test_the_example() -> None:
-    client = authenticate(Mechanism.SCRAM_SHA_256, "user", "pencil", NONCE)
+    client = authenticate(ScramMechanism.SCRAM_SHA_256, "user", "pencil", NONCE)
     assert next(client) == FIRST
     assert client.send(CHALLENGE) == FINAL
     with pytest.raises(StopIteration):
@@ -20,7 +20,9 @@ def test_the_example() -> None:
 
 
 def test_names_with_special_characters() -> None:
-    assert next(authenticate(Mechanism.SCRAM_SHA_512, "a=b,c", "p", "x")) == b"n,,n=a=3Db=2Cc,r=x"
+    assert (
+        next(authenticate(ScramMechanism.SCRAM_SHA_512, "a=b,c", "p", "x")) == b"n,,n=a=3Db=2Cc,r=x"
+    )
 
 
 @pytest.mark.parametrize(
@@ -37,7 +39,7 @@ def test_names_with_special_characters() -> None:
     ],
 )
 def test_a_false_first_message(challenge: bytes) -> None:
-    client = authenticate(Mechanism.SCRAM_SHA_256, "user", "pencil", NONCE)
+    client = authenticate(ScramMechanism.SCRAM_SHA_256, "user", "pencil", NONCE)
     next(client)
     with pytest.raises(FalseServer):
         client.send(challenge)
@@ -45,7 +47,7 @@ def test_a_false_first_message(challenge: bytes) -> None:
 
 @pytest.mark.parametrize("signature", [b"", b"v=", SIGNATURE.swapcase(), b"e=other-error"])
 def test_a_server_that_does_not_know_the_password(signature: bytes) -> None:
-    client = authenticate(Mechanism.SCRAM_SHA_256, "user", "pencil", NONCE)
+    client = authenticate(ScramMechanism.SCRAM_SHA_256, "user", "pencil", NONCE)
     next(client)
     client.send(CHALLENGE)
     with pytest.raises(FalseServer):

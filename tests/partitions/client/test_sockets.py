@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from partitions import wire
-from partitions.client import NO_RETRY, Client, ClientError, Failure
+from partitions.client import NO_RETRY, Client, ClientError, FailureStage
 from partitions.client.sockets import Sockets, run
 from partitions.wire.messages import message_classes
 from tests.live.waiting import wait_for
@@ -63,7 +63,7 @@ def test_a_write_on_a_connection_that_breaks_has_an_unknown_outcome() -> None:
     with server(lambda each: each.recv(4096)) as address, pytest.raises(ClientError) as caught:
         client = Client(Sockets("test"), [address], retry=NO_RETRY)
         run(client.request(address, wire.delete_groups.DeleteGroupsRequest(), version=0))
-    assert (caught.value.failure, caught.value.unknown) == (Failure.NO_RESPONSE, True)
+    assert (caught.value.failure, caught.value.unknown) == (FailureStage.NO_RESPONSE, True)
 
 
 def test_works_run_at_once_and_their_errors_are_raised() -> None:

@@ -12,7 +12,7 @@ import trio
 from trio.testing import wait_all_tasks_blocked
 
 from partitions import wire
-from partitions.client import NO_RETRY, Client, ClientError, Failure
+from partitions.client import NO_RETRY, Client, ClientError, FailureStage
 from partitions.client.security import Security
 from partitions.client.trio_sockets import TrioSockets
 from tests.partitions.tools.admin.test_security import AUTHORITY, PATIENCE_S, server, tls
@@ -84,7 +84,7 @@ async def test_a_wrong_setting_of_tls_is_named() -> None:
     with server(tls(AUTHORITY.issue_cert("localhost"))) as address:
         with pytest.raises(ClientError, match=r"set ssl\.ca\.location") as caught:
             await Client(network, [address]).connect(address)
-    assert caught.value.failure is Failure.SETTINGS
+    assert caught.value.failure is FailureStage.SETTINGS
 
 
 async def test_the_error_of_one_work_ends_the_others() -> None:

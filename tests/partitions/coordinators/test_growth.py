@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from partitions.coordinators.groups import records
-from partitions.coordinators.groups.offsets import Committer
+from partitions.coordinators.groups.offsets import OffsetCommitter
 from partitions.coordinators.groups.share import state_records
 from partitions.coordinators.groups.share.share_partition import DurableState
 from partitions.coordinators.groups.share.state_records import ShareKey, ShareSnapshot
@@ -81,7 +81,7 @@ def test_a_commit_of_offsets_reads_no_other_group():
         go_on(services)
         lines = lines_run(
             lambda: (
-                coordinator.commit("new", Committer(), offsets, answers.append),
+                coordinator.commit("new", OffsetCommitter(), offsets, answers.append),
                 go_on(services),
             )
         )

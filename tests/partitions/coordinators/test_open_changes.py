@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from partitions.coordinators.runtime.open_changes import OpenChanges
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 
 OTHERS = 500
 
@@ -22,11 +22,11 @@ class CountedKey(str):
 
 def test_a_commit_takes_as_long_with_many_open_transactions_as_with_one() -> None:
     """They may all have changed the same offsets: a client decides that."""
-    applied: list[Change] = []
+    applied: list[StateChange] = []
     changes = OpenChanges(applied.append, lambda change: 1)
     key = CountedKey("key")
     for producer_id in range(OTHERS):
-        changes.add(producer_id, Change(key, producer_id))
+        changes.add(producer_id, StateChange(key, producer_id))
     CountedKey.looked_up = 0
     changes.end(0, commits=True)
     assert applied == [(key, 0)] and changes.size_bytes == OTHERS - 1

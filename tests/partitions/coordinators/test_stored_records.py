@@ -29,8 +29,8 @@ TOPIC = bytes(range(16))
 TRANSACTION_KEY, STATE_KEY = transactions.TransactionKey("é"), states.ShareKey("g", TOPIC, 3)
 PLACES = frozenset([("a", 1), ("a", 2), ("b", 3)])
 BATCH = states.StateBatch(7, 8, states.RecordState(2), 9)
-OPEN = transactions.Transaction(1, 2, 3, transactions.Status(1), PLACES, 4, 5)
-POSITION = share.Position(2, 1, assigned=frozenset([(TOPIC, 4), (TOPIC, 5)]))
+OPEN = transactions.Transaction(1, 2, 3, transactions.TransactionStatus(1), PLACES, 4, 5)
+POSITION = share.AssignmentPosition(2, 1, assigned=frozenset([(TOPIC, 4), (TOPIC, 5)]))
 
 
 def key_of(records: Any, data: bytes) -> Any:

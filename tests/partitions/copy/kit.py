@@ -12,14 +12,14 @@ from partitions.client import topics
 from partitions.client.groups import progress
 from partitions.copy.backup import layout
 from partitions.copy.backup.encryption import Passphrase
-from partitions.copy.backup.plan import Choice
+from partitions.copy.backup.plan import RestoreSelection
 from partitions.copy.backup.repository import Repository
-from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.backup.writer import BackupWriter, cluster_id_of
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.mirror.following import Mirror
-from partitions.copy.model import Selection
+from partitions.copy.model import TopicSelection
 from partitions.records import Record, build_batch
 from partitions.registry import records as registry_records
 from partitions.registry import topic as registry_topic
@@ -59,7 +59,9 @@ class Process(SimCommand):
 
     def backup(self, *, passphrase=None, is_full=False, rate=None, **selection):
         client = self.client(self._site.source)
-        source = ClusterSource(client, wanted=Selection(**selection), users=passphrase is not None)
+        source = ClusterSource(
+            client, wanted=TopicSelection(**selection), users=passphrase is not None
+        )
         target = BackupTarget(self.repository, passphrase=secret(passphrase), is_full=is_full)
         ask = partial(cluster_id_of, client)
         return BackupWriter(source, target, cluster_id=ask, network=self, bytes_per_second=rate)
@@ -69,7 +71,9 @@ class Process(SimCommand):
 
     async def restore(self, into=None, options=None, **choice):
         client = self.client(into or self._site.target)
-        restore = Restore(self.repository, client, Choice(**choice), options or Options())
+        restore = BackupRestore(
+            self.repository, client, RestoreSelection(**choice), options or RestoreOptions()
+        )
         await restore.prepare()
         restore.faults = await restore.copy()
         if not restore.faults:

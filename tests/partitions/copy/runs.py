@@ -19,10 +19,10 @@ from partitions.copy.backup import layout, pruning, verification
 from partitions.copy.backup import source as backup_source
 from partitions.copy.backup.repository import cover
 from partitions.copy.cluster import schemas, source
-from partitions.copy.model import CopyError, Exists, Kind, Unavailable
+from partitions.copy.model import CopyError, CopyFaultKind, CopyUnavailable, Exists
 from partitions.object_stores.seam import ObjectInfo, ObjectStoreUnavailable
 from partitions.records import Codec, Record, iter_records, split_batches
-from partitions.registry.state import State
+from partitions.registry.state import RegistryState
 from partitions.testing import Promise
 from partitions.testing.logs import quiet_logs
 from partitions.testing.object_store import Fate
@@ -117,7 +117,7 @@ class Run:
         async def main():
             try:
                 await work(process)
-            except (ClientError, Unavailable):
+            except (ClientError, CopyUnavailable):
                 ended.resolve(False)
             ended.resolve(True)
 
@@ -133,7 +133,9 @@ class Run:
 
     async def copy(self):
         def on_cycle(done):
-            assert {fault.kind for fault in getattr(done, "faults", ())} <= {Kind.UNAVAILABLE}, done
+            assert {fault.kind for fault in getattr(done, "faults", ())} <= {
+                CopyFaultKind.UNAVAILABLE
+            }, done
 
         def work(process):
             is_full = self.random.random() < 0.1
@@ -177,7 +179,7 @@ class Run:
                     for record in iter_records(batch)
                     if record.offset < span.end
                 )
-        state = State()
+        state = RegistryState()
         for record in found.get(SCHEMAS, ()):
             state.apply(record)
         assert {int.from_bytes(r.value[1:5]) for r in found.get("plain", ())} <= {*state.schemas}
@@ -186,7 +188,7 @@ class Run:
     async def check_target(self):
         client = self.site.target.client()
         client.patience_us = SECOND_US
-        with suppress(Unavailable):
+        with suppress(CopyUnavailable):
             offset = (await committed(client, "readers")).get(PLAIN, 0)
             assert offset <= (await bounds(client, "plain"))[1]
             used = {int.from_bytes(each.value[1:5]) for each in await visible(client, "plain")}
@@ -238,7 +240,9 @@ class Run:
         self.failing = site.target
         await self.storm((lambda: self.killed_soon(work, 1.5), 0.3), (self.check_target, 1))
         await work(site.process())
-        lasting = [f for each in restores for f in each.faults if f.kind is not Kind.UNAVAILABLE]
+        lasting = [
+            f for each in restores for f in each.faults if f.kind is not CopyFaultKind.UNAVAILABLE
+        ]
         assert not lasting, lasting
         assert not [text for each in restores for text in each.differences]
 

@@ -18,17 +18,17 @@ from partitions.client import (
     topics,
 )
 from partitions.client import users as credentials
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.client.groups import progress, resets
-from partitions.client.groups.descriptions import Kind as GroupKind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.copy.backup import layout, pruning, verification
 from partitions.copy.backup.cycles import BackupCycles
-from partitions.copy.backup.restore import Options
+from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.cluster import describing, schemas
 from partitions.copy.cluster.source import ClusterSource
-from partitions.copy.model import Damaged, Exists, Kind, Missing, Refused
+from partitions.copy.model import BackupDamaged, BackupMissing, CopyFaultKind, CopyRefused, Exists
 from partitions.records import Codec, Record
-from partitions.registry.records import Reference
+from partitions.registry.records import SchemaReference
 from partitions.testing.reading import bounds, latest, visible
 from tests.partitions.copy.kit import (
     COMPACTED,
@@ -63,7 +63,7 @@ async def transaction(site, producer, value, *, commits):
 
 
 async def settings_of(client, name):
-    found = await configs.describe(client, ResourceType.TOPIC, [name])
+    found = await configs.describe(client, ConfigOwnerType.TOPIC, [name])
     return {key: entry.value for key, entry in found[name].items()}
 
 
@@ -96,9 +96,9 @@ async def only_committed_records_come_back(site):
 async def all_else_comes_back(site):
     await site.topic("t", 1, {"max.message.bytes": "5000"})
     await site.write("t", b"a", b"b", b"c")
-    await configs.alter(site.old, ResourceType.BROKER, {"": {"log.retention.ms": "-1"}})
-    await configs.alter(site.old, ResourceType.GROUP, {"q": {"share.delivery.count.limit": "3"}})
-    await resets.set_offsets(site.old, "q", GroupKind.SHARE, {T0: 2})
+    await configs.alter(site.old, ConfigOwnerType.BROKER, {"": {"log.retention.ms": "-1"}})
+    await configs.alter(site.old, ConfigOwnerType.GROUP, {"q": {"share.delivery.count.limit": "3"}})
+    await resets.set_offsets(site.old, "q", GroupProtocol.SHARE, {T0: 2})
     commit = offsets.commit_request("g", {T0: 1})
     commit.topics[0].partitions[0].committed_metadata = "kept"
     await site.old.request(site.source.bootstrap[0], commit)
@@ -123,14 +123,16 @@ async def all_else_comes_back(site):
         b"c3RvcmVk" in data or b"stored" in data for data in site.bucket.objects.values()
     )
     for passphrase in (None, "wrong"):
-        with pytest.raises(Refused, match="passphrase"):
-            await site.restore(options=Options(passphrase=secret(passphrase)))
+        with pytest.raises(CopyRefused, match="passphrase"):
+            await site.restore(options=RestoreOptions(passphrase=secret(passphrase)))
     assert not await names(site.new)
-    assert (await site.restore(options=Options(passphrase=secret("right")))).differences == []
+    assert (
+        await site.restore(options=RestoreOptions(passphrase=secret("right")))
+    ).differences == []
 
     old, new = [await ClusterSource(each, users=True).describe() for each in (site.old, site.new)]
     assert [g.offsets[0].metadata for g in new.groups] == ["kept", None]
-    assert (await progress.positions(site.new, "q", GroupKind.SHARE))[T0].offset == 2
+    assert (await progress.positions(site.new, "q", GroupProtocol.SHARE))[T0].offset == 2
     assert [g.settings for g in new.groups] == [g.settings for g in old.groups]
     assert new.topics == [replace(old.topics[0], id=new.topics[0].id)]
     for part in ("acls", "quotas", "settings", "users"):
@@ -161,7 +163,7 @@ async def a_killed_backup_keeps_what_it_has_written(site):
     await site.sleep(3 * SECOND_US)
     await first.kill()
     assert 2 <= len(site.keys(layout.RECORDS)) < 8
-    with pytest.raises(Missing, match="not finished"):
+    with pytest.raises(BackupMissing, match="not finished"):
         await site.restore()
     assert (await site.backup()).bytes < 6 * 900
     await site.restore()
@@ -237,7 +239,7 @@ async def a_time_cuts_inside_a_batch(site):
     await site.restore(time_ms=now + 5000)
     assert [r.timestamp for r in await visible(site.new, "t")] == [now + 60_000, *times[:2]]
     assert await committed(site.new, "g") == {T0: 1}
-    with pytest.raises(Refused, match="no records of that time"):
+    with pytest.raises(CopyRefused, match="no records of that time"):
         await site.restore(time_ms=now - 1, topics={"t": "early"})
 
 
@@ -252,7 +254,7 @@ async def damage_at_the_time_can_be_skipped(site):
     await site.backup()
     key = site.keys(layout.RECORDS)[1]
     site.bucket.objects[key] = (7).to_bytes(8) + site.bucket.objects[key][8:]
-    with pytest.raises(Damaged):
+    with pytest.raises(BackupDamaged):
         await site.restore(time_ms=now + 5000)
     (difference,) = (await site.restore(time_ms=now + 5000, skips_damage=True)).differences
     assert difference.startswith("t-0 may end too early: offsets 1")
@@ -289,7 +291,7 @@ async def old_records_do_not_expire(site):
 @story
 async def inherited_settings_are_kept_and_acting_ones_are_not(site):
     wanted = {"log.retention.ms": "-1", "leader.replication.throttled.rate": "1000"}
-    await configs.alter(site.old, ResourceType.BROKER, {"": wanted})
+    await configs.alter(site.old, ConfigOwnerType.BROKER, {"": wanted})
     await site.topic("t")
     await site.backup()
     await site.topic("theirs", client=site.new)
@@ -311,7 +313,7 @@ async def retention_that_overtakes_is_an_error(site):
     await site.old.delete_records("t", 0, 3)
     for done in (await site.backup(), await mirror.cycle()):
         (fault,) = done.faults
-        assert fault.kind is Kind.OVERTAKEN and "offsets 1 to 2" in str(fault)
+        assert fault.kind is CopyFaultKind.OVERTAKEN and "offsets 1 to 2" in str(fault)
     assert await values(site.new, "t") == [b"0"]
     assert (await site.backup()).faults == []
     assert len((await verification.verify(site.process().repository)).faults) == 1
@@ -330,7 +332,7 @@ async def a_missed_tombstone_does_not_bring_its_key_back(site):
         await site.write("t", Record(key=b"other", value=bytes(1000)))
         await site.sleep(SECOND_US)
     (fault,) = (await site.backup()).faults
-    assert (fault.kind, fault.start, fault.is_cured) == (Kind.TOMBSTONES, 2, True)
+    assert (fault.kind, fault.start, fault.is_cured) == (CopyFaultKind.TOMBSTONES, 2, True)
     await site.restore()
     assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
 
@@ -342,7 +344,7 @@ async def a_mirror_that_has_copied_only_a_gap_needs_no_tombstone(site):
     while not (found := await visible(site.old, "t")) or found[0].offset < 2:
         await site.write("t", Record(key=b"k", value=bytes(1000)))
         await site.sleep(SECOND_US)
-    await imports.append(site.new, {TopicPartition("t", 0): imports.Piece(0, b"", 1)})
+    await imports.append(site.new, {TopicPartition("t", 0): imports.ImportPiece(0, b"", 1)})
     assert (await site.process().mirror().cycle()).faults == []
     assert latest(await visible(site.new, "t")) == latest(await visible(site.old, "t"))
 
@@ -353,7 +355,9 @@ async def a_topic_that_keeps_no_tombstones_is_still_saved(site):
     for key in (b"a", b"b", b"c", b"c", b"d", b"e"):
         await site.write("t", Record(key=key, value=bytes(900)))
     await site.sleep(3 * SECOND_US)
-    assert {fault.kind for fault in (await site.backup(rate=1024)).faults} == {Kind.TOMBSTONES}
+    assert {fault.kind for fault in (await site.backup(rate=1024)).faults} == {
+        CopyFaultKind.TOMBSTONES
+    }
     await site.restore()
     assert await visible(site.new, "t") == await visible(site.old, "t")
 
@@ -408,7 +412,7 @@ async def a_truncated_source_is_copied_anew(site):
     """Only the leader epochs show it, because the last copied batch was produced again."""
     await _lose_the_last_records(site, site.backup, b"again")
     (fault,) = (await site.backup()).faults
-    assert (fault.kind, fault.start, fault.end) == (Kind.TRUNCATED, 1, 3)
+    assert (fault.kind, fault.start, fault.end) == (CopyFaultKind.TRUNCATED, 1, 3)
     await site.restore()
     assert await values(site.new, "t") == [b"kept", b"other", b"again", b"more"]
 
@@ -417,7 +421,7 @@ async def a_truncated_source_is_copied_anew(site):
 async def a_truncated_source_stops_a_new_mirror(site):
     await _lose_the_last_records(site, site.process().mirror().cycle)
     (fault,) = (await site.process().mirror().cycle()).faults
-    assert fault.kind is Kind.TRUNCATED
+    assert fault.kind is CopyFaultKind.TRUNCATED
     assert await values(site.new, "t") == [b"kept", b"lost"]
 
 
@@ -427,7 +431,7 @@ async def a_mirror_follows_and_stops_at_a_topic_made_anew(site):
     await site.topic("t")
     await mirror.cycle()
     await topics.grow(site.old, "t", 2)
-    await configs.alter(site.old, ResourceType.TOPIC, {"t": {"retention.ms": "-1"}})
+    await configs.alter(site.old, ConfigOwnerType.TOPIC, {"t": {"retention.ms": "-1"}})
     await site.write("t", b"a", b"b", partition=1)
     await offsets.commit(site.old, "g", {TopicPartition("t", 1): 5})
     assert (await mirror.cycle()).faults == []
@@ -439,7 +443,7 @@ async def a_mirror_follows_and_stops_at_a_topic_made_anew(site):
     await topics.delete(site.old, "t")
     await site.topic("t")
     await site.write("t", b"other")
-    assert [fault.kind for fault in (await mirror.cycle()).faults] == [Kind.RECREATED]
+    assert [fault.kind for fault in (await mirror.cycle()).faults] == [CopyFaultKind.RECREATED]
     assert await values(site.new, "t") == []
 
 
@@ -456,7 +460,7 @@ async def a_missing_object_is_named(site):
     del site.bucket.objects[(await _three_objects(site))[1]]
     (fault,) = (await verification.verify(site.process().repository)).faults
     assert (fault.start, fault.end) == (1, 2)
-    with pytest.raises(Damaged, match="t-0: offset 1"):
+    with pytest.raises(BackupDamaged, match="t-0: offset 1"):
         await site.restore()
     assert not await names(site.new)
     assert "offset 1" in (await site.restore(skips_damage=True)).differences[0]
@@ -475,7 +479,7 @@ async def a_damaged_object_is_named(site):
     (fault,) = (await verification.verify(site.process().repository)).faults
     assert (fault.start, fault.end) == (1, 2)
     (fault,) = (await site.restore()).faults
-    assert (fault.kind, fault.start, fault.end) == (Kind.DAMAGED, 1, 2)
+    assert (fault.kind, fault.start, fault.end) == (CopyFaultKind.DAMAGED, 1, 2)
     with pytest.raises(ClientError, match="POLICY_VIOLATION"):
         await site.write("t", b"early", client=site.new)
 
@@ -484,9 +488,9 @@ async def a_damaged_object_is_named(site):
 async def a_damaged_recovery_point_is_built_around(site):
     await _three_objects(site)
     site.bucket.objects[site.keys(layout.POINTS)[-1]] = b""
-    with pytest.raises(Damaged):
+    with pytest.raises(BackupDamaged):
         await site.restore()
-    with pytest.raises(Damaged, match="nothing is removed"):
+    with pytest.raises(BackupDamaged, match="nothing is removed"):
         await pruning.prune(site.process().repository, before_ms=None)
     assert (await site.backup()).bytes == 0
     await site.restore()
@@ -539,13 +543,13 @@ async def another_clusters_backup_is_left_alone(site):
     await site.topic("t")
     late = site.process()
     late.before["put"] = lambda: BackupCycles(site.process().repository).announce("other")
-    with pytest.raises(Refused, match="another cluster"):
+    with pytest.raises(CopyRefused, match="another cluster"):
         await late.backup().cycle()
     assert site.keys(layout.SOURCES) == [layout.source_key("other")]
     site.bucket.objects.clear()
     await site.backup()
     objects = dict(site.bucket.objects)
-    with pytest.raises(Refused, match="backup of cluster simulated"):
+    with pytest.raises(CopyRefused, match="backup of cluster simulated"):
         await BackupCycles(site.process().repository).announce("other")
     assert site.bucket.objects == objects
 
@@ -572,7 +576,7 @@ async def a_schema_registered_during_a_description_is_not_missed(site):
 @story
 async def schemas_are_added_unless_their_ids_clash(site):
     await site.register("shared", 1, 2, '"base"')
-    await site.register("named", 1, 3, '"own"', references=(Reference("b", "shared", 1),))
+    await site.register("named", 1, 3, '"own"', references=(SchemaReference("b", "shared", 1),))
     await site.register("clash-value", 1, 1, '"ours"')
     await site.register("theirs", 1, 4, '"hidden"')
     for name, schema_ids in (("t", [3, 4]), ("clash", [1]), ("plain", [])):
@@ -582,7 +586,7 @@ async def schemas_are_added_unless_their_ids_clash(site):
     await site.backup()
     await site.register("theirs", 1, 1, '"theirs"', client=site.new)
     for choice in ({}, {"clash": None}):
-        with pytest.raises(Refused, match="schema id 1"):
+        with pytest.raises(CopyRefused, match="schema id 1"):
             await site.restore(topics=choice)
     assert await names(site.new) == {SCHEMAS}
     (difference,) = (await site.restore(topics={"t": "u", "plain": None})).differences
@@ -601,21 +605,21 @@ async def the_id_of_a_deleted_schema_clashes_too(site):
     await site.register("t-value", 1, 1, None)
     await site.backup()
     await site.register("theirs", 1, 1, '"theirs"', client=site.new)
-    with pytest.raises(Refused, match="schema id 1"):
+    with pytest.raises(CopyRefused, match="schema id 1"):
         await site.restore()
 
 
 @story
 async def a_setting_that_acts_comes_back_on_request(site):
     url, tiered = "remote.log.storage.url", "remote.storage.enable"
-    await configs.alter(site.old, ResourceType.BROKER, {"": {url: "s3://bucket"}})
+    await configs.alter(site.old, ConfigOwnerType.BROKER, {"": {url: "s3://bucket"}})
     await site.topic("t", 1, {tiered: "true"})
     await site.write("t", b"a")
     await site.backup()
     assert len((await site.restore()).differences) == 2
     assert (await settings_of(site.new, "t"))[tiered] == "false"
     await topics.delete(site.new, "t")
-    assert (await site.restore(options=Options(acting=[url, tiered]))).differences == []
+    assert (await site.restore(options=RestoreOptions(acting=[url, tiered]))).differences == []
     assert await settings_of(site.new, "t") == await settings_of(site.old, "t")
     assert await values(site.new, "t") == [b"a"]
 

@@ -6,10 +6,10 @@ from unittest.mock import patch
 
 import pytest
 
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import CONTROLLER, ClientError, configs, offsets, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.client.groups import descriptions, progress, resets
 from partitions.copy import entries
 from partitions.copy.cluster import describing
@@ -21,7 +21,14 @@ from partitions.copy.mirror.following import Mirror, MirrorTarget, NothingToMirr
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
 from partitions.copy.mirror.topic_settings import TopicSettings
-from partitions.copy.model import JOURNAL, AclBinding, Quota, Selection, Subject, User
+from partitions.copy.model import (
+    JOURNAL,
+    AclBinding,
+    CopiedUser,
+    CopySubject,
+    Quota,
+    TopicSelection,
+)
 from partitions.errors import ErrorCode
 from tests.partitions.copy.kit import committed, mutate
 from tests.partitions.copy.test_hidden import show
@@ -46,16 +53,16 @@ class Move(Standby):
         self.cycle()
 
     def set_default(self, client, value):
-        self.run(configs.alter(client, ResourceType.BROKER, {"": {DEFAULT: value}}))
+        self.run(configs.alter(client, ConfigOwnerType.BROKER, {"": {DEFAULT: value}}))
 
     def default(self):
         return self.run(describing.cluster_settings(self.new)).get(DEFAULT)
 
     def set(self, client, value, key="retention.ms"):
-        self.run(configs.alter(client, ResourceType.TOPIC, {"t": {key: value}}))
+        self.run(configs.alter(client, ConfigOwnerType.TOPIC, {"t": {key: value}}))
 
     def setting(self, name="t", key="retention.ms"):
-        return self.run(configs.describe(self.new, ResourceType.TOPIC, [name]))[name][key].value
+        return self.run(configs.describe(self.new, ConfigOwnerType.TOPIC, [name]))[name][key].value
 
     def notices(self):
         return self.run(status(self.new, self.old, everything)).comparison.notices
@@ -72,12 +79,12 @@ class Move(Standby):
 
 def acl(name, kind=TOPIC, pattern=LITERAL, principal="User:other", permission=ALLOW):
     return entries.of_acls(
-        [AclBinding(kind, name, pattern, principal, "*", Operation.READ, permission)]
+        [AclBinding(kind, name, pattern, principal, "*", AclOperation.READ, permission)]
     )
 
 
 def user(name, mechanism=1):
-    return entries.of_users([User(name, mechanism, 4096, b"", b"", b"")])
+    return entries.of_users([CopiedUser(name, mechanism, 4096, b"", b"", b"")])
 
 
 def quota(name, kind="user"):
@@ -91,26 +98,26 @@ def group_setting(name):
 @pytest.mark.parametrize(
     "subject, thing, is_added, is_removed",
     [
-        (Subject.ACL, acl("orders"), False, False),
-        (Subject.ACL, acl("*"), False, False),
-        (Subject.ACL, acl("ord", pattern=PREFIXED), False, False),
-        (Subject.ACL, acl("ord"), True, True),
-        (Subject.ACL, acl("orders-2", pattern=PREFIXED), True, True),
-        (Subject.ACL, acl("clicks", principal="User:shop"), True, True),
-        (Subject.ACL, acl("orders", GROUP), True, True),
-        (Subject.ACL, acl("g", GROUP, principal="User:shop"), True, False),
-        (Subject.ACL, acl("g", GROUP, principal="User:*", permission=DENY), False, False),
-        (Subject.USER, user("other"), True, False),
-        (Subject.USER, user("shop"), False, False),
-        (Subject.QUOTA, quota("other"), True, False),
-        (Subject.QUOTA, quota("shop"), False, False),
-        (Subject.QUOTA, quota(None), False, False),
-        (Subject.QUOTA, quota("till", "client-id"), False, False),
-        (Subject.QUOTA, quota("192.0.2.1", "ip"), False, False),
-        (Subject.SETTING, entries.of_settings({"": {DEFAULT: DAY}}), False, False),
-        (Subject.GROUP_SETTING, group_setting("packers"), False, False),
-        (Subject.GROUP_SETTING, group_setting("counters"), True, True),
-        (Subject.GROUP_SETTING, group_setting("idle"), True, False),
+        (CopySubject.ACL, acl("orders"), False, False),
+        (CopySubject.ACL, acl("*"), False, False),
+        (CopySubject.ACL, acl("ord", pattern=PREFIXED), False, False),
+        (CopySubject.ACL, acl("ord"), True, True),
+        (CopySubject.ACL, acl("orders-2", pattern=PREFIXED), True, True),
+        (CopySubject.ACL, acl("clicks", principal="User:shop"), True, True),
+        (CopySubject.ACL, acl("orders", GROUP), True, True),
+        (CopySubject.ACL, acl("g", GROUP, principal="User:shop"), True, False),
+        (CopySubject.ACL, acl("g", GROUP, principal="User:*", permission=DENY), False, False),
+        (CopySubject.USER, user("other"), True, False),
+        (CopySubject.USER, user("shop"), False, False),
+        (CopySubject.QUOTA, quota("other"), True, False),
+        (CopySubject.QUOTA, quota("shop"), False, False),
+        (CopySubject.QUOTA, quota(None), False, False),
+        (CopySubject.QUOTA, quota("till", "client-id"), False, False),
+        (CopySubject.QUOTA, quota("192.0.2.1", "ip"), False, False),
+        (CopySubject.SETTING, entries.of_settings({"": {DEFAULT: DAY}}), False, False),
+        (CopySubject.GROUP_SETTING, group_setting("packers"), False, False),
+        (CopySubject.GROUP_SETTING, group_setting("counters"), True, True),
+        (CopySubject.GROUP_SETTING, group_setting("idle"), True, False),
     ],
     ids=lambda each: next(iter(each.values())).name if isinstance(each, dict) else "",
 )
@@ -131,20 +138,20 @@ def test_what_may_change_beside_a_promoted_topic(subject, thing, is_added, is_re
 def test_no_user_is_added_whom_an_acl_for_everybody_admits(topic, permission, is_kept):
     (entry,) = acl(topic, principal="User:*", permission=permission).values()
     in_use = InUse(["orders"], acls=[entry.thing])
-    for subject, thing in (Subject.USER, user("new")), (Subject.QUOTA, quota("new")):
+    for subject, thing in (CopySubject.USER, user("new")), (CopySubject.QUOTA, quota("new")):
         assert bool(in_use.kept(subject, thing, {}, {})) == is_kept
 
 
 def test_a_user_beside_a_promoted_topic_gets_no_second_password_and_stays_deleted():
     in_use, ((key, entry),) = InUse(["orders"]), user("app").items()
-    assert in_use.kept(Subject.USER, user("app") | user("app", 2), user("app"), {})
-    assert in_use.kept(Subject.USER, user("app"), {}, {key: [entry.value]})
-    assert not in_use.kept(Subject.USER, user("app"), {}, {key: [entry.value] * 2})
+    assert in_use.kept(CopySubject.USER, user("app") | user("app", 2), user("app"), {})
+    assert in_use.kept(CopySubject.USER, user("app"), {}, {key: [entry.value]})
+    assert not in_use.kept(CopySubject.USER, user("app"), {}, {key: [entry.value] * 2})
 
 
 def test_clearing_out_the_source_spares_a_promoted_topic_until_that_is_deleted():
     move = Move()
-    assert move.promote(wanted=Selection(["t"])).is_open
+    assert move.promote(wanted=TopicSelection(["t"])).is_open
     move.clear_out()
     move.add_user(move.old, "new", b"1")
     move.allow(move.old, "*")
@@ -163,7 +170,7 @@ def test_clearing_out_the_source_spares_a_promoted_topic_until_that_is_deleted()
 
 def test_a_promoted_topic_that_the_source_makes_anew_is_not_to_be_deleted():
     move = Move()
-    assert move.promote(wanted=Selection(["t"])).is_open
+    assert move.promote(wanted=TopicSelection(["t"])).is_open
     move.run(topics.delete(move.old, "t"))
     move.run(move.topic("t"))
     assert move.cycle().faults == [] and move.differences() == []
@@ -201,7 +208,7 @@ def test_a_promotion_during_a_cycle_counts():
     move.run(move.write("u", b"slow"))
 
     async def take_over():
-        await Promotion(None, move.new, Selection(["t"])).run(0, force=True)
+        await Promotion(None, move.new, TopicSelection(["t"])).run(0, force=True)
         await show(move, move.old)
         await move.old.network.sleep(6)
 
@@ -213,7 +220,7 @@ def test_a_promotion_during_a_cycle_counts():
 def test_a_promotion_without_a_journal_counts():
     move = Move()
     move.run(topics.delete(move.new, JOURNAL))
-    move.run(Promotion(None, move.new, Selection(["t"])).run(0, force=True))
+    move.run(Promotion(None, move.new, TopicSelection(["t"])).run(0, force=True))
     move.run(topics.delete(move.old, "t"))
     move.cycle()
     move.drop_user("app")
@@ -224,7 +231,7 @@ def test_a_promotion_without_a_journal_counts():
 
 def test_a_hidden_promoted_topic_counts():
     move = Move()
-    assert move.promote(wanted=Selection(["t"])).is_open
+    assert move.promote(wanted=TopicSelection(["t"])).is_open
     move.run(delete_acls(move.new, "u"))
     broker = move.target.brokers[11]
     move.run(broker.stop())
@@ -251,12 +258,12 @@ def test_no_default_changes_beside_an_own_topic(name):
     move.run(move.topic("taken"))
     move.run(move.topic(name, client=move.new))
     move.set_default(move.old, DAY)
-    move.run(configs.alter(move.old, ResourceType.BROKER, {"": {"log.retention.bytes": "1"}}))
+    move.run(configs.alter(move.old, ConfigOwnerType.BROKER, {"": {"log.retention.bytes": "1"}}))
     move.drop_user("app")
     move.cycle()
     assert move.run(describing.cluster_settings(move.new)) == {DEFAULT: MONTH}
     assert (move.passwords(), move.setting()) == ([], DAY)
-    assert move.promote(wanted=Selection(["t"])).is_open
+    assert move.promote(wanted=TopicSelection(["t"])).is_open
 
 
 def test_a_topics_setting_follows_until_the_operator_changes_it():
@@ -312,7 +319,7 @@ def test_a_default_that_the_operator_has_set_back_or_removed_stays(value):
 
 
 def test_only_the_mirrors_offsets_go_with_a_deleted_group():
-    pair, share = Standby(), descriptions.Kind.SHARE
+    pair, share = Standby(), descriptions.GroupProtocol.SHARE
     pair.run(offsets.commit(pair.old, "used here", {PLACE: 1}))
     pair.run(resets.set_offsets(pair.old, "q", share, {PLACE: 2}))
     pair.cycle()
@@ -371,7 +378,7 @@ MUTANTS = [
         "a_partial",
         (True,),
     ),
-    (groups.surplus, "Verdict.DIFFERENT", "Verdict.NOTICE", "a_partial", (False,)),
+    (groups.surplus, "CopyVerdict.DIFFERENT", "CopyVerdict.NOTICE", "a_partial", (False,)),
     (describing._group_positions, "**known, ", "", "a_partial", (False,)),
 ]
 

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from partitions.client import users
-from partitions.copy.cluster.journal import Journal
+from partitions.copy.cluster.journal import MirrorJournal
 from partitions.copy.cluster.state import StateWriter
-from partitions.copy.model import ClusterDescription, User
+from partitions.copy.model import ClusterDescription, CopiedUser
 from partitions.testing import SimCluster
 from partitions.testing.command import SimCommand
 
 
 def description_with(*keys):
-    copied = [User("app", 1, 4096, key * 32, key * 32, key * 32) for key in keys]
+    copied = [CopiedUser("app", 1, 4096, key * 32, key * 32, key * 32) for key in keys]
     return ClusterDescription(cluster_id="source", taken_ms=0, topics=[], users=copied)
 
 
@@ -22,7 +22,7 @@ def test_a_revoked_user_goes_although_another_mirror_has_just_changed_its_passwo
     client, differences = SimCommand(cluster).client(cluster), []
 
     def mirror():
-        journal = Journal(client)
+        journal = MirrorJournal(client)
         cluster.run(journal.create(1))
         return StateWriter(client, journal, acting=(), differs=differences.append)
 

@@ -9,7 +9,7 @@ from partitions.copy import batches
 from partitions.copy.backup import layout, plan
 from partitions.copy.backup.cycles import BackupCycles
 from partitions.copy.backup.files import FileWriter
-from partitions.copy.backup.restore import Restore
+from partitions.copy.backup.restore import BackupRestore
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster import describing, schemas, settings
 from partitions.copy.cluster.source import ClusterSource
@@ -60,12 +60,12 @@ MUTANTS = [
     (layout.is_intact, "== checksum(data)", "is not None", "a_damaged_object"),
     (plan._partition, "missing and not choice.skips_damage", "False", "a_missing_object"),
     (plan._partition, "end if before else start", "start", "a_time_cuts"),
-    (Restore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
-    (Restore._exceeded, "age_ms >= 0 and is_old", "False", "old_records"),
-    (Restore._history, "is_later and", "False and", "a_time_keeps"),
-    (Restore._begun_with, "if copy_state and", "if False and", "an_interrupted_restore"),
+    (BackupRestore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
+    (BackupRestore._exceeded, "age_ms >= 0 and is_old", "False", "old_records"),
+    (BackupRestore._history, "is_later and", "False and", "a_time_keeps"),
+    (BackupRestore._begun_with, "if copy_state and", "if False and", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
-    (Restore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),
+    (BackupRestore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),
     (settings.accepted, "known.side_effects", "False", "inherited_settings"),
     (settings.of_topic, "differing | ", "", "inherited_settings"),
     (ClusterTarget.obstacle, "if copy_state and", "if True or", "nothing_is_overwritten"),

@@ -6,7 +6,7 @@ import pytest
 
 from partitions.copy.cluster.copy_states import CopyState, RestoreScope, decode, encode
 from partitions.copy.comparison import overtaken_text
-from partitions.copy.model import Kind
+from partitions.copy.model import CopyFaultKind
 
 ID = "0f" * 16
 
@@ -35,7 +35,7 @@ def test_other_texts_are_not_copy_states(text):
 def test_a_mirror_that_retention_has_overtaken_is_recognized_by_the_released_sentence():
     text = f"c/{ID} stopped: the source has deleted offset 4 before they were copied"
     assert encode(CopyState("c", ID, stopped=overtaken_text(4, 5))) == text
-    assert decode(text).stopped_by is Kind.OVERTAKEN
+    assert decode(text).stopped_by is CopyFaultKind.OVERTAKEN
 
 
 def test_a_reason_fits_into_the_setting():

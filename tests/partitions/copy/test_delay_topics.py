@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from metadata.settings.delays import DELAY_TARGET
 from partitions.client import ClientError, configs, delays
-from partitions.client.configs import ResourceType
-from partitions.copy.backup.restore import Options
+from partitions.client.configs import ConfigOwnerType
+from partitions.copy.backup.restore import RestoreOptions
 from partitions.copy.copier import Copier
 from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import JOURNAL, Selection
+from partitions.copy.model import JOURNAL, TopicSelection
 from partitions.errors import ErrorCode
 from partitions.records import Record
 from tests.partitions.copy.kit import mutate, values
@@ -58,7 +58,7 @@ def test_a_delay_topic_is_promoted_with_its_target_and_goes_on():
     site.cycle()
     for name in ("reminders", "mails"):
         began_s = site.new.network.now_s()
-        refused = site.promote(60, wanted=Selection([name]))
+        refused = site.promote(60, wanted=TopicSelection([name]))
         assert site.new.network.now_s() - began_s < 60
         assert refused.is_split and "together" in refused.obstacles[0]
     done = site.promote()
@@ -103,13 +103,13 @@ def test_a_mirrored_delay_topic_without_a_state_delivers_old_records_on_request(
 @pytest.mark.parametrize("is_forced", [False, True])
 def test_a_delay_topic_that_has_delivered_nothing_loses_nothing_without_a_journal(is_forced):
     site = DelaySite(SECURE | {"super.users": "User:other"})
-    site.deny_in_target(JOURNAL, Operation.ALL)
+    site.deny_in_target(JOURNAL, AclOperation.ALL)
     site.run(site.topic("fresh", 1, {DELAY_TARGET: "t"}))
     site.send(b"first", WAIT_S, delay_topic="fresh")
     site.cycle()
     if is_forced:
         assert any("fresh holds its records" in text for text in site.force().obstacles)
-        site.run(configs.alter(site.new, ResourceType.TOPIC, {"fresh": {DELAY_TARGET: "t"}}))
+        site.run(configs.alter(site.new, ConfigOwnerType.TOPIC, {"fresh": {DELAY_TARGET: "t"}}))
     else:
         assert site.promote().obstacles == []
     assert site.arrived("t")[-1] == b"first"
@@ -129,11 +129,11 @@ def test_a_restored_delay_topic_delivers_into_another_topic_on_request(acting):
     site.run(site.backup())
     site.run(site.topic("mails", client=site.new))
     (text,) = site.run(
-        site.restore(topics={"reminders": None}, options=Options(acting=acting))
+        site.restore(topics={"reminders": None}, options=RestoreOptions(acting=acting))
     ).differences
     assert ("twice" if acting else "delivers none") in text
     assert site.arrived() == [b"waits"] * len(acting)
-    site.run(configs.alter(site.new, ResourceType.TOPIC, {"reminders": {DELAY_TARGET: "mails"}}))
+    site.run(configs.alter(site.new, ConfigOwnerType.TOPIC, {"reminders": {DELAY_TARGET: "mails"}}))
     assert site.arrived() == [b"waits"]
 
 
@@ -144,7 +144,7 @@ def test_a_restore_names_the_delay_topic_of_a_topic_that_it_brings_back():
     assert site.run(site.restore(into=site.source, topics={"mails": "other"})).differences == []
     (text,) = site.run(site.restore(into=site.source, topics={"mails": None})).differences
     assert f"quorate topic alter reminders --config {DELAY_TARGET}=mails" in text
-    site.run(configs.alter(site.old, ResourceType.TOPIC, {"reminders": {DELAY_TARGET: "mails"}}))
+    site.run(configs.alter(site.old, ConfigOwnerType.TOPIC, {"reminders": {DELAY_TARGET: "mails"}}))
     site.wait(WAIT_S)
     assert site.run(values(site.old, "mails")) == [b"done", b"waits"]
 

@@ -12,11 +12,11 @@ from msgspec.structs import replace
 
 from partitions.copy import metrics
 from partitions.copy.backup import layout
-from partitions.copy.backup.packed import Packed
+from partitions.copy.backup.packed import PackedList
 from partitions.copy.backup.repository import cover, gaps
 from partitions.copy.batches import chunk_of, whole
 from partitions.copy.copier import CopyProgress
-from partitions.copy.model import Damaged, Quota, Refused
+from partitions.copy.model import BackupDamaged, CopyRefused, Quota
 from partitions.errors import KafkaError
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
 from raftlog.metrics.metric import markdown
@@ -58,13 +58,13 @@ def test_version_1_is_read_and_a_later_one_is_refused():
         point.copies["ab" * 16][0].epoch == 7 and point.description.groups[0].offsets[0].offset == 4
     )
     assert layout.decode_point(*layout.encode_point(1, point)) == point
-    with pytest.raises(Refused, match="version 3"):
+    with pytest.raises(CopyRefused, match="version 3"):
         decoded({"version": 3})
 
 
 @pytest.mark.parametrize("point", [[], {}, {"version": 1}, POINT | {"copies": {}}])
 def test_a_malformed_recovery_point_is_damaged(point):
-    with pytest.raises(Damaged):
+    with pytest.raises(BackupDamaged):
         decoded(point)
 
 
@@ -95,7 +95,7 @@ def test_overlapping_segments_cover_all_that_any_has():
     random = Random(1)
     for _ in range(300):
         ranges = sorted(sorted(random.sample(range(20), 2)) for _ in range(random.randrange(6)))
-        segments = [layout.Segment(*each, key="k") for each in ranges]
+        segments = [layout.BackupSegment(*each, key="k") for each in ranges]
         start, end = sorted(random.sample(range(20), 2))
         chosen = [each for each in cover(segments, start, end) if each.key]
         missing = gaps(segments, start, end)
@@ -109,7 +109,7 @@ def test_changed_or_cut_credentials_are_refused():
     sealed = passphrase.encrypt(b"keys")
     assert passphrase.decrypt(sealed) == b"keys" and sealed != passphrase.encrypt(b"keys")
     for damaged in (sealed[:-1], sealed[:35], sealed[:-1] + bytes([sealed[-1] ^ 1])):
-        with pytest.raises(Refused):
+        with pytest.raises(CopyRefused):
             passphrase.decrypt(damaged)
 
 
@@ -123,15 +123,15 @@ def test_a_passphrase_opens_in_either_form_of_unicode(written, typed):
 def test_a_point_that_could_not_be_read_back_is_not_written(monkeypatch):
     point = decoded(POINT)
     for change in ({"quotas": [Quota((), "rate", float("inf"))]}, {"taken_ms": -1}):
-        with pytest.raises(Refused):
+        with pytest.raises(CopyRefused):
             layout.encode_point(1, replace(point, description=replace(point.description, **change)))
     monkeypatch.setattr(layout, "POINT_BYTES_MAX", 100)
-    with pytest.raises(Refused, match="could not be read back"):
+    with pytest.raises(CopyRefused, match="could not be read back"):
         layout.encode_point(1, point)
 
 
 def test_a_packed_list_is_like_a_list():
-    random, packed, plain = Random(1), Packed(int), []
+    random, packed, plain = Random(1), PackedList(int), []
     for size in (0, 1, 127, 0, 128, 300):
         plain += (more := [random.randrange(99) for _ in range(size)])
         packed.extend(more)

@@ -11,7 +11,7 @@ from partitions.copy.mirror import tails
 from partitions.copy.mirror.following import Mirror, NothingToMirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
-from partitions.copy.model import Missing, Refused
+from partitions.copy.model import BackupMissing, CopyRefused
 from partitions.records import Record, build_batch
 from partitions.testing.reading import visible
 from tests.partitions.copy.kit import SECOND_US, Site, committed, values
@@ -77,7 +77,7 @@ def test_a_promotion_copies_the_rest_and_ends_the_mirror():
     assert pair.run(pair.write("t", b"f", client=pair.new)) == 5
     with pytest.raises(NothingToMirror):
         pair.run(pair.mirror.cycle())
-    with pytest.raises(Missing):
+    with pytest.raises(BackupMissing):
         pair.promote()
 
 
@@ -171,7 +171,7 @@ def test_equal_ends_with_other_records_are_not_promoted(compared, monkeypatch):
     pair = Pair()
     pair.run(pair.write("t", b"e"))
     other = build_batch([Record(value=b"other")], base_timestamp=pair.now_ms(), base_offset=4)
-    pair.run(imports.append(pair.new, {PLACE: imports.Piece(4, other, 5)}))
+    pair.run(imports.append(pair.new, {PLACE: imports.ImportPiece(4, other, 5)}))
     assert pair.promote().obstacles == ["t-0: the record at offset 4 differs"] * bool(compared)
 
 
@@ -197,5 +197,5 @@ def test_a_promoted_topic_is_no_fault_and_a_foreign_one_is():
 
 def test_a_cluster_is_not_mirrored_onto_itself():
     site = Site()
-    with pytest.raises(Refused, match="onto itself"):
+    with pytest.raises(CopyRefused, match="onto itself"):
         site.run(Mirror(site.old, site.source.client()).cycle())

@@ -7,12 +7,12 @@ import pytest
 from metadata.settings.consistency import DEAD_LETTERS
 from partitions.client import TopicPartition, configs
 from partitions.client.groups import progress, resets
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.share_consumer import ShareConsumer
 from partitions.copy.cluster.describing import _done
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import DELIVERY_COUNTS, Span
+from partitions.copy.model import DELIVERY_COUNTS, OffsetSpan
 from tests.partitions.copy.kit import Site
 
 PLACE = TopicPartition("t", 0)
@@ -26,7 +26,7 @@ async def work(site, accepted):
     """Group `q` gets four messages, and acknowledges those at these offsets."""
     await site.topic("t")
     await site.write("t", b"a", b"b", b"c", b"d")
-    await resets.set_offsets(site.old, "q", Kind.SHARE, {PLACE: 0})
+    await resets.set_offsets(site.old, "q", GroupProtocol.SHARE, {PLACE: 0})
     consumer = ShareConsumer(site.old, "q", "member", "t", lambda error: None)
     while not (messages := await consumer.fetch(4, 1)):
         pass
@@ -46,7 +46,7 @@ def test_a_restore_names_what_a_queue_loses(accepted, start, differences, has_co
     restore = site.run(site.restore())
     assert restore.differences == differences
     assert (DELIVERY_COUNTS in restore.plan.notices) == has_counts
-    assert site.run(progress.positions(site.new, "q", Kind.SHARE))[PLACE].offset == start
+    assert site.run(progress.positions(site.new, "q", GroupProtocol.SHARE))[PLACE].offset == start
 
 
 def test_a_promotion_names_it_too():
@@ -67,7 +67,9 @@ def test_a_promotion_names_a_dead_letter_topic_that_stays_closed(group, promoted
     site = Site()
     site.run(work(site, (0,)))
     site.run(site.topic("dlq.t", 1, {"errors.deadletterqueue.group.enable": "true"}))
-    site.run(configs.alter(site.old, configs.ResourceType.GROUP, {group: {DEAD_LETTERS: "dlq.t"}}))
+    site.run(
+        configs.alter(site.old, configs.ConfigOwnerType.GROUP, {group: {DEAD_LETTERS: "dlq.t"}})
+    )
     process = site.process()
     clients = process.client(site.source), process.client(site.target)
     site.run(Mirror(*clients).cycle())
@@ -86,4 +88,4 @@ def test_a_promotion_names_a_dead_letter_topic_that_stays_closed(group, promoted
     ],
 )
 def test_done_messages_are_never_counted_too_low(lag, watermark, done):
-    assert _done(progress.Position(10, lag=lag), Span(0, 20), watermark) == done
+    assert _done(progress.GroupPosition(10, lag=lag), OffsetSpan(0, 20), watermark) == done

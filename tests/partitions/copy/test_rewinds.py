@@ -11,7 +11,7 @@ from partitions.copy.backup import layout
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.cluster.source import ClusterSource
 from partitions.copy.copier import Copier
-from partitions.copy.model import Cause, Kind, Span, Unavailable
+from partitions.copy.model import CopyFaultCause, CopyFaultKind, CopyUnavailable, OffsetSpan
 from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import Record, build_batch
 from partitions.testing.logs import quiet_logs
@@ -69,7 +69,9 @@ async def same_values_again(site, kind, is_running, count):
     for _ in range(count):
         await site.write("t", b"v")
     faults = (await copy()).faults
-    assert [(f.kind, f.end, f.is_cured) for f in faults] == [(Kind.TRUNCATED, 3, kind == "backup")]
+    assert [(f.kind, f.end, f.is_cured) for f in faults] == [
+        (CopyFaultKind.TRUNCATED, 3, kind == "backup")
+    ]
     assert count < 2 or faults[0].start == 1
     if kind == "backup":
         assert (await copy()).faults == []
@@ -103,7 +105,7 @@ async def rewound_during_a_cycle(site):
 
     await later()
     faults = (await process.backup(rate=1024).cycle()).faults
-    assert [fault.kind for fault in faults] == [Kind.TRUNCATED]
+    assert [fault.kind for fault in faults] == [CopyFaultKind.TRUNCATED]
     await site.restore()
     assert await visible(site.new, "t") == await visible(site.old, "t")
 
@@ -123,7 +125,7 @@ async def segments_without_a_point(site):
     site.bucket.fate = lambda operation, key, random: (
         unanswered if key.endswith(".log") else fate(operation, key, random)
     )
-    with pytest.raises(Unavailable):
+    with pytest.raises(CopyUnavailable):
         await copy()
     site.bucket.fate = fate
     await rewind()
@@ -215,7 +217,11 @@ def test_a_copy_whose_end_is_damaged_is_made_anew():
         del site.bucket.objects[site.keys(layout.POINTS)[0]]
         site.bucket.objects[site.keys(layout.RECORDS)[0]] = b"cut"
         (fault,) = (await site.backup()).faults
-        assert (fault.kind, fault.is_copied_anew, fault.is_cured) == (Kind.DAMAGED, True, False)
+        assert (fault.kind, fault.is_copied_anew, fault.is_cured) == (
+            CopyFaultKind.DAMAGED,
+            True,
+            False,
+        )
         await site.restore()
         assert await values(site.new, "t") == [b"a"]
 
@@ -228,7 +234,7 @@ def reader(text):
 
     async def read(start, end):
         if words[start] == "trimmed":
-            return Cause(Kind.OVERTAKEN, start, start + 1, "")
+            return CopyFaultCause(CopyFaultKind.OVERTAKEN, start, start + 1, "")
         key, value = words[start][:1].encode(), words[start][1:].encode() or None
         batch = build_batch(
             [Record(key=key, value=value)] * (key != b"."), last_offset_delta=0, base_timestamp=1
@@ -243,18 +249,18 @@ def reader(text):
     ("copy", "source", "found"),
     [
         ("a1 b1", "a1 b1 c1", None),
-        ("a1 b1 c1", "a1 b2 c1", (Kind.TRUNCATED, 1)),
-        ("a1" + " b1" * 50, "a1" + " b2" * 50, (Kind.TRUNCATED, 1)),
+        ("a1 b1 c1", "a1 b2 c1", (CopyFaultKind.TRUNCATED, 1)),
+        ("a1" + " b1" * 50, "a1" + " b2" * 50, (CopyFaultKind.TRUNCATED, 1)),
         ("a1" + " b1" * 50, "a1" + " ." * 50 + " b2", None),
-        ("a1 c1" + " b1" * 50, "a1" + " ." * 51 + " b2", (Kind.TOMBSTONES, 52)),
-        ("a1" + " b1" * 50, "a2" + " ." * 50 + " b2", (Kind.TRUNCATED, 0)),
+        ("a1 c1" + " b1" * 50, "a1" + " ." * 51 + " b2", (CopyFaultKind.TOMBSTONES, 52)),
+        ("a1" + " b1" * 50, "a2" + " ." * 50 + " b2", (CopyFaultKind.TRUNCATED, 0)),
         ("a1 b1 b", "a1 . .", None),
-        ("a1 b1 a", "a1 b1 . c1", (Kind.TOMBSTONES, 3)),
+        ("a1 b1 a", "a1 b1 . c1", (CopyFaultKind.TOMBSTONES, 3)),
         ("a1 . .", "a1 b1 b", None),
         ("a1 .", "a1 b1 b2", None),
-        ("a1 .", "a1 b1", (Kind.TOMBSTONES, 2)),
+        ("a1 .", "a1 b1", (CopyFaultKind.TOMBSTONES, 2)),
         ("a1 b1", "trimmed trimmed c1", None),
-        ("trimmed b1", "a1 b2", (Kind.TRUNCATED, 1)),
+        ("trimmed b1", "a1 b2", (CopyFaultKind.TRUNCATED, 1)),
     ],
     ids=lambda each: str(each)[:16],
 )
@@ -266,7 +272,7 @@ def test_which_differences_compaction_explains(copy, source, found, window_recor
     work = continuity.diverged(
         reader(source),
         reader(copy),
-        Span(0, len(copy.split())),
+        OffsetSpan(0, len(copy.split())),
         is_compacted=True,
         source_end=source_end,
     )

@@ -6,10 +6,10 @@ from copy import deepcopy
 
 import pytest
 
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import CONTROLLER, configs, imports, offsets, topics, users
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy import comparison, entries
 from partitions.copy.cluster import describing, journal
 from partitions.copy.cluster.state import StateWriter
@@ -18,7 +18,7 @@ from partitions.copy.mirror import groups, tombstones
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
 from partitions.copy.mirror.status import status
-from partitions.copy.model import JOURNAL, Kind, Missing, Selection
+from partitions.copy.model import JOURNAL, BackupMissing, CopyFaultKind, TopicSelection
 from partitions.records import Record
 from partitions.registry import records as registry_records
 from partitions.testing.reading import visible
@@ -76,7 +76,7 @@ class Standby(Pair):
                 resource_type=kind, resource_name=name, resource_pattern_type=3, host="*",
                 principal="User:ANONYMOUS", operation=each, permission_type=permission,
             )
-            for each, permission in ((Operation.ALL, 3), (operation, 2))
+            for each, permission in ((AclOperation.ALL, 3), (operation, 2))
         ]  # fmt: skip
         self.run(self.new.request(CONTROLLER, wire.create_acls.CreateAclsRequest(creations=acls)))
 
@@ -91,9 +91,9 @@ def test_a_topic_that_is_not_mirrored_blocks_unless_it_is_left_out():
     done = pair.promote(600)
     assert [text.split(":")[0] for text in done.obstacles] == ["taken", "late"]
     assert done.is_stopped and not pair.is_open()
-    pair.run(Mirror(*pair.clients(), wanted=Selection(excluded=["late"])).cycle())
-    assert pair.differences(Selection(["late"])) == ["late: the topic is not copied"]
-    done = pair.promote(wanted=Selection(excluded=["taken"]))
+    pair.run(Mirror(*pair.clients(), wanted=TopicSelection(excluded=["late"])).cycle())
+    assert pair.differences(TopicSelection(["late"])) == ["late: the topic is not copied"]
+    done = pair.promote(wanted=TopicSelection(excluded=["taken"]))
     assert done.is_open and done.compared["topics"] == {"equal": 1, "left_out": 2}
 
 
@@ -203,10 +203,10 @@ def test_a_mirror_without_a_journal_is_continued():
 def test_a_user_without_permissions_on_the_journal_goes_on(denied):
     pair = Standby(SECURE | {"super.users": "User:other"})
     pair.run(topics.delete(pair.new, JOURNAL))
-    pair.deny_in_target(JOURNAL, Operation[denied])
-    pair.deny_in_target("kafka-cluster", Operation.CREATE, kind=4)
+    pair.deny_in_target(JOURNAL, AclOperation[denied])
+    pair.deny_in_target("kafka-cluster", AclOperation.CREATE, kind=4)
     pair.run(offsets.commit(pair.new, "local", {PLACE: 1}))
-    pair.deny_in_target("local", Operation.READ, kind=3)
+    pair.deny_in_target("local", AclOperation.READ, kind=3)
     own, mirror = pair.allowed(), pair.new_mirror()
     pair.allow(pair.old, "copied")
     pair.commit(3, pair.new)
@@ -222,7 +222,7 @@ def test_a_user_without_permissions_on_the_journal_goes_on(denied):
 
 def test_a_forced_promotion_does_not_depend_on_the_journal():
     pair = Standby()
-    pair.run(configs.alter(pair.new, ResourceType.TOPIC, {JOURNAL: {"max.message.bytes": "70"}}))
+    pair.run(configs.alter(pair.new, ConfigOwnerType.TOPIC, {JOURNAL: {"max.message.bytes": "70"}}))
     done = pair.run(Promotion(None, pair.new, everything).run(0, force=True))
     assert pair.is_open() and f"not recorded in {JOURNAL}" in done.obstacles[-1]
 
@@ -261,7 +261,7 @@ def test_a_purge_blocks_nothing_once_all_groups_are_past_it():
     pair.run(pair.write("t", b"g", b"h"))
     pair.run(offsets.commit(pair.old, "fast", {PLACE: 8}))
     pair.run(pair.old.delete_records("t", 0, 7))
-    assert [fault.kind for fault in pair.cycle().faults] == [Kind.OVERTAKEN]
+    assert [fault.kind for fault in pair.cycle().faults] == [CopyFaultKind.OVERTAKEN]
     assert pair.promote().is_stopped
     pair.commit(7)
     pair.cycle()
@@ -282,7 +282,7 @@ def test_a_loss_just_after_a_purge_stops_the_topic():
 
     process.before["IMPORT_BATCHES"] = purge
     done = pair.run(process.mirror().cycle())
-    assert done.purges and [fault.kind for fault in done.faults] == [Kind.OVERTAKEN]
+    assert done.purges and [fault.kind for fault in done.faults] == [CopyFaultKind.OVERTAKEN]
 
 
 def pause_beside_compaction(*, deletes, written_ms):
@@ -303,7 +303,7 @@ def test_old_timestamps_stop_no_compacted_topic():
 
 
 def test_future_timestamps_hide_no_missed_tombstone():
-    assert pause_beside_compaction(deletes=True, written_ms=600_000) == [Kind.TOMBSTONES]
+    assert pause_beside_compaction(deletes=True, written_ms=600_000) == [CopyFaultKind.TOMBSTONES]
 
 
 @pytest.mark.parametrize("settings", [{"schema.registry.topic": "_registry"}, {}])
@@ -312,9 +312,9 @@ def test_the_registry_may_have_any_topic(settings):
     pair.run(pair.topic("_registry", 1, {"cleanup.policy": "compact"}))
     schema = registry_records.SchemaValue(id=1, schema='"long"')
     pair.run(pair.write("_registry", registry_records.schema("t-value", 1, schema)))
-    assert pair.differences(Selection(["t"])) == ["_registry: the topic is not copied"]
-    pair.run(Mirror(*pair.clients(), wanted=Selection(["t"])).cycle())
-    assert pair.promote(wanted=Selection(["t"])).is_open
+    assert pair.differences(TopicSelection(["t"])) == ["_registry: the topic is not copied"]
+    pair.run(Mirror(*pair.clients(), wanted=TopicSelection(["t"])).cycle())
+    assert pair.promote(wanted=TopicSelection(["t"])).is_open
     assert list(pair.run(imports.sources(pair.new, ["t", "_registry"]))) == ["_registry"]
 
 
@@ -347,9 +347,9 @@ def test_failing_back_does_not_take_an_idle_original_for_a_promoted_copy(has_jou
 
 
 def test_a_mistyped_topic_is_named():
-    pair, wanted, text = Standby(), Selection(["t", "typo"]), "--topic typo matches no topic"
+    pair, wanted, text = Standby(), TopicSelection(["t", "typo"]), "--topic typo matches no topic"
     assert pair.run(status(pair.new, pair.old, wanted)).comparison.differences == [text]
-    with pytest.raises(Missing, match=text):
+    with pytest.raises(BackupMissing, match=text):
         pair.run(Promotion(pair.old, pair.new, wanted).run(600))
     forced = pair.run(Promotion(None, pair.new, wanted).run(0, force=True))
     assert forced.is_open and text in forced.obstacles

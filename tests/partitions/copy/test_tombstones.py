@@ -8,7 +8,7 @@ from partitions.client import topics
 from partitions.copy.mirror import tombstones
 from partitions.copy.mirror.following import Mirror
 from partitions.copy.mirror.promotion import Promotion
-from partitions.copy.model import JOURNAL, Kind
+from partitions.copy.model import JOURNAL, CopyFaultKind
 from partitions.records import Record
 from partitions.testing.reading import bounds, latest, visible
 from tests.partitions.copy.kit import COMPACTED, mutate
@@ -71,7 +71,7 @@ def test_above_the_limit_the_cure_is_named(monkeypatch):
     table.put(b"a", b"gone", b"b", b"c")
     table.compact_away(b"gone")
     (fault,) = table.slow_cycle().faults
-    assert fault.kind is Kind.TOMBSTONES and "raise delete.retention.ms" in fault.text
+    assert fault.kind is CopyFaultKind.TOMBSTONES and "raise delete.retention.ms" in fault.text
     assert table.promote().is_stopped
 
 
@@ -103,7 +103,7 @@ def test_a_lost_journal_hides_no_missed_tombstone(monkeypatch):
     table.compact_away(b"gone")
     table.killed_before_the_comparison(monkeypatch)
     table.run(topics.delete(table.new, JOURNAL))
-    assert [fault.kind for fault in table.cycle().faults] == [Kind.TOMBSTONES]
+    assert [fault.kind for fault in table.cycle().faults] == [CopyFaultKind.TOMBSTONES]
 
 
 def test_a_key_that_is_rewritten_during_the_comparison_is_not_deleted(monkeypatch):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from partitions.ops.collector import TABLE
 from partitions.ops.compaction import rows
-from partitions.storage.compaction.job import Failure
+from partitions.storage.compaction.job import CompactionFailure
 from raftlog.metrics.exposition import pieces
 from tests.partitions.ops.strict import Family, parse
 from tests.partitions.replicas.test_compaction import Rig
@@ -17,7 +17,7 @@ def told(rig: Rig, running) -> dict[str, Family]:
 
 def test_the_rows_of_a_partition_end_with_its_replica() -> None:
     rig = Rig(900, 0)
-    rig.end(Failure("the disk is full", False))
+    rig.end(CompactionFailure("the disk is full", False))
     families = told(rig, ())
     assert not families["quorate_partition_uncleanable"].samples
     assert not families["quorate_partition_dirty_ratio"].samples
@@ -26,7 +26,7 @@ def test_the_rows_of_a_partition_end_with_its_replica() -> None:
 
 def test_a_partition_that_cannot_be_compacted_has_a_row_with_the_reason() -> None:
     rig = Rig(900, 0)
-    rig.end(Failure("the disk is full", False))
+    rig.end(CompactionFailure("the disk is full", False))
     families = told(rig, rig.compactions.partitions)
     where = {"topic": "t", "partition": "0"}
     uncleanable = families["quorate_partition_uncleanable"]

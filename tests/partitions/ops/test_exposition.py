@@ -11,19 +11,19 @@ from hypothesis import strategies as st
 from partitions.ops.collector import TABLE
 from partitions.ops.exported_metrics import METRICS
 from raftlog.histogram import Histogram
-from raftlog.metrics.exposition import PIECE_LINES, Rows, one, pieces
+from raftlog.metrics.exposition import PIECE_LINES, MetricRows, one, pieces
 from tests.partitions.ops.strict import parse
 
 BY_TOPIC = "quorate_topic_batches_in_total"
 
 
-def text(*families: Rows | None, openmetrics: bool = False) -> str:
+def text(*families: MetricRows | None, openmetrics: bool = False) -> str:
     return b"".join(pieces(TABLE, families, openmetrics=openmetrics)).decode()
 
 
 @given(st.text(min_size=1))
 def test_label_values_are_escaped(topic: str) -> None:
-    rows = Rows(BY_TOPIC, lambda: [((topic,), 7)])
+    rows = MetricRows(BY_TOPIC, lambda: [((topic,), 7)])
     (family,) = parse(text(rows)).values()
     ((_, labels),) = family.samples
     plain = {r"\\": "\\", r"\n": "\n", r"\"": '"'}
@@ -32,7 +32,7 @@ def test_label_values_are_escaped(topic: str) -> None:
 
 def test_an_empty_label_is_left_out() -> None:
     name = "kafka_server_brokertopicmetrics_bytesin_total"
-    family = parse(text(Rows(name, lambda: [(("",), 3), (("a",), 2)])))[name]
+    family = parse(text(MetricRows(name, lambda: [(("",), 3), (("a",), 2)])))[name]
     assert (family.value(), family.value(topic="a")) == (3, 2)
 
 
@@ -41,7 +41,7 @@ def test_a_histogram_is_in_seconds(openmetrics: bool) -> None:
     took = Histogram()
     for value_us in (1, 64, 65, 10**9):
         took.add(value_us)
-    rows = Rows("quorate_request_duration_seconds", lambda: [(("Fetch",), took.statistics())])
+    rows = MetricRows("quorate_request_duration_seconds", lambda: [(("Fetch",), took.statistics())])
     (family,) = parse(text(rows, openmetrics=openmetrics), openmetrics=openmetrics).values()
     name, api = family.name, ("api", "Fetch")
     assert family.samples[(f"{name}_bucket", (api, ("le", "6.4e-05")))] == 2
@@ -59,7 +59,7 @@ def test_openmetrics_announces_a_counter_without_its_suffix() -> None:
 
 
 def test_aliases_follow_their_original_with_its_rows() -> None:
-    rows = Rows("quorate_requests_total", lambda: iter([(("Fetch",), 9)]))
+    rows = MetricRows("quorate_requests_total", lambda: iter([(("Fetch",), 9)]))
     families = parse(text(rows))
     alias = "kafka_network_requestmetrics_requests_total"
     assert list(families) == ["quorate_requests_total", alias]
@@ -67,7 +67,7 @@ def test_aliases_follow_their_original_with_its_rows() -> None:
 
 
 def test_pieces_are_short_and_pauses_are_kept() -> None:
-    rows = Rows(BY_TOPIC, lambda: (((str(n),), n) for n in range(5 * PIECE_LINES)))
+    rows = MetricRows(BY_TOPIC, lambda: (((str(n),), n) for n in range(5 * PIECE_LINES)))
     found = list(pieces(TABLE, [rows, None], openmetrics=False))
     assert len(found) >= 6
     assert max(piece.count(b"\n") for piece in found) <= PIECE_LINES

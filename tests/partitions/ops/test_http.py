@@ -12,8 +12,8 @@ from partitions.ops.http import (
     LINE_BYTES_MAX,
     PLAIN,
     REASONS,
-    Refused,
-    Request,
+    HttpRefused,
+    HttpRequest,
     head_length,
     parse,
     response_head,
@@ -24,7 +24,7 @@ GET = b"GET /metrics HTTP/1.1\r\nHost: a\r\n"
 
 
 def refused(data: bytes) -> int:
-    with pytest.raises(Refused) as caught:
+    with pytest.raises(HttpRefused) as caught:
         parse(data) if head_length(data) else None
     return caught.value.status
 
@@ -38,7 +38,7 @@ def test_what_prometheus_and_curl_send_is_understood() -> None:
     assert head_length(head) == len(head)
     accept = "application/openmetrics-text;version=1.0.0;q=0.5, text/plain"
     assert parse(head)[:2] == ("/metrics", accept)
-    assert parse(b"GET /livez HTTP/1.0\r\n\r\n") == Request("/livez", "")
+    assert parse(b"GET /livez HTTP/1.0\r\n\r\n") == HttpRequest("/livez", "")
 
 
 def test_the_head_ends_at_the_empty_line() -> None:
@@ -99,13 +99,13 @@ def test_a_hostile_header_costs_linear_time(filling: bytes) -> None:
 @given(st.binary(max_size=300))
 @example(GET + b"\r\n")
 def test_any_bytes_are_a_request_or_refused(data: bytes) -> None:
-    refusals: list[Refused] = []
+    refusals: list[HttpRefused] = []
     for whole in (data, GET + data + b"\r\n\r\n", data + b"\r\n\r\n"):
         try:
             length = head_length(whole)
             if length:
                 parse(whole[:length])
-        except Refused as error:
+        except HttpRefused as error:
             refusals.append(error)
     assert all(error.status in REASONS and error.text.isprintable() for error in refusals)
 

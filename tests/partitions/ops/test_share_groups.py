@@ -9,10 +9,10 @@ import pytest
 
 from partitions import wire
 from partitions.coordinators.groups.share import traffic
-from partitions.coordinators.groups.share.backoff import Backoff
-from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
+from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
 from partitions.ops import groups, share_groups
-from raftlog.metrics.exposition import Row, Rows
+from raftlog.metrics.exposition import MetricRows, Row
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import go_on
 from tests.partitions.api.share_groups.kit import GROUP, Member, heartbeat, sharing
@@ -34,7 +34,7 @@ def told(services: FakeServices) -> dict[str, list[Row]]:
     seen, shares = groups.GroupTotals(), share_groups.ShareGroupTotals()
     list(groups.scan_groups(sources, seen))
     list(share_groups.scan_share_groups(sources, shares))
-    found: list[Rows] = [
+    found: list[MetricRows] = [
         *groups.rows(seen),
         *share_groups.rows(shares, services.share_groups.traffic),
     ]
@@ -44,7 +44,7 @@ def told(services: FakeServices) -> dict[str, list[Row]]:
 
 
 def test_records_in_backoff_are_counted_until_their_pause_ends() -> None:
-    services, _ = sharing(limits=Limits(backoff=Backoff(first_us=1_000_000)))
+    services, _ = sharing(limits=ShareLimits(backoff=RedeliveryBackoff(first_us=1_000_000)))
     member = Member(services, "a", 1)
     member.fetch()
     assert member.fetch((3, 5, AcknowledgeType.RELEASE), wait=0) == []
@@ -69,7 +69,7 @@ def test_lag_locks_and_deliveries() -> None:
 
 def test_deliveries_and_their_ends_are_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(traffic, "GROUPS_MAX", 1)
-    services, _ = sharing(limits=Limits(deliveries=2))
+    services, _ = sharing(limits=ShareLimits(deliveries=2))
     member, other = Member(services, "a", 1), Member(services, "b", 2, "others")
     heartbeat(services, "others", "any", 0, "t")
     member.fetch()

@@ -8,7 +8,7 @@ from pathlib import Path
 from random import Random
 
 from partitions import recover
-from partitions.recover import Copy, Directory, Forced, Report
+from partitions.recover import ExaminedDirectory, Forced, LocalReplica, RecoveryReport
 from partitions.testing import SimCluster
 from raftlog.seams import FileSystem
 from raftlog.testing.disk import VirtualDisk
@@ -55,12 +55,12 @@ def disks(nodes: int = 3, voters: tuple[int, ...] = ()) -> dict[int, VirtualDisk
     return deepcopy(_stopped(nodes, voters or tuple(range(1, nodes + 1))))
 
 
-def look(disk: FileSystem) -> Directory:
+def look(disk: FileSystem) -> ExaminedDirectory:
     return recover.examine(disk, WAL_SEGMENT_BYTES)
 
 
-def report_of(disk: FileSystem) -> Report:
-    return Report(*look(disk))
+def report_of(disk: FileSystem) -> RecoveryReport:
+    return RecoveryReport(*look(disk))
 
 
 def plan_of(disk: FileSystem, *names: str) -> Forced:
@@ -68,7 +68,7 @@ def plan_of(disk: FileSystem, *names: str) -> Forced:
     return recover.plan(here.properties, named(here, *names), (), accept_worse=False, digits=DIGITS)
 
 
-def named(here: Directory, *names: str) -> list[Copy]:
+def named(here: ExaminedDirectory, *names: str) -> list[LocalReplica]:
     return [copy for copy in here.copies if not names or copy.name in names]
 
 

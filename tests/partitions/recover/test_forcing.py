@@ -8,9 +8,9 @@ from random import Random
 import pytest
 
 from partitions import recover
-from partitions.recover import Report
+from partitions.recover import RecoveryReport
 from partitions.testing.broker import SimBroker
-from partitions.testing.world import World
+from partitions.testing.world import SimWorld
 from raftlog.core.membership import encode_configuration
 from raftlog.disk.forced_recovery import TERM_JUMP, forced_term
 from raftlog.disk.overlay import OverlayFileSystem
@@ -195,7 +195,7 @@ def _repeated(disk: VirtualDisk) -> tuple[bool, bool]:
 
 
 def _does_not_start(disk: VirtualDisk, properties: Properties) -> None:
-    broker = SimBroker(World(7), properties.node_id)
+    broker = SimBroker(SimWorld(7), properties.node_id)
     broker.find_disk(disk)
     with pytest.raises(Misconfigured, match="repeat"):
         broker.start()
@@ -206,8 +206,8 @@ def test_a_report_survives_its_journey() -> None:
     disk = disks()[BEHIND]
     here, plan = look(disk), plan_of(disk)
     for report in (
-        Report(*here),
-        Report(plan.properties, here.copies, tuple([copy.group for copy in plan.copies])),
+        RecoveryReport(*here),
+        RecoveryReport(plan.properties, here.copies, tuple([copy.group for copy in plan.copies])),
     ):
         text = json.dumps(recover.encode_report(report, plan))
         found = recover.decode_report(text, "file")

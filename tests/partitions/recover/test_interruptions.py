@@ -17,7 +17,7 @@ from partitions.recover.store import saved_parts
 from partitions.testing import Violation
 from partitions.testing.logs import quiet_logs
 from raftlog.disk.properties import FILE_NAME, replace_properties
-from raftlog.errors import Cause, Misconfigured, cause_of
+from raftlog.errors import Misconfigured, OfflineCause, cause_of
 from raftlog.testing.disk import VirtualDisk
 from tests.interruptions import Recovery, interrupt_everywhere
 from tests.partitions.recover.kit import (
@@ -91,7 +91,7 @@ def a_following(**log):
     def records(disk):
         here = look(disk)
         assert here.properties.recovery == report.properties.recovery
-        assert [cause_of(copy.offline) for copy in here.copies] == [Cause.RETIRED]
+        assert [cause_of(copy.offline) for copy in here.copies] == [OfflineCause.RETIRED]
         assert not disk.exists("metadata")
         with pytest.MonkeyPatch.context() as patch:
             patch.setattr("raftlog.engine.returning.is_final", lambda reason: False)
@@ -104,7 +104,7 @@ def a_following(**log):
     kept = [here.properties.replica]
     forced = recover.plan(theirs, here.copies, kept, accept_worse=False, digits=DIGITS)
     groups = tuple(copy.group for copy in forced.copies)
-    report = recover.Report(forced.properties, here.copies, groups)
+    report = recover.RecoveryReport(forced.properties, here.copies, groups)
     return Recovery(disk, run, records)
 
 

@@ -203,7 +203,7 @@ def test_any_later_table_tells_that_a_transaction_went_on():
         table_at={20: still_open}.get,
     )
     found = markers.LostMarkers(remains)
-    found.gap(markers.Gap(3, 5, ()))
+    found.gap(markers.OffsetGap(3, 5, ()))
     assert found.aborts(30) == []
 
 
@@ -261,7 +261,7 @@ def test_without_the_list_of_its_objects_it_is_refused(how):
     with quiet_logs():
         cluster = damaged.started()
         changes = {"tiered": {"local.retention.bytes": "1"}}
-        cluster.run(configs.alter(cluster.client(), configs.ResourceType.TOPIC, changes))
+        cluster.run(configs.alter(cluster.client(), configs.ConfigOwnerType.TOPIC, changes))
         cluster.run(write(cluster.client(), "tiered", range(BATCHES, 2 * BATCHES)))
         cluster.reactor.run_until(cluster.reactor.now_us() + 5_000_000)
     cluster.brokers[1].kill()

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from partitions import recover
-from partitions.recover import Forced, Report
+from partitions.recover import Forced, RecoveryReport
 from partitions.testing.broker import SimBroker
 from raftlog.disk.properties import read_properties
 from raftlog.errors import CorruptLog, Misconfigured
@@ -92,7 +92,7 @@ def test_a_damaged_copy_is_not_compared() -> None:
     assert {(each.best, len(each.present)) for each in compared} == {((BEHIND,), 1)}
 
 
-def forced_on(disk: VirtualDisk, *survivors: VirtualDisk) -> tuple[Forced, Report]:
+def forced_on(disk: VirtualDisk, *survivors: VirtualDisk) -> tuple[Forced, RecoveryReport]:
     """Everything, with the others' reports at hand."""
     here = look(disk)
     kept = [read_properties(each).replica for each in survivors]
@@ -100,10 +100,10 @@ def forced_on(disk: VirtualDisk, *survivors: VirtualDisk) -> tuple[Forced, Repor
     force(disk, plan)
     disk.crash()
     groups = tuple([copy.group for copy in plan.copies])
-    return plan, Report(plan.properties, here.copies, groups)
+    return plan, RecoveryReport(plan.properties, here.copies, groups)
 
 
-def follow(disk: VirtualDisk, report: Report) -> None:
+def follow(disk: VirtualDisk, report: RecoveryReport) -> None:
     plan = recover.plan_follow(look(disk), report)
     recover.follow(disk, plan, report, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(3))
 
@@ -183,7 +183,7 @@ def test_a_learner_goes_along_and_keeps_what_was_not_forced() -> None:
     kept = [read_properties(found[BEHIND]).replica]
     plan = recover.plan(here.properties, metadata, kept, accept_worse=False, digits=DIGITS)
     force(found[AHEAD], plan)
-    report = Report(plan.properties, here.copies, (METADATA_GROUP,))
+    report = RecoveryReport(plan.properties, here.copies, (METADATA_GROUP,))
     before = look(found[BEHIND])
     follow(found[BEHIND], report)
     after = look(found[BEHIND])
@@ -201,15 +201,17 @@ def test_the_best_copies_are_on_two_brokers() -> None:
         before.properties, words, [other.properties.replica], accept_worse=False, digits=DIGITS
     )
     force(first, plan)
-    follow(second, Report(plan.properties, before.copies, WORDS[:1]))
+    follow(second, RecoveryReport(plan.properties, before.copies, WORDS[:1]))
     rest = [copy for copy in look(second).copies if copy.group != WORDS[0]]
-    compared = recover.compare(Report(*look(second)), [("step 2", Report(*before))], [0, WORDS[1]])
+    compared = recover.compare(
+        RecoveryReport(*look(second)), [("step 2", RecoveryReport(*before))], [0, WORDS[1]]
+    )
     assert [each.majority for each in compared] == [False, False]
     plan = recover.plan(
         look(second).properties, rest, [before.properties.replica], accept_worse=True, digits=DIGITS
     )
     force(second, plan)
-    follow(first, Report(plan.properties, look(second).copies, (0, WORDS[1])))
+    follow(first, RecoveryReport(plan.properties, look(second).copies, (0, WORDS[1])))
     mine, theirs = look(first), look(second)
     assert mine.properties.recovery == theirs.properties.recovery != ""
     assert mine.properties.voters == theirs.properties.voters

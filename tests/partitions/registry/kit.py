@@ -10,8 +10,8 @@ from jepsen.clients.schemas import text_of
 from partitions.client import Client, TopicPartition, records
 from partitions.records import Record, build_batch
 from partitions.registry import changes, topic
-from partitions.registry.checks import Draft
-from partitions.registry.registry import Registry
+from partitions.registry.checks import SchemaDraft
+from partitions.registry.registry import RegistryInstance
 from partitions.testing import SimCluster
 from partitions.testing.network import SimConnection, SimNetwork
 from partitions.testing.tasks import Promise
@@ -71,7 +71,7 @@ class Instance(SimNetwork):
         self.after: dict[str, Callable[[], Awaitable[object]]] = {}
         self.is_killed = False
         connect = partial(Client, self, cluster.bootstrap)
-        self.registry = Registry(connect, self, TOPIC, tombstones_s)
+        self.registry = RegistryInstance(connect, self, TOPIC, tombstones_s)
         self.reader, self.write = self.registry.reader, self.registry.writer.write
 
     def connection(self, address):
@@ -98,7 +98,7 @@ class Instance(SimNetwork):
 
     async def register(self, subject: str, schema: int | str) -> int:
         text = schema if isinstance(schema, str) else text_of(schema)
-        return (await self.registry.register(subject, Draft(text))).schema.id
+        return (await self.registry.register(subject, SchemaDraft(text))).schema.id
 
     async def delete(self, subject: str) -> None:
         for permanent in False, True:

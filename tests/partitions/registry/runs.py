@@ -9,10 +9,10 @@ from typing import Any
 from jepsen.clients.client import Failed, Unknown
 from jepsen.clients.schemas import number_of, text_of
 from jepsen.histories.operation import INFO, NEMESIS, RUN, Op
-from jepsen.workers import RunContext, Worker
+from jepsen.workers import ClientWorker, RunContext
 from jepsen.workloads import WORKLOADS
-from partitions.registry.checks import Draft
-from partitions.registry.codes import NOT_CHANGED, Refusal
+from partitions.registry.checks import SchemaDraft
+from partitions.registry.codes import NOT_CHANGED, RegistryRefusal
 from tests.partitions.registry.kit import SECOND_US, TOPIC, Instance, Killed, started
 
 WORKERS, RATE = 4, 5
@@ -43,7 +43,7 @@ class _Run(RunContext):
 
     async def main(self, faults: int) -> None:
         self.record(INFO, NEMESIS, (RUN, None))
-        workers = [self.cluster.spawn(self._work(n, Worker.work)) for n in range(WORKERS)]
+        workers = [self.cluster.spawn(self._work(n, ClientWorker.work)) for n in range(WORKERS)]
         for _ in range(faults):
             await self.pause(self._random.uniform(0.3, 1))
             await self._disturb()
@@ -51,11 +51,11 @@ class _Run(RunContext):
         for worker in workers:
             assert await worker, "a client cannot write after the heal"
         for number in range(len(self.instances)):
-            await self._work(number, Worker.read_all)
+            await self._work(number, ClientWorker.read_all)
         self.record(INFO, NEMESIS, (RUN, "done"))
 
     async def _work(self, number: int, work: Any) -> Any:
-        async with aclosing(Worker(self, number, Random(self._random.random()))) as worker:
+        async with aclosing(ClientWorker(self, number, Random(self._random.random()))) as worker:
             return await work(worker)
 
     async def _disturb(self) -> None:
@@ -89,13 +89,13 @@ class _Client:
     async def invoke(self, f: str, value: Any) -> Any:
         try:
             return await self._invoke(self._instances[self._number], f, value)
-        except (Killed, Refusal) as error:
+        except (Killed, RegistryRefusal) as error:
             is_refused = f == "register" and str(error).startswith(NOT_CHANGED)
             raise (Failed if is_refused or f in ("read", "look") else Unknown)(str(error)) from None
 
     async def _invoke(self, instance: Instance, f: str, value: Any) -> Any:
         if f == "register":
-            done = await instance.registry.register(value[0], Draft(text_of(value[1])))
+            done = await instance.registry.register(value[0], SchemaDraft(text_of(value[1])))
             return [*value, done.schema.id, done.version]
         if f == "delete":
             await instance.delete(value)

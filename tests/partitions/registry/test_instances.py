@@ -14,12 +14,12 @@ from partitions.client import ClientError, configs, topics
 from partitions.records import Record
 from partitions.registry import reader, records, topic, writer
 from partitions.registry.checks import Basis
-from partitions.registry.codes import Code, Refusal
-from partitions.registry.foreign import Keys
-from partitions.registry.reader import Reader
+from partitions.registry.codes import Code, RegistryRefusal
+from partitions.registry.foreign import LiveKeys
+from partitions.registry.reader import RegistryReader
 from partitions.registry.records import SchemaValue
-from partitions.registry.state import State
-from partitions.registry.writer import Writer
+from partitions.registry.state import RegistryState
+from partitions.registry.writer import RegistryWriter
 from partitions.testing import SimCluster
 from partitions.testing.logs import quiet_logs
 from tests.partitions.registry.kit import (
@@ -89,7 +89,7 @@ async def a_commit_loses_its_response_and_another_takes_over(cluster, one, other
     one.after["END_TXN"] = lose
     try:
         await one.delete("first")
-    except Refusal as error:
+    except RegistryRefusal as error:
         raise AssertionError("the deletion was tried twice") from error
 
 
@@ -98,7 +98,7 @@ async def two_schemas_that_only_fit_the_earlier_one(cluster, one, other) -> None
     one.before["PRODUCE"] = lambda: other.register("s", with_field("x", "string"))
     try:
         await one.register("s", with_field("x", "int"))
-    except Refusal as error:
+    except RegistryRefusal as error:
         assert error.code is Code.INCOMPATIBLE_SCHEMA  # noqa: PT017
     else:
         raise AssertionError("both were registered")
@@ -126,10 +126,10 @@ async def a_read_while_an_older_question_is_under_way(cluster, one, other) -> No
 
 async def a_read_by_id_after_a_deletion(cluster, one, other) -> None:
     await one.register("s", 1)
-    await one.write(lambda state: writer.Change(None, [records.delete_subject("s", 1)]))
+    await one.write(lambda state: writer.RegistryChange(None, [records.delete_subject("s", 1)]))
     assert 1 in (await other.reader.current()).schemas
     tombstone = [records.schema("s", 1, None)]
-    await one.write(lambda state: writer.Change(None, tombstone, deletes=True))
+    await one.write(lambda state: writer.RegistryChange(None, tombstone, deletes=True))
     assert 1 not in (await other.reader.recent()).schemas
 
 
@@ -201,13 +201,17 @@ async def _with_any_answer(catch_up, self):
 
 
 MUTANTS = {
-    a_record_between_decision_and_write: (Writer, "_is_next", _yes),
-    an_instance_dies_in_its_transaction: _wrapped(Reader, "_apply", _with_aborted),
-    an_instance_is_fenced_before_its_commit: _wrapped(Writer, "_commit", _trusting),
-    a_commit_loses_its_response_and_another_takes_over: _wrapped(Writer, "_commit", _doubting),
+    a_record_between_decision_and_write: (RegistryWriter, "_is_next", _yes),
+    an_instance_dies_in_its_transaction: _wrapped(RegistryReader, "_apply", _with_aborted),
+    an_instance_is_fenced_before_its_commit: _wrapped(RegistryWriter, "_commit", _trusting),
+    a_commit_loses_its_response_and_another_takes_over: _wrapped(
+        RegistryWriter, "_commit", _doubting
+    ),
     two_schemas_that_only_fit_the_earlier_one: (Basis, "__ne__", lambda self, other: False),
-    a_read_after_an_acknowledgement: (Reader, "current", _as_it_is),
-    a_read_while_an_older_question_is_under_way: _wrapped(Reader, "catch_up", _with_any_answer),
+    a_read_after_an_acknowledgement: (RegistryReader, "current", _as_it_is),
+    a_read_while_an_older_question_is_under_way: _wrapped(
+        RegistryReader, "catch_up", _with_any_answer
+    ),
     a_read_by_id_after_a_deletion: (writer, "RECENT_S", 0),
     an_id_after_deletion_and_compaction: (
         records,
@@ -215,13 +219,17 @@ MUTANTS = {
         lambda name, number: records.config(None, {}),
     ),
     a_deletion_of_what_others_have_spelled_otherwise: (
-        Keys,
+        LiveKeys,
         "tombstones",
         lambda self, entity: [records.tombstone(entity)],
     ),
-    an_id_in_an_unreadable_record: (State, "_reserve_id", lambda self, subject, value: None),
+    an_id_in_an_unreadable_record: (
+        RegistryState,
+        "_reserve_id",
+        lambda self, subject, value: None,
+    ),
     an_instance_that_was_away_longer_than_tombstones_stay: (
-        Reader,
+        RegistryReader,
         "_may_have_missed_tombstones",
         lambda self: False,
     ),
@@ -242,7 +250,7 @@ def test_the_rule_holds(scenario) -> None:
 @pytest.mark.parametrize("scenario", MUTANTS)
 def test_its_mutant_is_caught(scenario, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(*MUTANTS[scenario])
-    with pytest.raises((AssertionError, Refusal)):
+    with pytest.raises((AssertionError, RegistryRefusal)):
         play(scenario)
 
 
@@ -275,7 +283,7 @@ def test_without_a_majority_ids_are_read_and_writes_fail_with_a_sentence() -> No
     for _ in range(3):
         assert 1 in cluster.run(one.reader.recent()).schemas
     assert one.now_s() - began_s < 2 * reader.SILENCE_S
-    with pytest.raises(Refusal, match=r"^Nothing is changed.*majority of the brokers"):
+    with pytest.raises(RegistryRefusal, match=r"^Nothing is changed.*majority of the brokers"):
         cluster.run(one.register("s", 2))
     cluster.start()
     assert cluster.run(one.register("s", 2)) == 2
@@ -288,12 +296,12 @@ def test_a_topic_that_was_created_again_is_not_mistaken_for_the_old_one() -> Non
     with pytest.raises(ClientError, match=r"cleanup.policy=delete"):
         cluster.run(topics.delete(client, TOPIC))
     cluster.run(
-        configs.alter(client, configs.ResourceType.TOPIC, {TOPIC: {"cleanup.policy": "delete"}})
+        configs.alter(client, configs.ConfigOwnerType.TOPIC, {TOPIC: {"cleanup.policy": "delete"}})
     )
     cluster.run(topics.delete(client, TOPIC))
     cluster.run(topic.prepare(client, TOPIC))
     assert len(cluster.replicas(TOPIC, 0)) == 3
-    with pytest.raises(Refusal, match="Restart the registry"):
+    with pytest.raises(RegistryRefusal, match="Restart the registry"):
         cluster.run(one.register("s", 2))
     assert 1 in cluster.run(one.reader.recent()).schemas
 
@@ -303,5 +311,5 @@ def test_a_topic_that_would_lose_or_reorder_records_is_refused() -> None:
     client = cluster.client()
     for name, count, sentence in ("a", 1, "cleanup.policy=delete"), ("b", 2, "has 2 partitions"):
         cluster.run(client.create_topic(name, count, 3))
-        with pytest.raises(Refusal, match=sentence):
+        with pytest.raises(RegistryRefusal, match=sentence):
             cluster.run(topic.prepare(client, name))

@@ -12,10 +12,10 @@ from hypothesis import strategies as st
 
 from partitions.records import Record
 from partitions.registry import changes, foreign, repairs, review
-from partitions.registry.checks import Draft
-from partitions.registry.codes import Refusal
-from partitions.registry.records import Reference, SchemaValue
-from partitions.registry.state import State
+from partitions.registry.checks import SchemaDraft
+from partitions.registry.codes import RegistryRefusal
+from partitions.registry.records import SchemaReference, SchemaValue
+from partitions.registry.state import RegistryState
 from partitions.testing.logs import quiet_logs
 from tests.partitions.registry.kit import TOPIC, Instance, mirror, started
 from tests.partitions.registry.test_state import after, numbers, record, schema
@@ -32,7 +32,7 @@ def panda(plain: Record, seq: int, node: int = 0) -> Record:
     return Record(key=json.dumps(key).encode(), value=plain.value)
 
 
-def answers(state: State) -> object:
+def answers(state: RegistryState) -> object:
     versions = [
         each for name in sorted(state.subjects) for each in state.versions(name, deleted=True)
     ]
@@ -95,7 +95,7 @@ OURS = st.tuples(st.integers(0, 4), st.sampled_from("ab"), st.integers(1, 2))
 
 @given(st.lists(FOREIGN), st.lists(OURS))
 def test_compaction_changes_nothing_whoever_has_written(theirs, ours) -> None:
-    state, log, seq = State(), {}, 0
+    state, log, seq = RegistryState(), {}, 0
 
     def write(*written: Record) -> None:
         for each in written:
@@ -120,7 +120,7 @@ def test_compaction_changes_nothing_whoever_has_written(theirs, ours) -> None:
     for kind, subject, version in ours:
         try:
             change = _change(state, kind, subject, version)
-        except Refusal:
+        except RegistryRefusal:
             continue
         write(*repairs.completed(state, change.records, deletes=change.deletes))
     assert repairs.due(state) == []
@@ -133,7 +133,7 @@ def _respelled(one: Record) -> bytes:
     return json.dumps(key, separators=(",", ":")).encode()
 
 
-def _change(state: State, kind: int, subject: str, version: int):
+def _change(state: RegistryState, kind: int, subject: str, version: int):
     if kind == 0:
         value = SchemaValue(id=-1, schema=f'"new {version}"')
         return changes.register(state, subject, state.next_version(subject), value)
@@ -162,11 +162,11 @@ def test_ids_that_release_b1acba00_gave_out_keep_their_schemas() -> None:
         for _ in ("before the repair", "after it"):
             registry = Instance(cluster).registry
             for each in topic["given"]:
-                draft = Draft(each["sent"], each["type"], normalize=each["normalize"])
+                draft = SchemaDraft(each["sent"], each["type"], normalize=each["normalize"])
                 for subject in (each["subject"], f"new-{each['id']}"):
                     found = (await registry.register(subject, draft)).schema
                     assert (found.id, found.value.schema) == (each["id"], each["served"]), subject
-        assert (await registry.register("next", Draft('"double"'))).schema.id == 13
+        assert (await registry.register("next", SchemaDraft('"double"'))).schema.id == 13
         assert "old" not in registry.reader.state.subjects
         assert registry.reader.state.by_id(4, ":.eu:").value.schema == '"float"'
 
@@ -189,7 +189,7 @@ def test_what_karapace_has_spelled_with_ujson_keeps_its_id() -> None:
             await mirror(cluster, schema(kind, 1, number, schema=text, schemaType=kind))
         registry = Instance(cluster).registry
         for number, (kind, document) in enumerate(sent.items(), 1):
-            draft = Draft(json.dumps(document), kind)
+            draft = SchemaDraft(json.dumps(document), kind)
             assert (await registry.look_up(kind, draft)).schema.id == number
             assert (await registry.register(f"other-{kind}", draft)).schema.id == number
 
@@ -212,7 +212,7 @@ def test_what_karapace_has_sorted_is_found_and_a_review_names_the_rest() -> None
             )
         registry = Instance(cluster).registry
         for number, (kind, document) in enumerate(sent.items(), 1):
-            draft = Draft(json.dumps(document), kind)
+            draft = SchemaDraft(json.dumps(document), kind)
             assert (await registry.look_up(kind, draft)).schema.id == number
             assert (await registry.register(f"other-{kind}", draft)).schema.id == number
         await mirror(
@@ -242,7 +242,7 @@ def test_protobuf_in_another_layout_keeps_its_id_in_a_new_subject() -> None:
         await mirror(cluster, schema("a", 1, 1, schema=stored, schemaType="PROTOBUF"))
         registry = Instance(cluster).registry
         for number, order in enumerate([messages, messages[::-1]], 1):
-            draft = Draft(start + " ".join(order), "PROTOBUF")
+            draft = SchemaDraft(start + " ".join(order), "PROTOBUF")
             assert (await registry.register(f"new-{number}", draft)).schema.id == number
 
     cluster.run(check())
@@ -255,7 +255,7 @@ def test_a_new_reference_means_the_winner_of_a_race() -> None:
     async def check() -> None:
         versions = (schema("f", 1, 1, schema=text) for text in (winner, loser))
         await mirror(cluster, *(panda(each, 0, node) for node, each in enumerate(versions)))
-        draft = Draft('["null","F"]', references=(Reference("F", "f", 1),))
+        draft = SchemaDraft('["null","F"]', references=(SchemaReference("F", "f", 1),))
         await Instance(cluster).registry.register("user", draft)
         assert (await Instance(cluster).reader.current()).schemas[1].value.schema == winner
 

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from partitions.records import Record
 from partitions.registry import changes, records
-from partitions.registry.records import Metadata, Reference, SchemaValue
-from partitions.registry.state import State
+from partitions.registry.records import Metadata, SchemaReference, SchemaValue
+from partitions.registry.state import RegistryState
 
 
 def record(kind: str, value: object, **key: object) -> Record:
@@ -25,19 +25,19 @@ def schema(subject: str, version: int, schema_id: int, **more: object) -> Record
     return record("SCHEMA", value | more, subject=subject, version=version)
 
 
-def after(*applied: Record) -> State:
-    state = State()
+def after(*applied: Record) -> RegistryState:
+    state = RegistryState()
     for each in applied:
         state.apply(each)
     return state
 
 
-def numbers(state: State, subject: str, **options: bool) -> list[int]:
+def numbers(state: RegistryState, subject: str, **options: bool) -> list[int]:
     return [each.number for each in state.versions(subject, **options)]
 
 
 def test_keys_and_values_are_confluents_byte_for_byte() -> None:
-    references = (Reference("b.proto", "b", 2),)
+    references = (SchemaReference("b.proto", "b", 2),)
     value = SchemaValue(
         id=7, schema_type="PROTOBUF", references=references, schema="x", deleted=False
     )
@@ -63,7 +63,7 @@ def test_the_guid_is_the_md5_of_text_references_metadata_and_rules() -> None:
     value = SchemaValue(
         id=1,
         schema="s",
-        references=(Reference("n", "t", 2),),
+        references=(SchemaReference("n", "t", 2),),
         metadata=Metadata(properties={"b": "2", "a": "1"}),
         rule_set={"domainRules": [{"name": "r", "kind": "CONDITION", "disabled": False}]},
     )
@@ -115,7 +115,7 @@ def test_what_cannot_be_used_is_skipped_and_its_id_is_not_free(broken: Record, m
 
 @given(st.lists(st.tuples(st.integers(0, 4), st.sampled_from("ab"), st.integers(1, 3))))
 def test_compaction_changes_nothing(steps: list[tuple[int, str, int]]) -> None:
-    state, log = State(), {}
+    state, log = RegistryState(), {}
     for kind, subject, number in steps:
         value = SchemaValue(id=-1, schema=str(number))
         try:
@@ -125,14 +125,14 @@ def test_compaction_changes_nothing(steps: list[tuple[int, str, int]]) -> None:
                 change = changes.delete_version(state, subject, number, kind == 2)
             else:
                 change = changes.delete_subject(state, subject, kind == 4)
-        except changes.Refusal:
+        except changes.RegistryRefusal:
             continue
         for each in change.records:
             state.apply(each)
             log.pop(each.key, None)
             log[each.key] = each
 
-    def versions(of: State) -> list[object]:
+    def versions(of: RegistryState) -> list[object]:
         found = (each for subject in "ab" for each in of.versions(subject, deleted=True))
         return [(each.subject, each.number, each.schema.id, each.is_deleted) for each in found]
 

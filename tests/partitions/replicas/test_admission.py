@@ -7,7 +7,7 @@ import pytest
 from metadata.cluster.decisions.kinds import check_kind
 from metadata.cluster.errors import MetadataError
 from metadata.settings import BrokerLayers, every_broker_config, every_topic_config, topic_config
-from metadata.settings.kinds import FILLING, KINDS, STATES, Copy, Writer
+from metadata.settings.kinds import FILLING, KINDS, STATES, CopyPolicy, PartitionWriter
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.admission import check_writer
 
@@ -27,7 +27,7 @@ ADMITTED = [
 @pytest.mark.parametrize("name, own, admitted", ADMITTED)
 def test_who_may_append(name, own, admitted):
     config = topic_config(own, BrokerLayers(), name)
-    for writer in Writer:
+    for writer in PartitionWriter:
         if writer.name in admitted.split():
             check_writer(name, config.kind, config.state, writer)
         else:
@@ -39,10 +39,10 @@ def test_the_rows_are_complete():
     assert {topic_config(own, BrokerLayers(), name).kind for name, own, _ in ADMITTED} == {*KINDS}
     assert {row.error for row in KINDS + STATES} <= ErrorCode.__members__.keys()
     for kind in KINDS:
-        assert kind.copy is not Copy.LEFT_OUT or not kind.setting
-        if kind.copy is Copy.SAME_KIND:
+        assert kind.copy is not CopyPolicy.LEFT_OUT or not kind.setting
+        if kind.copy is CopyPolicy.SAME_KIND:
             assert FILLING in kind.begins_as
-            assert Writer.COPIER in kind.writers
+            assert PartitionWriter.COPIER in kind.writers
 
 
 @pytest.mark.parametrize(

@@ -14,11 +14,11 @@ from partitions.replicas.compaction import RETRY_US, Compactions, CompactionSett
 from partitions.replicas.manager import ReplicaManager
 from partitions.storage.compaction.adoption import Compactable
 from partitions.storage.compaction.job import (
-    Compacted,
     CompactedSegment,
+    CompactionFailure,
     CompactionJob,
-    Failure,
-    Source,
+    CompactionResult,
+    CompactionSource,
 )
 from tests.partitions.api.fakes import ManualReactor
 
@@ -34,7 +34,7 @@ def config(**settings: str) -> TopicConfig:
 
 def found(clean: int, dirty: int, oldest_ms: int = NOW_MS) -> Compactable:
     """A log with one compacted file and one segment."""
-    sources = (Source("clean", 0, 50, clean), Source("dirty", 50, 100, dirty))
+    sources = (CompactionSource("clean", 0, 50, clean), CompactionSource("dirty", 50, 100, dirty))
     return Compactable(sources, 50, clean, dirty, oldest_ms)
 
 
@@ -91,7 +91,7 @@ class FakeReplica:
     def roll(self) -> None:
         """The active segment can be compacted, too."""
         self.found = self.found._replace(
-            sources=(*self.found.sources, Source("active", 100, 120, 10))
+            sources=(*self.found.sources, CompactionSource("active", 100, 120, 10))
         )
 
     nowait = nullcontext
@@ -102,7 +102,7 @@ class FakeReplica:
 
     def adopt(self, job: CompactionJob, files: tuple[CompactedSegment, ...]) -> bool:
         self.adopted.append(job)
-        source = Source("new", 0, job.sources[-1].end, files[0].size)
+        source = CompactionSource("new", 0, job.sources[-1].end, files[0].size)
         self.found = Compactable((source,), source.end, source.size, 0, -1)
         return True
 
@@ -113,7 +113,9 @@ class Rig:
     def __init__(self, *dirty: int, jobs_max: int = 1) -> None:
         self.reactor = ManualReactor()
         self.replicas = {group: FakeReplica(group, size) for group, size in enumerate(dirty)}
-        self.jobs: list[tuple[CompactionJob, Callable[[Compacted | Failure], None]]] = []
+        self.jobs: list[
+            tuple[CompactionJob, Callable[[CompactionResult | CompactionFailure], None]]
+        ] = []
         self.removed: list[FakeReplica] = []
         self.may_compact = True
         self.disk = SimpleNamespace(is_tight=False, has_space_to_roll=lambda: True)
@@ -137,16 +139,18 @@ class Rig:
         """As the replica manager's."""
         self.removed.append(replica)
 
-    def start(self, job: CompactionJob, done: Callable[[Compacted | Failure], None]) -> None:
+    def start(
+        self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
+    ) -> None:
         """Implements Compactor."""
         self.jobs.append((job, done))
 
-    def end(self, result: Compacted | Failure | None = None) -> None:
+    def end(self, result: CompactionResult | CompactionFailure | None = None) -> None:
         """End the oldest job."""
         job, done = self.jobs.pop(0)
         end = job.sources[-1].end
         segment = CompactedSegment("new", 0, end, 5, -1)
-        done(result or Compacted((segment,), 1000, 9, 1))
+        done(result or CompactionResult((segment,), 1000, 9, 1))
 
     @property
     def at_work(self) -> list[str]:
@@ -180,7 +184,7 @@ def test_several_at_once_share_the_memory_and_the_rate() -> None:
 
 def test_a_failure_is_remembered_until_it_is_tried_again() -> None:
     rig = Rig(900)
-    rig.end(Failure("the disk is full", False))
+    rig.end(CompactionFailure("the disk is full", False))
     (state,) = rig.compactions.partitions.values()
     assert (state.failure, rig.replicas[0].offline) == ("the disk is full", [])
     assert rig.replicas[0].discarded
@@ -194,7 +198,7 @@ def test_a_failure_is_remembered_until_it_is_tried_again() -> None:
 
 def test_a_request_is_carried_out_at_once_also_after_a_failure() -> None:
     rig = Rig(900)
-    rig.end(Failure("the disk is full", False))
+    rig.end(CompactionFailure("the disk is full", False))
     replica, now_ms = rig.replicas[0], rig.reactor.wall_ms()
     replica.config = config(compaction_requested_ms=str(now_ms))
     rig.compactions.check()
@@ -227,7 +231,7 @@ def test_a_request_rewrites_compacted_files_once_if_there_is_nothing_new(is_bloc
     rig = Rig(0)
     replica, now_ms = rig.replicas[0], rig.reactor.wall_ms()
     replica.log.roll, replica.log.end = lambda: None, 120 if is_blocked else 100
-    clean = Compactable((Source("clean", 0, 100, 70),), 100, 70, 0, -1, is_blocked)
+    clean = Compactable((CompactionSource("clean", 0, 100, 70),), 100, 70, 0, -1, is_blocked)
     replica.found, replica.config = clean, config(compaction_requested_ms=str(now_ms))
     rig.compactions.check()
     (state,) = rig.compactions.partitions.values()
@@ -244,7 +248,7 @@ def test_without_a_lag_no_timestamp_is_too_young() -> None:
 
 def test_corrupt_files_take_the_replica_offline() -> None:
     rig = Rig(900)
-    rig.end(Failure("a bit has flipped", True))
+    rig.end(CompactionFailure("a bit has flipped", True))
     assert rig.replicas[0].offline == ["a bit has flipped"]
 
 
@@ -252,7 +256,7 @@ def test_files_that_retention_has_removed_are_not_corrupt() -> None:
     rig = Rig(900)
     replica = rig.replicas[0]
     replica.found = replica.found._replace(sources=replica.found.sources[1:])
-    rig.end(Failure("a file is missing", True))
+    rig.end(CompactionFailure("a file is missing", True))
     assert replica.offline == []
 
 

@@ -14,7 +14,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.full_disk import CHECK_BYTES, CHECK_US, DiskGuard
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
-from raftlog.engine.pacing.write_back import Backlog
+from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.kit import batch_of
@@ -114,7 +114,7 @@ def test_other_leaders_entries_are_taken_down_to_half_the_minimum() -> None:
 
 def test_what_waits_for_a_direct_write_counts_although_the_disk_does_not_show_it() -> None:
     rig, waiting = Rig(2 * MINIMUM), list[Any]()
-    write_back = SimpleNamespace(backlog=Backlog())
+    write_back = SimpleNamespace(backlog=WriteBacklog())
     engine: Any = SimpleNamespace(after_durable=waiting.append, write_back=write_back)
     rig.guard.attach(engine)
     taken = sum(100_000 for _ in range(100) if rig.guard.takes_replicated(100_000))

@@ -11,9 +11,9 @@ from jepsen.mutants import MUTANTS
 from partitions.replicas.reopening import RECOVERY_LOG
 from partitions.storage import PartitionLog
 from partitions.testing import Violation
-from raftlog.errors import Cause, DiskFailed, Diverged, Reason
+from raftlog.errors import DiskFailed, Diverged, OfflineCause, OfflineReason
 from raftlog.wal import offline_reasons, recovered_groups, references
-from raftlog.wal.kept_entries import Tail
+from raftlog.wal.kept_entries import WalTail
 from tests.interruptions import Recovery, interrupt_everywhere
 from tests.partitions.replicas.test_returning import (
     PATH,
@@ -134,7 +134,7 @@ def test_the_cause_decides_and_not_the_text():
     for reason, returns in (
         ("/srv/it must be re-replicated/1.log is damaged", True),
         (str(Diverged("in other words")), False),
-        (Reason("x" * 5000, Cause.RETIRED), False),
+        (OfflineReason("x" * 5000, OfflineCause.RETIRED), False),
     ):
         node = written()
         node.one.group.take_offline(reason)
@@ -172,7 +172,7 @@ def take_unreadable_for_absent(patch):
 
 
 def return_with_the_files_as_they_seem(patch):
-    patch.setattr(Tail, "continues", lambda self, trusted: False)
+    patch.setattr(WalTail, "continues", lambda self, trusted: False)
 
 
 def refer_to_a_file_without_a_durable_name(patch):

@@ -7,15 +7,15 @@ from typing import Any
 
 import pytest
 
-from metadata.rpc import UNREACHABLE, Answer, OnAnswer
+from metadata.rpc import UNREACHABLE, OnAnswer, RpcAnswer
 from partitions.errors import ErrorCode
 from partitions.replicas.leadership_transfers import (
     HAND_OVER,
     Begun,
+    LeadershipTransfer,
     LeadershipTransfers,
-    Transfer,
 )
-from raftlog.cbor_schema import Kind
+from raftlog.cbor_schema import CborSchema
 from raftlog.types import ReplicaId
 
 PEER = ReplicaId(2, b"2" * 16)
@@ -24,7 +24,7 @@ PEER = ReplicaId(2, b"2" * 16)
 class FakeRpc:
     """Another broker that answers the same thing always."""
 
-    def __init__(self, answer: Answer) -> None:
+    def __init__(self, answer: RpcAnswer) -> None:
         self.answer = answer
         self.asked: list[tuple[int, Any]] = []
         self.handler: Callable[[ReplicaId, Any, OnAnswer], None]
@@ -32,7 +32,7 @@ class FakeRpc:
     def serve(
         self,
         operation: str,
-        arguments: Kind,
+        arguments: CborSchema,
         handler: Callable[[ReplicaId, Any, OnAnswer], None],
     ) -> None:
         assert operation == HAND_OVER
@@ -45,7 +45,7 @@ class FakeRpc:
         arguments: Any,
         on_answer: OnAnswer,
         timeout_us: int,
-        answer: Kind,
+        answer: CborSchema,
     ) -> None:
         self.asked.append((node, arguments))
         on_answer(self.answer)
@@ -62,42 +62,45 @@ class FakeEngine:
         return node == 2
 
 
-def rig(answer: Answer) -> tuple[FakeRpc, LeadershipTransfers]:
+def rig(answer: RpcAnswer) -> tuple[FakeRpc, LeadershipTransfers]:
     rpc = FakeRpc(answer)
     return rpc, LeadershipTransfers(rpc, FakeEngine(), {})  # type: ignore[arg-type]
 
 
-def ask(answer: Answer, leader: int = 2) -> list[tuple[str, ...]]:
+def ask(answer: RpcAnswer, leader: int = 2) -> list[tuple[str, ...]]:
     """Names of the errors of two moves, "" where it was begun; per call of `on_done`."""
     _, handover = rig(answer)
     answers: list[Begun] = []
-    handover.ask(leader, [Transfer(7, 1), Transfer(8, 1)], answers.append)
+    handover.ask(leader, [LeadershipTransfer(7, 1), LeadershipTransfer(8, 1)], answers.append)
     return [tuple(each.error.name if each else "" for each in begun) for begun in answers]
 
 
 def test_a_leader_that_is_not_connected_is_not_asked() -> None:
-    assert ask(Answer([[None, None]] * 2), leader=3) == [("REQUEST_TIMED_OUT",) * 2]
+    assert ask(RpcAnswer([[None, None]] * 2), leader=3) == [("REQUEST_TIMED_OUT",) * 2]
 
 
 @pytest.mark.parametrize(
     ("answer", "errors"),
     [
-        (Answer([[None, None], ["NOT_LEADER_OR_FOLLOWER", "x"]]), ("", "NOT_LEADER_OR_FOLLOWER")),
-        (Answer([[None, None], ["NO_SUCH_CODE", None]]), ("", "UNKNOWN_SERVER_ERROR")),
-        (Answer([[None, None]]), ("UNKNOWN_SERVER_ERROR",) * 2),
-        (Answer(error="UNSUPPORTED_VERSION"), ("UNKNOWN_SERVER_ERROR",) * 2),
-        (Answer(error=UNREACHABLE), ("REQUEST_TIMED_OUT",) * 2),
+        (
+            RpcAnswer([[None, None], ["NOT_LEADER_OR_FOLLOWER", "x"]]),
+            ("", "NOT_LEADER_OR_FOLLOWER"),
+        ),
+        (RpcAnswer([[None, None], ["NO_SUCH_CODE", None]]), ("", "UNKNOWN_SERVER_ERROR")),
+        (RpcAnswer([[None, None]]), ("UNKNOWN_SERVER_ERROR",) * 2),
+        (RpcAnswer(error="UNSUPPORTED_VERSION"), ("UNKNOWN_SERVER_ERROR",) * 2),
+        (RpcAnswer(error=UNREACHABLE), ("REQUEST_TIMED_OUT",) * 2),
     ],
 )
 def test_every_move_has_an_outcome_whatever_the_leader_answers(
-    answer: Answer, errors: tuple[str, ...]
+    answer: RpcAnswer, errors: tuple[str, ...]
 ) -> None:
     assert ask(answer) == [errors]
 
 
 def test_a_partition_that_is_not_led_here() -> None:
-    rpc, _ = rig(Answer())
-    answers: list[Answer] = []
-    rpc.handler(PEER, (Transfer(7, 1),), answers.append)
+    rpc, _ = rig(RpcAnswer())
+    answers: list[RpcAnswer] = []
+    rpc.handler(PEER, (LeadershipTransfer(7, 1),), answers.append)
     ((row,),) = [answer.value for answer in answers]
     assert ErrorCode[row[0]] is ErrorCode.NOT_LEADER_OR_FOLLOWER

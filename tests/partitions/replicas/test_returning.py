@@ -12,7 +12,7 @@ import pytest
 
 from partitions.replicas.reopening import RECOVERY_LOG, PartitionReopener
 from partitions.storage import PartitionLog
-from raftlog.core.log import Log, check_offset
+from raftlog.core.log import RaftLog, check_offset
 from raftlog.engine import returning
 from raftlog.errors import CorruptLog, Inaccessible
 from raftlog.testing.disk import PowerCut, VirtualDisk
@@ -301,7 +301,7 @@ def test_files_of_a_later_term_than_the_vote_stay_offline():
 def test_one_that_diverged_never_returns():
     for diverge in (
         lambda one: one.log.append([one.entries()[-1]._replace(index=18)]),
-        lambda one: check_offset(Log(one.log), one.entries()[-1]._replace(index=18)),
+        lambda one: check_offset(RaftLog(one.log), one.entries()[-1]._replace(index=18)),
     ):
         node = written()
         with pytest.raises(CorruptLog) as raised:

@@ -16,7 +16,7 @@ from partitions.replicas.inodes import InodeBudget
 from partitions.testing import SimCluster
 from partitions.testing.network import US
 from raftlog.disk.fs import OsFileSystem
-from raftlog.engine.pacing.write_back import Backlog
+from raftlog.engine.pacing.write_back import WriteBacklog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.volumes import RESERVED_INODES_MIN, Volume, usable_bytes
@@ -55,7 +55,7 @@ def test_a_full_mount_that_is_not_the_brokers_does_not_count():
 def test_writes_that_are_not_on_the_disk_yet_count_as_new_segments():
     guard = guard_on({"": AMPLE._replace(total_inodes=500, free_inodes=RESERVED_INODES_MIN + 20)})
     waiting = []
-    write_back = SimpleNamespace(backlog=Backlog())
+    write_back = SimpleNamespace(backlog=WriteBacklog())
     guard.attach(SimpleNamespace(after_durable=waiting.append, write_back=write_back))
     for _ in range(10):
         guard.take(1)

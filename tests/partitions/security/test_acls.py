@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 import pytest
 
-from metadata.cluster.acls import PatternType, Permission, ResourceType
+from metadata.cluster.acls import AclPermission, AclResourceType, PatternType
 from metadata.cluster.records import Acl
 from partitions.security import (
     CLUSTER,
@@ -52,7 +52,7 @@ def naive(acls: Iterable[Acl], client: Caller, operation: Operation, resource: R
         and acl.host in (host, "*")
         and operation in implied(acl)
     }
-    return said == {Permission.ALLOW}
+    return said == {AclPermission.ALLOW}
 
 
 def is_about(acl: Acl, resource: Resource) -> bool:
@@ -67,7 +67,7 @@ def implied(acl: Acl) -> set[int]:
     """The operations that the ACL allows or denies."""
     if acl.operation == Operation.ALL:
         return set(Operation)
-    if acl.permission == Permission.DENY:
+    if acl.permission == AclPermission.DENY:
         return {acl.operation}
     if Operation(acl.operation).name in ("READ", "WRITE", "DELETE", "ALTER"):
         return {acl.operation, Operation.DESCRIBE}
@@ -78,13 +78,13 @@ def implied(acl: Acl) -> set[int]:
 
 def random_acl(random: Random) -> Acl:
     return Acl(
-        random.choice((ResourceType.TOPIC, ResourceType.GROUP)),
+        random.choice((AclResourceType.TOPIC, AclResourceType.GROUP)),
         random.choice(NAMES),
         random.choice(tuple(PatternType)),
         f"User:{random.choice(USERS)}",
         random.choice(HOSTS),
         random.choice(tuple(Operation)),
-        random.choice((Permission.ALLOW, Permission.ALLOW, Permission.DENY)),
+        random.choice((AclPermission.ALLOW, AclPermission.ALLOW, AclPermission.DENY)),
     )
 
 
@@ -117,13 +117,13 @@ def test_any_topic_is_one_that_could_exist(seed: int) -> None:
 def make_acl(name: str = "orders", **fields: object) -> Acl:
     """Allows alice to read the topic, but for `fields`."""
     usual = Acl(
-        ResourceType.TOPIC, name, PatternType.LITERAL, "User:alice", "*", 3, Permission.ALLOW
+        AclResourceType.TOPIC, name, PatternType.LITERAL, "User:alice", "*", 3, AclPermission.ALLOW
     )
     return usual._replace(**fields)  # type: ignore[arg-type]
 
 
 def test_super_users_may_do_everything() -> None:
-    deny = make_acl(principal="User:*", operation=Operation.ALL, permission=Permission.DENY)
+    deny = make_acl(principal="User:*", operation=Operation.ALL, permission=AclPermission.DENY)
     authorizer = AclAuthorizer(lambda: {deny: True}, ["User:root"])
     assert authorizer.authorize(caller("root"), Operation.DELETE, topic_resource("orders"))
     assert authorizer.authorize(caller("root"), Operation.ALTER, CLUSTER)
@@ -200,14 +200,14 @@ PEERS = ("10.0.0.0", "10.0.0.5", "10.0.0.255", "10.0.1.0", "::1", "2001:db8::1",
 def test_the_addresses_of_a_host(host: str, included: str) -> None:
     other = make_acl(host="10.0.0.0/8")._replace(resource_name="other")
     assert allowed_peers(make_acl(host=host), other) == included.split()
-    denied = allowed_peers(make_acl(), make_acl(host=host)._replace(permission=Permission.DENY))
+    denied = allowed_peers(make_acl(), make_acl(host=host)._replace(permission=AclPermission.DENY))
     assert denied == [peer for peer in PEERS if peer not in included.split()]
 
 
 def test_a_host_with_a_zone_is_denied_in_all_zones_and_allowed_in_none() -> None:
     zoned = make_acl(host="fe80:0:0:0:0:0:0:1%2")
     assert allowed_peers(zoned) == []
-    assert allowed_peers(make_acl(), zoned._replace(permission=Permission.DENY)) == [*PEERS[:-1]]
+    assert allowed_peers(make_acl(), zoned._replace(permission=AclPermission.DENY)) == [*PEERS[:-1]]
 
 
 def allowed_peers(*listed: Acl) -> list[str]:

@@ -9,8 +9,8 @@ from random import Random
 from typing import Any
 
 from partitions import wire
-from partitions.api import APIS, Api
-from partitions.wire.schema import FIXED, Field
+from partitions.api import APIS, ServedApi
+from partitions.wire.schema import FIXED, WireField
 from tests.partitions.api.requests import batch
 from tests.partitions.wire.bodies import Path, request_body
 
@@ -114,7 +114,7 @@ class Hostile:
     def _any(self) -> bytes:
         return self._valid() if self._random.random() < 0.5 else self._odd()
 
-    def _request(self, api: Api, value: Callable[[Field, str], Any]) -> bytes:
+    def _request(self, api: ServedApi, value: Callable[[WireField, str], Any]) -> bytes:
         version = self._random.randint(api.first, api.last)
         client_id = self._random.choice(("fuzz", "", None, "x" * 200))
         body = request_body(int(api.key), version, value, self._count)
@@ -127,7 +127,7 @@ class Hostile:
         few = len(path) > 2
         return self._random.choice((0, 1, 1, 1, 2) if few else (0, 1, 1, 1, 2, 3, 30))
 
-    def _sensible(self, field: Field, kind: str) -> Any:
+    def _sensible(self, field: WireField, kind: str) -> Any:
         random = self._random
         if kind == "string":
             return random.choice(self._topics)
@@ -147,7 +147,7 @@ class Hostile:
             return self._anything(field, kind)
         return random.choice((0, 1, -1, 2))
 
-    def _anything(self, field: Field, kind: str) -> Any:
+    def _anything(self, field: WireField, kind: str) -> Any:
         random = self._random
         if kind == "string":
             return random.choice((*_TEXTS, *self._topics))

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.api import BY_KEY, CancellablePending, EncodedBody, Failed
+from partitions.api import BY_KEY, CancellablePending, EncodedBody, FailedResponse
 from partitions.errors import ErrorCode
 from partitions.pending import Pending
 from partitions.server import RequestBudget, SessionLimits
@@ -420,7 +420,7 @@ def test_a_failure_while_waiting_closes(services: FakeServices) -> None:
     client = Client(services, handlers={60: lambda *_: pending})
     client.send(60, 0, describe_cluster())
     with watching(expected="request DESCRIBE_CLUSTER"):
-        pending.resolve(Failed(OSError("disk")))
+        pending.resolve(FailedResponse(OSError("disk")))
     assert client.session.close_reason is not None
     assert client.wakes == 1, "the host has a connection to close"
     assert len(client.log.errors) == 1

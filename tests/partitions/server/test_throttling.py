@@ -8,7 +8,7 @@ import pytest
 
 from metadata.cluster.records import QuotaEntity
 from partitions import wire
-from partitions.api import Api
+from partitions.api import ServedApi
 from partitions.security.quotas import SECOND_US, QuotaWindows
 from partitions.server import RequestBudget
 from raftlog.timeouts import SLICE_US
@@ -175,7 +175,7 @@ def test_requests_before_authentication_do_not_count(services: FakeServices) -> 
 
 
 @pytest.mark.parametrize("api, version", EVERY_VERSION, ids=IDS)
-def test_every_api_tells_the_time(api: Api, version: int) -> None:
+def test_every_api_tells_the_time(api: ServedApi, version: int) -> None:
     services, topic_id = broker()
     limit(services, request_percentage="1")
     limits = services.quotas.of("ANONYMOUS", "client", services.reactor.now_us())

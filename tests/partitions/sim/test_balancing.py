@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections import Counter
 
-from metadata.cluster.records import ConfigResource, ResourceType
+from metadata.cluster.records import ConfigResource, ConfigResourceType
 from metadata.quorum.controller_operations import ALTER_CONFIGS
 from partitions.testing import SimCluster
 from tests.partitions.sim.test_voters import until_voters
 
 STEP_US = 100_000
 TOPICS, PARTITIONS = 3, 20
-EVERY_BROKER = ConfigResource(ResourceType.BROKER, "")
+EVERY_BROKER = ConfigResource(ConfigResourceType.BROKER, "")
 ENABLED = {
     "auto.replica.rebalance.enable": "true",
     "auto.replica.rebalance.broker.failure.threshold.ms": "60000",

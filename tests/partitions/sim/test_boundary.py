@@ -89,13 +89,13 @@ async def idle(cluster, client):
         ("partitions.storage.retention.retention_target", "retention"),
         ("partitions.replicas.manager:ReplicaManager.enforce_retention", "retention"),
         ("partitions.replicas.compaction:CompactedPartition.look", "compaction"),
-        ("partitions.replicas.times:Times._next_file", "timestamps"),
+        ("partitions.replicas.times:TimeKeeper._next_file", "timestamps"),
         ("partitions.replicas.slow_disk:SyncWatch.check", "slow disk"),
         ("partitions.replicas.full_disk:DiskGuard.check", "free space"),
         ("partitions.storage.scrub:LogScrub.step", "scrub"),
         ("partitions.tiering.service:Tiering.look", "tiering"),
         ("metadata.quorum.controller_placement:ControllerPlacement._heard", "placement"),
-        ("metadata.cluster.decisions:Sessions.expired", "fencing"),
+        ("metadata.cluster.decisions:BrokerSessions.expired", "fencing"),
         ("metadata.quorum.client:BrokerLifecycle._heartbeat_answered", "heartbeats"),
     ],
 )
@@ -149,7 +149,7 @@ def test_a_request_fails_alone_and_its_outcome_is_unknown(monkeypatch, where, wo
 def test_a_call_of_another_broker_fails_alone(monkeypatch):
     cluster, client = started(3)
     plant(monkeypatch, "metadata.quorum.leader_notices:LeaderTable.apply")
-    calls = plant(monkeypatch, "metadata.cluster.decisions:Heartbeat.__new__")
+    calls = plant(monkeypatch, "metadata.cluster.decisions:BrokerHeartbeat.__new__")
     with watching(expected="") as seen:
         cluster.run(create(cluster, client))
         wait(cluster, 10)
@@ -180,11 +180,11 @@ def test_metrics_and_health_name_the_place_and_health_forgets_it(monkeypatch):
 # --- the line
 
 CROSSINGS = {
-    "core": ("raftlog.core.log:Log.append", produce),
+    "core": ("raftlog.core.log:RaftLog.append", produce),
     "producers": ("partitions.storage.states.producers:ProducerTable._note", produce),
     "log in a periodic task": ("partitions.storage.segment:Segment.began_ms", idle),
     "coordinator": ("partitions.coordinators.runtime.appending:Appender.submit", commit),
-    "core of the metadata": ("raftlog.core.log:Log.append", create),
+    "core of the metadata": ("raftlog.core.log:RaftLog.append", create),
     "apply": ("partitions.replicas.manager:ReplicaManager.image_changed", create),
 }
 

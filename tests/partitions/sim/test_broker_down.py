@@ -9,7 +9,7 @@ import pytest
 from metadata.settings.tiering import ENABLE, URL
 from partitions import wire
 from partitions.client import configs, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.replicas.manager import ReplicaManager
 from partitions.testing import SimCluster
@@ -78,8 +78,8 @@ def test_everything_can_be_created_and_is_copied_when_the_broker_returns(seed: i
             )
             (found,) = (await ask(cluster, 1, 6, find)).coordinators
             assert found.error_code == 0, found
-        await configs.alter(client, ResourceType.TOPIC, {"t": {"retention.ms": "-1"}})
-        await configs.alter(client, ResourceType.BROKER, {str(down): {"max.connections": "99"}})
+        await configs.alter(client, ConfigOwnerType.TOPIC, {"t": {"retention.ms": "-1"}})
+        await configs.alter(client, ConfigOwnerType.BROKER, {str(down): {"max.connections": "99"}})
         scram = wire.alter_user_scram_credentials
         alice = scram.ScramCredentialUpsertion(
             name="alice", mechanism=1, iterations=4096, salt=b"salt", salted_password=bytes(32)
@@ -107,7 +107,7 @@ def test_tiering_does_not_wait_for_a_stopped_broker_to_be_fenced() -> None:
         await cluster.all_alive()
         await cluster.brokers[3].stop()
         await cluster.sleep(SECOND_US // 10)
-        await configs.alter(client, ResourceType.BROKER, {"": {URL: "s3://b"}})
+        await configs.alter(client, ConfigOwnerType.BROKER, {"": {URL: "s3://b"}})
         await topics.create(client, "t", 3, 3, {ENABLE: "true"})
 
     cluster.run(story())

@@ -6,8 +6,8 @@ from functools import partial
 
 import pytest
 
-from jepsen.simulated.plan import Plan
-from jepsen.simulated.run import Run
+from jepsen.simulated.plan import SimulationPlan
+from jepsen.simulated.run import SimulatedRun
 from partitions.api.data.list_offsets import MAX_TIMESTAMP
 from partitions.client import records
 from partitions.records import split_batches
@@ -139,7 +139,7 @@ def test_a_loop_that_waits_for_the_disk_is_noticed():
     ),
 )
 def test_no_loop_waits_for_the_disk_under_faults(case):
-    run = Run(Plan(*case, 1))
+    run = SimulatedRun(SimulationPlan(*case, 1))
     with quiet_logs():
         run.run()
     assert all(broker.disk.cold_reads for broker in run.cluster.brokers.values())

@@ -9,7 +9,7 @@ import pytest
 
 from metadata.quorum.leader_notices import TOPIC as LEADERS
 from metadata.quorum.visibility import LATE_US, LEADERS_KNOWN, ROUND_US
-from metadata.rpc import UNSUPPORTED, Answer
+from metadata.rpc import UNSUPPORTED, RpcAnswer
 from partitions import wire
 from partitions.replicas.creation import CREATIONS_PER_TURN, Creation
 from partitions.testing import SimCluster
@@ -160,7 +160,7 @@ def test_a_broker_of_a_former_release_is_not_waited_for() -> None:
 
     async def story() -> None:
         await cluster.all_alive()
-        unknown = Answer(error=UNSUPPORTED)
+        unknown = RpcAnswer(error=UNSUPPORTED)
         cluster.brokers[3].broker.rpc.serve(
             LEADERS_KNOWN, ANYTHING, lambda who, what, tell: tell(unknown)
         )

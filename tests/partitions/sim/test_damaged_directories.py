@@ -10,7 +10,7 @@ import pytest
 from partitions.replicas.directories import sync_files
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
-from partitions.testing.consumer import Consumer
+from partitions.testing.consumer import SimConsumer
 from raftlog.testing.disk import VirtualDisk
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.test_offline import (
@@ -50,7 +50,7 @@ def offline_alone(cluster: SimCluster, broker: SimBroker) -> bool:
 
 async def everything(cluster: SimCluster, count: int) -> None:
     """All that was acknowledged is read; what was under way when the leader went may be twice."""
-    reader = Consumer(cluster.client(), TOPIC, 2)
+    reader = SimConsumer(cluster.client(), TOPIC, 2)
     await reader.read_to_end()
     for values in reader.values.values():
         assert sorted({int(value[:6]) for value in values if value is not None}) == [*range(count)]

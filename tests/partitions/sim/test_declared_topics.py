@@ -9,13 +9,13 @@ from metadata.settings.delays import DELAY_TARGET
 from partitions import wire
 from partitions.client import CONTROLLER, ClientError, TopicPartition, configs, records, topics
 from partitions.errors import ErrorCode
-from partitions.health_causes import Cause
+from partitions.health_causes import HealthCause
 from partitions.records import Codec, Record, build_batch
 from partitions.testing import SimCluster
 from partitions.testing.client import SimClient
 from partitions.testing.command import SimCommand
 
-TOPIC = configs.ResourceType.TOPIC
+TOPIC = configs.ConfigOwnerType.TOPIC
 
 
 @pytest.fixture
@@ -84,7 +84,7 @@ def test_a_delay_in_an_ordinary_topic_that_is_named_like_a_delay_topic_is_a_warn
 ):
     def warned():
         found = cluster.brokers[1].broker.warnings()
-        return [each.text.split()[0] for each in found if each.cause is Cause.IDLE_DELAY]
+        return [each.text.split()[0] for each in found if each.cause is HealthCause.IDLE_DELAY]
 
     targets = {"t": "", "delay.t": "t", "delay.plain": "", "delay.mistake": ""}
     cluster.run(create(client, targets))

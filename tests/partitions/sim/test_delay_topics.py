@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
-from partitions.api.data.deliveries import Deliveries
+from partitions.api.data.deliveries import DelayedDeliveries
 from partitions.client import NO_RETRY, ClientError, configs, delays
-from partitions.delays.delivery import STEP_RECORDS_MAX, Delivery
+from partitions.delays.delivery import STEP_RECORDS_MAX, PartitionDelivery
 from partitions.delays.replicas import DelayPartitions
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
@@ -83,7 +83,7 @@ class Scene:
         return self.run(delays.cancel(self.client, "r", 0, offsets))
 
     def alter(self, topic: str, settings: dict[str, str | None]) -> None:
-        self.run(configs.alter(self.client, configs.ResourceType.TOPIC, {topic: settings}))
+        self.run(configs.alter(self.client, configs.ConfigOwnerType.TOPIC, {topic: settings}))
 
     def restart(self) -> None:
         for broker in self.cluster.running():
@@ -252,7 +252,7 @@ def through_a_crash(monkeypatch, moment: str, topic: str, seed: int = 1) -> list
     """A leader crashes just after the delay topic's leader has reached a method, or a little
     later."""
     scene = Scene(seed)
-    owner = Deliveries if moment in ("send", "_serve") else Delivery
+    owner = DelayedDeliveries if moment in ("send", "_serve") else PartitionDelivery
     reached, original = [], getattr(owner, moment)
 
     def noting(*args):
@@ -295,8 +295,10 @@ def test_mutant_a_target_that_ignores_sequences_gets_records_twice(monkeypatch) 
 
 @pytest.mark.parametrize("policy", ["delete", "compact,delete"])
 def test_a_late_call_adds_nothing_after_expiry_retention_and_restarts(monkeypatch, policy) -> None:
-    calls, send = [], Deliveries.send
-    monkeypatch.setattr(Deliveries, "send", lambda *args: calls.append(args[1:-1]) or send(*args))
+    calls, send = [], DelayedDeliveries.send
+    monkeypatch.setattr(
+        DelayedDeliveries, "send", lambda *args: calls.append(args[1:-1]) or send(*args)
+    )
     target = {"retention.ms": "4000", "segment.ms": "1000", "cleanup.policy": policy}
     scene = Scene(target=target, settings={"producer.id.expiration.ms": "1000"})
     behind = next(b for b in scene.cluster.running() if b is not scene.cluster.leader("t", 0))

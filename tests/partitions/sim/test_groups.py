@@ -9,7 +9,7 @@ import pytest
 
 from metadata.quorum import position
 from partitions.client import NO_RETRY, TopicPartition, offsets
-from partitions.coordinators.groups.coordinator import Coordinator
+from partitions.coordinators.groups.coordinator import GroupCoordinator
 from partitions.coordinators.groups.coordinators import GroupCoordinators
 from partitions.errors import KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
@@ -51,7 +51,7 @@ async def until_led_by_another(cluster: SimCluster, former: SimBroker) -> SimBro
         await cluster.sleep(1_000)
 
 
-def coordinator_on(broker: SimBroker) -> Coordinator | None:
+def coordinator_on(broker: SimBroker) -> GroupCoordinator | None:
     """The one that has loaded there, if it has."""
     try:
         return broker.broker.services.coordinators.groups.find("g")
@@ -59,7 +59,7 @@ def coordinator_on(broker: SimBroker) -> Coordinator | None:
         return None
 
 
-async def until_loaded_by_another(cluster: SimCluster, former: SimBroker) -> Coordinator:
+async def until_loaded_by_another(cluster: SimCluster, former: SimBroker) -> GroupCoordinator:
     leader = await until_led_by_another(cluster, former)
     while (coordinator := coordinator_on(leader)) is None:
         await cluster.sleep(1_000)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.health_causes import Cause
+from partitions.health_causes import HealthCause
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import US, within
 from tests.partitions.sim.test_draining import leaders, started
@@ -19,6 +19,6 @@ def test_they_keep_the_bound_and_their_leaders_and_say_so():
             cluster.run(client.produce("t", partition, batch_of(bytes(20_000))), limit_us=US)
         assert all(each.broker.engine.wal.statistics().file_bytes <= 4 << 20 for each in brokers)
     for each in brokers:
-        assert [warning.cause for warning in each.broker.warnings()] == [Cause.DISK_BEHIND]
+        assert [warning.cause for warning in each.broker.warnings()] == [HealthCause.DISK_BEHIND]
     assert leaders(cluster) == before
     assert within(cluster, 10, lambda: not any(each.broker.warnings() for each in brokers))

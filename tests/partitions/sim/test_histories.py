@@ -8,7 +8,7 @@ import pytest
 
 from jepsen.mutants import MUTANTS
 from jepsen.simulated.swarm.findings import Findings
-from jepsen.simulated.swarm.histories import Clone, Restore, RestoreDraw
+from jepsen.simulated.swarm.histories import CloneScript, RestoreDraw, RestoreScript
 from metadata.cluster.feature_levels import TIMELINES
 from metadata.quorum import controller
 from partitions.records import Record, build_batch
@@ -26,7 +26,7 @@ from raftlog.engine.network.handshake import (
     hello_bytes,
 )
 from raftlog.engine.network.identities import Identities
-from raftlog.engine.network.refusals import Refusal
+from raftlog.engine.network.refusals import PeerRefusal
 from raftlog.errors import Misconfigured
 from raftlog.messages import AppendReply
 from raftlog.testing.disk import PowerCut
@@ -100,10 +100,10 @@ STORIES = {
 
 @pytest.mark.parametrize("mutant", STORIES)
 def test_the_latest_snapshot_may_start_last(mutant, monkeypatch):
-    Restore(1, Random(1), STORIES[mutant], {}).run(Findings())
+    RestoreScript(1, Random(1), STORIES[mutant], {}).run(Findings())
     MUTANTS[mutant].patch(monkeypatch)
     with pytest.raises(Violation):
-        Restore(1, Random(1), STORIES[mutant], {}).run(Findings())
+        RestoreScript(1, Random(1), STORIES[mutant], {}).run(Findings())
 
 
 def test_a_topic_that_only_the_latest_snapshot_has_continues_in_new_terms():
@@ -283,7 +283,7 @@ def test_a_majority_that_has_gone_on_stays_and_the_latest_snapshot_is_refused(ho
     assert "put the snapshots of all nodes in place again" in late.failure
     assert PROCEDURE in late.failure
     assert not any(each.disk.exists(stale_directory.FILE_NAME) for each in cluster.brokers.values())
-    assert (3, Refusal.FORK) in cluster.brokers[1].mesh.identities.refusals()
+    assert (3, PeerRefusal.FORK) in cluster.brokers[1].mesh.identities.refusals()
     assert read(cluster)[:2] == [b"first", b"new"]
 
 
@@ -380,8 +380,8 @@ def test_a_hello_stays_within_its_limit_in_a_large_cluster():
 @pytest.mark.parametrize("seed", first(3, range(60)))
 def test_drawn_restores_and_clones(seed):
     findings, random = Findings(), Random(seed)
-    Restore(seed, random, RestoreDraw.draw(random), {}).run(findings)
-    Clone(seed, random, {}).run(findings)
+    RestoreScript(seed, random, RestoreDraw.draw(random), {}).run(findings)
+    CloneScript(seed, random, {}).run(findings)
     assert findings.checked.total() == 2
 
 

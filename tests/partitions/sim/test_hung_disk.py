@@ -8,7 +8,7 @@ import pytest
 
 from partitions.broker.operations import facts_of
 from partitions.client import ClientError
-from partitions.health_causes import Cause
+from partitions.health_causes import HealthCause
 from partitions.ops.health import readiness
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import US, assert_catches, wait, with_partition, within
@@ -28,7 +28,7 @@ def test_the_broker_hands_over_is_not_ready_and_returns_with_its_disk():
     cluster.run(client.produce("t", own, batch_of(b"x")))
     assert within(cluster, 13, lambda: not leads(cluster, sick.node)), "it still leads"
     assert not is_ready(sick)
-    assert [each.cause for each in sick.broker.warnings()] == [Cause.DISK]
+    assert [each.cause for each in sick.broker.warnings()] == [HealthCause.DISK]
     cluster.run(client.produce("t", own, batch_of(b"x")), limit_us=3 * US)
     cluster.run(client.create_topic("new", 1, 3), limit_us=40 * US)
     wait(cluster, 20)

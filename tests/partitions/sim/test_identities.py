@@ -13,7 +13,7 @@ from partitions.testing import SimCluster
 from raftlog.disk import peer_rounds, stale_directory
 from raftlog.engine.network import identities
 from raftlog.engine.network.known_timelines import forget_timelines
-from raftlog.engine.network.refusals import Refusal
+from raftlog.engine.network.refusals import PeerRefusal
 from raftlog.errors import CorruptLog
 from raftlog.testing.disk import VirtualDisk
 from raftlog.wal import Wal
@@ -59,7 +59,7 @@ def assert_is_lost(cluster, broker):
     assert not broker.running and "this directory is stale" in broker.failure
     assert f"quorate broker re-replicate {broker.node}" in broker.failure
     refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
-    assert set(refusals) == {(broker.node, Refusal.STALE_DIRECTORY)}
+    assert set(refusals) == {(broker.node, PeerRefusal.STALE_DIRECTORY)}
 
 
 def test_a_copy_that_lacks_one_acknowledged_entry_is_a_lost_disk():
@@ -246,7 +246,7 @@ def test_of_two_brokers_with_one_id_the_first_stays_and_both_are_told(directory)
     assert all("the same node.id" in each for each in clone.mesh.refused.values())
     assert clone.running or "--restored-as" in clone.failure
     refusals = [each for other in cluster.running() for each in other.mesh.identities.refusals()]
-    assert clone.mesh.refused and set(refusals) == {(1, Refusal.DUPLICATE_NODE)}
+    assert clone.mesh.refused and set(refusals) == {(1, PeerRefusal.DUPLICATE_NODE)}
 
 
 def test_a_broker_that_no_longer_answers_gives_way_to_its_directory_on_another_machine():

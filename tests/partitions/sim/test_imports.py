@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from metadata.cluster.records import Acl
-from metadata.cluster.scram_credentials import Mechanism, credential
+from metadata.cluster.scram_credentials import ScramMechanism, credential
 from partitions import wire
 from partitions.client import (
     ClientError,
@@ -20,11 +20,11 @@ from partitions.client import (
     topics,
     users,
 )
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.client.groups import progress
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.share_consumer import ACCEPT, ShareConsumer
-from partitions.client.imports import SOURCE, Filled, Piece
+from partitions.client.imports import SOURCE, Filled, ImportPiece
 from partitions.records import Record, build_batch, imported, iter_records, split_batches
 from partitions.replicas.replica import PartitionReplica
 from partitions.testing import SimCluster
@@ -63,7 +63,7 @@ def started(seed=1, nodes=1, own=None, settings=None):
 
 
 def fill(cluster, client, *piece):
-    return results(cluster.run(imports.append(client, {PLACE: Piece(*piece)})))[PLACE]
+    return results(cluster.run(imports.append(client, {PLACE: ImportPiece(*piece)})))[PLACE]
 
 
 def wait(cluster, seconds):
@@ -103,7 +103,7 @@ def check_a_copy_under_faults(seed):
     for at in range(0, len(log), 4):
         some, start = log[at : at + 4], log[at // 4][0]
         data = b"".join([batch(*numbers) for numbers in some])
-        pieces.append(Piece(offset, data, some[-1][-1] + 1, start))
+        pieces.append(ImportPiece(offset, data, some[-1][-1] + 1, start))
         offset = pieces[-1].end
     for at, piece in enumerate(pieces):
         work = cluster.spawn(imports.append(client, {PLACE: piece}))
@@ -205,7 +205,7 @@ def test_a_topic_is_filled_or_open_and_never_both():
     with pytest.raises(ClientError, match="open for producers"):
         fill(cluster, client, 0, batch(1), 2)
     with pytest.raises(ClientError, match="only be given when a topic is created"):
-        cluster.run(configs.alter(client, ResourceType.TOPIC, {"t": {SOURCE: "again"}}))
+        cluster.run(configs.alter(client, ConfigOwnerType.TOPIC, {"t": {SOURCE: "again"}}))
     with pytest.raises(ClientError, match="INVALID"):
         cluster.run(topics.create(client, "__consumer_offsets", 1, 1, {SOURCE: "x"}))
 
@@ -240,9 +240,11 @@ def test_a_queue_passes_over_gaps():
 
     async def work():
         earliest = {"q": {"share.auto.offset.reset": "earliest"}}
-        await configs.alter(client, ResourceType.GROUP, earliest)
+        await configs.alter(client, ConfigOwnerType.GROUP, earliest)
         worker, found = ShareConsumer(client, "q", "worker", "t", lambda error: None), []
-        while (await progress.positions(client, "q", Kind.SHARE)).get(PLACE, [0])[0] < 2**34:
+        while (await progress.positions(client, "q", GroupProtocol.SHARE)).get(PLACE, [0])[
+            0
+        ] < 2**34:
             for message in await worker.fetch(1, 0.2):
                 found.append(message.record.offset)
                 await worker.acknowledge(message, ACCEPT)
@@ -252,7 +254,7 @@ def test_a_queue_passes_over_gaps():
 
 
 def test_only_super_users_export_credentials_and_an_import_keeps_them():
-    keys = credential(Mechanism.SCRAM_SHA_256, bytes(32), b"salt", 4096)
+    keys = credential(ScramMechanism.SCRAM_SHA_256, bytes(32), b"salt", 4096)
     given = [users.Credential(user="ann", mechanism=1, **keys._asdict())]
     cluster, client = started()
     cluster.run(users.import_credentials(client, given))

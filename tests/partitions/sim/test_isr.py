@@ -6,7 +6,7 @@ import pytest
 
 from jepsen.simulated.mistakes import until
 from partitions import wire
-from partitions.client import Node
+from partitions.client import NodeDestination
 from partitions.replicas.isr import FIRST_ANSWER_US, LOOK_US, IsrTracker
 from partitions.replicas.redundancy import is_in_sync
 from partitions.replicas.slow_disk import SLOW_AFTER_US
@@ -55,7 +55,7 @@ class Scene:
         """The different answers of the running brokers."""
         request = wire.metadata.MetadataRequest(topics=None)
         answers = [
-            self.cluster.run(self.client.request(Node(each.node), request))
+            self.cluster.run(self.client.request(NodeDestination(each.node), request))
             for each in self.cluster.running()
         ]
         return {frozenset(each.topics[0].partitions[0].isr_nodes) for each in answers}

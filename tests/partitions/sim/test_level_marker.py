@@ -12,7 +12,7 @@ from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, directory_
 from metadata.cluster.records import ClusterCreated, FeatureLevelSet
 from metadata.quorum import controller
 from metadata.quorum.replica import MetadataReplica
-from partitions.broker.level_marker import LevelMarker
+from partitions.broker.level_marker import BrokerLevelMarker
 from partitions.testing import SimCluster
 from partitions.testing.broker import CLUSTER_ID
 from raftlog.codec import decode
@@ -88,7 +88,7 @@ def by_a_snapshot(patch):
     cluster = started(patch, 7, settings={BETWEEN_SNAPSHOTS: "1"})
     client = cluster.client()
     cluster.brokers[3].kill()
-    patch.setattr(LevelMarker, "connected", lambda self, node: None)
+    patch.setattr(BrokerLevelMarker, "connected", lambda self, node: None)
     found = durable_versions_at(patch, record_of(ClusterCreated(CLUSTER_ID, 8)))
     cluster.run(client.update_features(LEVEL_FEATURE, 8))
     for name in "abc":
@@ -151,7 +151,7 @@ def marks_after_the_snapshot(patch):
 
 
 def tells_no_peer(patch):
-    patch.setattr(LevelMarker, "connected", lambda self, node: None)
+    patch.setattr(BrokerLevelMarker, "connected", lambda self, node: None)
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 
 from metadata.settings.tiering import ENABLE, URL
 from partitions.client import ClientError, configs
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.object_stores.seam import BytesContent, ObjectStoreDenied, ObjectStoreError
 from partitions.storage.remote.folders import marker_key
 from partitions.testing import SimCluster
@@ -21,7 +21,7 @@ def test_tiering_is_only_turned_on_with_a_store_that_all_brokers_share() -> None
     cluster.run(cluster.all_alive())
     client = cluster.client()
 
-    def alter(kind: ResourceType, name: str, values: dict[str, str]) -> str:
+    def alter(kind: ConfigOwnerType, name: str, values: dict[str, str]) -> str:
         try:
             cluster.run(configs.alter(client, kind, {name: values}))
         except ClientError as error:
@@ -29,27 +29,27 @@ def test_tiering_is_only_turned_on_with_a_store_that_all_brokers_share() -> None
         return ""
 
     cluster.brokers[3].bucket = own
-    said = alter(ResourceType.BROKER, "", {URL: "file:///shared"})
+    said = alter(ConfigOwnerType.BROKER, "", {URL: "file:///shared"})
     assert "file:///shared cannot be used: broker 1 does not see what broker 3 has written" in said
     cluster.brokers[3].bucket = None
     cluster.run(client.create_topic("t", 1, 3))
     assert not bucket.objects and not own.objects
     bucket.fail(ObjectStoreDenied("the key is wrong"))
-    assert "cannot write: the key is wrong" in alter(ResourceType.BROKER, "", {URL: "s3://b"})
+    assert "cannot write: the key is wrong" in alter(ConfigOwnerType.BROKER, "", {URL: "s3://b"})
     bucket.fate = lambda operation, key, random: Fate(answer_us=60_000_000, effect_us=None)
-    assert "no response from the store" in alter(ResourceType.BROKER, "", {URL: "s3://b"})
+    assert "no response from the store" in alter(ConfigOwnerType.BROKER, "", {URL: "s3://b"})
     bucket.fail(None)
-    assert not alter(ResourceType.BROKER, "", {URL: "s3://b"})
+    assert not alter(ConfigOwnerType.BROKER, "", {URL: "s3://b"})
     assert list(bucket.objects) == [marker_key(CLUSTER_ID)]
 
     bucket.fail(ObjectStoreDenied("the key has expired"))
-    assert "has expired" in alter(ResourceType.TOPIC, "t", {ENABLE: "true"})
+    assert "has expired" in alter(ConfigOwnerType.TOPIC, "t", {ENABLE: "true"})
     with pytest.raises(ClientError, match="has expired"):
         cluster.run(client.create_topic("new", 1, 3, {ENABLE: "true"}))
     bucket.fail(None)
-    assert not alter(ResourceType.TOPIC, "t", {ENABLE: "true"})
+    assert not alter(ConfigOwnerType.TOPIC, "t", {ENABLE: "true"})
     bucket.fail(ObjectStoreDenied("the store is away"))
-    assert not alter(ResourceType.TOPIC, "t", {ENABLE: "true", "local.retention.ms": "5"})
+    assert not alter(ConfigOwnerType.TOPIC, "t", {ENABLE: "true", "local.retention.ms": "5"})
 
 
 def test_a_broker_whose_folder_is_no_longer_the_shared_one_writes_nothing() -> None:

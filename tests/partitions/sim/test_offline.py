@@ -14,10 +14,10 @@ from partitions.replicas.directories import partition_directories
 from partitions.testing import SimCluster
 from partitions.testing.broker import SimBroker
 from partitions.testing.client import SimClient
-from partitions.testing.consumer import Consumer
+from partitions.testing.consumer import SimConsumer
 from partitions.testing.copies import check_copies, settle
 from partitions.testing.network import address_of
-from raftlog.disk.segments import Segment as MetadataSegment
+from raftlog.disk.segments import RaftSegment
 from raftlog.errors import CorruptLog
 from raftlog.types import METADATA_GROUP
 from tests.partitions.kit import batch_of
@@ -76,7 +76,7 @@ def leader_of(cluster: SimCluster, partition: int = 0) -> SimBroker:
 
 async def everything(cluster: SimCluster, count: int = BATCHES) -> None:
     """A consumer reads all that was acknowledged."""
-    reader = Consumer(cluster.client(), TOPIC, 2)
+    reader = SimConsumer(cluster.client(), TOPIC, 2)
     await reader.read_to_end()
     for values in reader.values.values():
         assert [int(value[:6]) for value in values if value is not None] == list(range(count))
@@ -302,7 +302,7 @@ def test_a_broker_whose_copy_of_the_metadata_is_damaged_ends(
 
     read = type(group.log).read
 
-    def rotten(self: MetadataSegment, low: int, high: int, max_bytes: int) -> Any:
+    def rotten(self: RaftSegment, low: int, high: int, max_bytes: int) -> Any:
         if self is not group.log:
             return read(self, low, high, max_bytes)
         raise CorruptLog("entry 7 changed on disk since it was written")
@@ -396,7 +396,7 @@ def test_with_all_copies_damaged_one_is_salvaged_and_the_others_never_return() -
         here.properties, copies, survivors, accept_worse=False, digits=kit.DIGITS, salvages=salvages
     )
     kit.force(forced.disk, plan)
-    report = recover.Report(plan.properties, here.copies, (copies[0].group,))
+    report = recover.RecoveryReport(plan.properties, here.copies, (copies[0].group,))
     for broker in others:
         wanted = recover.plan_follow(kit.look(broker.disk), report)
         recover.follow(

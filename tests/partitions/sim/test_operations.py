@@ -6,7 +6,7 @@ import pytest
 
 from partitions import wire
 from partitions.broker.operations import facts_of, sources_of
-from partitions.client import Coordinator, TopicPartition, offsets
+from partitions.client import CoordinatorDestination, TopicPartition, offsets
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.ops import groups
 from partitions.ops import sources as looking
@@ -134,8 +134,8 @@ def test_groups_are_told_by_their_coordinator_with_members_offsets_and_lag(
     async def work() -> None:
         ends = {TopicPartition(TOPIC, 0): 10, TopicPartition(TOPIC, 1): BATCHES}
         await offsets.commit(client, "g", ends)
-        join.member_id = (await client.send(Coordinator("g"), join)).member_id
-        await client.request(Coordinator("g"), join, wait_s=4)
+        join.member_id = (await client.send(CoordinatorDestination("g"), join)).member_id
+        await client.request(CoordinatorDestination("g"), join, wait_s=4)
         await settle(cluster, CONSUMER_OFFSETS, 1)
 
     cluster.run(work())

@@ -10,9 +10,9 @@ import pytest
 
 from metadata.cluster.image import MetadataImage
 from partitions import recover
-from partitions.recover import Report
+from partitions.recover import RecoveryReport
 from partitions.testing import SimBroker, SimClient, SimCluster, Stuck
-from partitions.testing.consumer import Consumer
+from partitions.testing.consumer import SimConsumer
 from raftlog.disk import forced_recovery
 from raftlog.errors import Misconfigured
 from raftlog.testing.disk import VirtualDisk
@@ -39,7 +39,7 @@ async def fill(client: SimClient, first: int, count: int) -> None:
 
 
 async def read(client: SimClient) -> list[list[int]]:
-    reader = Consumer(client, TOPIC, PARTITIONS)
+    reader = SimConsumer(client, TOPIC, PARTITIONS)
     await reader.read_to_end()
     return [
         [int(value) for value in reader.values[partition] if value is not None]
@@ -93,17 +93,17 @@ class Disaster:
         await all_lead(self.cluster, 1, 2)
         self.epochs = epochs(self.cluster)
 
-    def recover(self) -> Report:
+    def recover(self) -> RecoveryReport:
         """Force everything on broker 3, and let its power fail right after that."""
         return force_all(self.survivor.disk)
 
 
-def force_all(disk: VirtualDisk) -> Report:
+def force_all(disk: VirtualDisk) -> RecoveryReport:
     here = recover.examine(disk, WAL_SEGMENT_BYTES)
     plan = recover.plan(here.properties, here.copies, (), accept_worse=False, digits=DIGITS)
     recover.force(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
     disk.crash()
-    return Report(plan.properties, here.copies, tuple([copy.group for copy in here.copies]))
+    return RecoveryReport(plan.properties, here.copies, tuple([copy.group for copy in here.copies]))
 
 
 async def serves_alone(disaster: Disaster) -> None:
@@ -123,7 +123,7 @@ def image_of(broker: SimBroker) -> MetadataImage:
     return broker.broker.metadata.image
 
 
-def recovered(seed: int) -> tuple[Disaster, Report]:
+def recovered(seed: int) -> tuple[Disaster, RecoveryReport]:
     disaster = Disaster(seed)
     disaster.cluster.heal()
     report = disaster.recover()

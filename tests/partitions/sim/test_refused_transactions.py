@@ -11,7 +11,7 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.records.header import ATTRIBUTES_AT
 from partitions.records.validation import write_crc
-from partitions.testing import Consumer, SimCluster
+from partitions.testing import SimCluster, SimConsumer
 from partitions.testing.client import ProducerIdentity
 from partitions.testing.transactions import TransactionalProducer
 from tests.partitions.sim.test_transactions import TOPIC, batch
@@ -31,7 +31,7 @@ async def committed(cluster: SimCluster, partitions: int = 1) -> list[bytes | No
     """What a consumer with read_committed reads of partition 0."""
     reader = cluster.client()
     reader.read_committed = True
-    consumer = Consumer(reader, TOPIC, partitions)
+    consumer = SimConsumer(reader, TOPIC, partitions)
     await consumer.read_to_end()
     return [value for value in consumer.values[0] if value is not None]
 

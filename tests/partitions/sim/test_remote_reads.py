@@ -6,8 +6,8 @@ from jepsen.simulated.client import PARTITIONS, TOPIC
 from jepsen.simulated.system import SimSystem
 from metadata.settings.tiering import ENABLE, URL
 from partitions.api.data.list_offsets import EARLIEST, MAX_TIMESTAMP
-from partitions.client import Node, configs
-from partitions.client.configs import ResourceType
+from partitions.client import NodeDestination, configs
+from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import split_batches
@@ -45,7 +45,7 @@ async def move_all(cluster):
 
 async def started(cluster, client):
     await cluster.all_alive()
-    await configs.alter(client, ResourceType.BROKER, {"": {URL: "s3://b"}})
+    await configs.alter(client, ConfigOwnerType.BROKER, {"": {URL: "s3://b"}})
     await client.create_topic(TOPIC, PARTITIONS, 3, SETTINGS)
 
 
@@ -56,7 +56,7 @@ def test_consumers_read_both_tiers_from_any_replica_also_after_a_snapshot():
 
     async def first_on(node, offset):
         request = fetch((TOPIC, 0, offset), rack_id="any", part_bytes=5000)
-        address = await client.locate(Node(node))
+        address = await client.locate(NodeDestination(node))
         (part,) = (await client.send(address, request, version=12)).responses[0].partitions
         return part.error_code or split_batches(part.records)[0][0].base_offset
 

@@ -10,15 +10,15 @@ import pytest
 from partitions import recover
 from partitions.client import (
     ClientError,
-    Coordinator,
-    Leader,
+    CoordinatorDestination,
+    LeaderDestination,
     TopicPartition,
     offsets,
     pending_operations,
 )
 from partitions.client.groups import progress, resets
-from partitions.client.groups.descriptions import Kind
-from partitions.client.groups.share_consumer import ACCEPT, PartitionId, ShareSession
+from partitions.client.groups.descriptions import GroupProtocol
+from partitions.client.groups.share_consumer import ACCEPT, ClientShareSession, PartitionId
 from partitions.coordinators.groups.rewinds import PATIENCE_US, Rewinds
 from partitions.coordinators.groups.share.state_records import ShareSnapshot
 from partitions.coordinators.runtime.loading import Loader
@@ -26,9 +26,9 @@ from partitions.coordinators.transactions.coordinator import TransactionCoordina
 from partitions.internal_topics import CONSUMER_OFFSETS, TRANSACTION_STATE
 from partitions.replicas.replica import PartitionReplica
 from partitions.testing import SimCluster
-from partitions.testing.consumer import Consumer
+from partitions.testing.consumer import SimConsumer
 from partitions.testing.logs import quiet_logs
-from partitions.testing.transactions import Committer
+from partitions.testing.transactions import SimCommitter
 from tests.partitions.kit import batch_of
 from tests.partitions.sim.stories import wait, within
 
@@ -65,7 +65,7 @@ class Scene:
     def values(self):
         """What a consumer with `read_committed` gets."""
         self.client.read_committed = True
-        reader = Consumer(self.client, "t", 1)
+        reader = SimConsumer(self.client, "t", 1)
         self.run(reader.read_to_end())
         return list(filter(None, reader.values[0]))
 
@@ -83,10 +83,12 @@ class Scene:
         copies = [copy for copy in here.copies if copy.topic in topics]
         kept = [each.replica for each in others]
         with pytest.MonkeyPatch.context() as patch:  # A restore also rewinds an only voter.
-            patch.setattr(recover.Copy, "can_start_alone", lambda self, properties: False)
+            patch.setattr(recover.LocalReplica, "can_start_alone", lambda self, properties: False)
             plan = recover.plan(here.properties, copies, kept, accept_worse=False, digits=bytes(8))
         recover.force(survivor.disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
-        report = recover.Report(plan.properties, here.copies, tuple(each.group for each in copies))
+        report = recover.RecoveryReport(
+            plan.properties, here.copies, tuple(each.group for each in copies)
+        )
         for broker in others:
             following = recover.plan_follow(recover.examine(broker.disk, WAL_SEGMENT_BYTES), report)
             recover.follow(
@@ -103,7 +105,9 @@ class Scene:
         if keep_ms is not None:
             request.retention_time, versions = keep_ms, range(2, 3)
         self.run(
-            self.client.request(Coordinator(group), request, version=versions, idempotent=True)
+            self.client.request(
+                CoordinatorDestination(group), request, version=versions, idempotent=True
+            )
         )
 
     def committed(self, group):
@@ -114,12 +118,12 @@ class Scene:
         return self.cluster.replicas("t", 0)[self.cluster.leader("t", 0).node]
 
     def share_from(self, offset):
-        assert self.run(resets.set_offsets(self.client, "q", Kind.SHARE, {PLACE: offset})) == {
-            PLACE: 0
-        }
+        assert self.run(
+            resets.set_offsets(self.client, "q", GroupProtocol.SHARE, {PLACE: offset})
+        ) == {PLACE: 0}
 
     def share_position(self):
-        return self.run(progress.positions(self.client, "q", Kind.SHARE))[PLACE]
+        return self.run(progress.positions(self.client, "q", GroupProtocol.SHARE))[PLACE]
 
     def work(self, leaves=()):
         """Return the offsets that a member gets. It accepts all but `leaves`."""
@@ -127,7 +131,9 @@ class Scene:
 
         async def story():
             client = self.cluster.client()
-            session = ShareSession(client, await client.locate(Leader("t", 0)), "q", "member", 5)
+            session = ClientShareSession(
+                client, await client.locate(LeaderDestination("t", 0)), "q", "member", 5
+            )
             got = [m.record.offset for m in (await session.fetch({place}, 100, 3000)).messages]
             if got:
                 await session.acknowledge(place, [(at, ACCEPT) for at in got if at not in leaves])
@@ -159,7 +165,7 @@ def test_groups_continue_at_the_first_new_record():
     scene.commit("plain", 10)
     scene.commit("epoch", 10, epoch=old_epoch)
     scene.commit("expiring", 10, keep_ms=10**9)
-    scene.run(producer.commit_offsets(Committer("paid"), {PLACE: 10}))
+    scene.run(producer.commit_offsets(SimCommitter("paid"), {PLACE: 10}))
     scene.run(producer.end(commits=True))
     scene.rewind("t")
     scene.write(15)
@@ -170,7 +176,7 @@ def test_groups_continue_at_the_first_new_record():
     scene.commit("plain", 10)
     scene.commit("epoch", 10, epoch=scene.replica().leader_epoch)
     scene.commit("expiring", 10, keep_ms=10**9)
-    scene.run(producer.commit_offsets(Committer("paid"), {PLACE: 10}))
+    scene.run(producer.commit_offsets(SimCommitter("paid"), {PLACE: 10}))
     scene.run(producer.end(commits=True))
     scene.commit("unaware", 10, epoch=old_epoch)
     scene.rewind("t")  # It loses nothing, like a restore from snapshots of one instant.
@@ -245,13 +251,13 @@ def test_a_transaction_whose_abort_is_lost_stays_aborted(version):
     producer = scene.producer(version)
     scene.commit("g", 0)
     scene.send(producer, b"aborted", 0)
-    scene.run(producer.commit_offsets(Committer("g"), {PLACE: 1}))
+    scene.run(producer.commit_offsets(SimCommitter("g"), {PLACE: 1}))
     scene.fall_behind()
     scene.run(producer.end(commits=False))
     scene.rewind("t", CONSUMER_OFFSETS)
     producer = scene.producer(version)
     scene.send(producer, b"committed", 0)
-    scene.run(producer.commit_offsets(Committer("other"), {PLACE: 1}))
+    scene.run(producer.commit_offsets(SimCommitter("other"), {PLACE: 1}))
     scene.run(producer.end(commits=True))
     wait(scene.cluster, 1)
     assert scene.values() == [b"committed"], "visible"

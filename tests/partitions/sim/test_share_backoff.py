@@ -7,12 +7,12 @@ from contextlib import suppress
 import pytest
 
 from jepsen.mutants import MUTANTS
-from partitions.client import ClientError, Leader, TopicPartition, configs, records
+from partitions.client import ClientError, LeaderDestination, TopicPartition, configs, records
 from partitions.client.groups.share_consumer import (
     JOINS,
     RELEASE,
+    ClientShareSession,
     PartitionId,
-    ShareSession,
     heartbeat,
 )
 from partitions.records import Record, build_batch
@@ -26,7 +26,7 @@ PLACE = TopicPartition("jobs", 0)
 class Worker:
     def __init__(self, cluster: SimCluster) -> None:
         self.cluster = cluster
-        self.session: ShareSession | None = None
+        self.session: ClientShareSession | None = None
 
     async def get(self) -> int:
         """Wait for the record in one long poll, where possible. Returns its deliveries."""
@@ -34,9 +34,9 @@ class Worker:
             with suppress(ClientError):
                 if self.session is None:
                     client = group_in(self.cluster).client()
-                    _, address = await client.look_up(Leader(*PLACE))
+                    _, address = await client.look_up(LeaderDestination(*PLACE))
                     self.id = PartitionId(client.routes.topic_ids[PLACE.topic], 0)
-                    self.session = ShareSession(client, address, "g", "m", held_s=70)
+                    self.session = ClientShareSession(client, address, "g", "m", held_s=70)
                 for message in (await self.session.fetch({self.id}, 1, 60_000)).messages:
                     return message.deliveries
             self.leave()
@@ -60,7 +60,7 @@ def pause_s(meanwhile: str, releases: int = 1) -> float:
         batch = bytes(build_batch([Record(value=b"x")], base_timestamp=cluster.reactor.wall_ms()))
         while True:
             with suppress(ClientError):
-                await configs.alter(client, configs.ResourceType.GROUP, {"g": settings})
+                await configs.alter(client, configs.ConfigOwnerType.GROUP, {"g": settings})
                 await heartbeat(client, "g", "m", JOINS, [PLACE.topic])
                 await records.produce(client, PLACE, batch)
                 break

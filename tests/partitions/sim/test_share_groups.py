@@ -8,12 +8,12 @@ from typing import Any
 import pytest
 
 from jepsen.clients.client import AsyncClient, Failed
-from jepsen.clients.members import Group
+from jepsen.clients.members import TestedGroup
 from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC
 from jepsen.simulated.system import SimSystem
 from metadata.quorum import position
 from partitions import wire
-from partitions.client import ClientError, Coordinator
+from partitions.client import ClientError, CoordinatorDestination
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.testing import SimCluster
 from partitions.testing.copies import settle
@@ -27,8 +27,8 @@ async def insist(cluster: SimCluster, client: AsyncClient, f: str, value: Any) -
             await cluster.sleep(50_000)
 
 
-def group_in(cluster: SimCluster) -> Group:
-    return Group("other", cluster.network(), cluster.bootstrap, PLACES)
+def group_in(cluster: SimCluster) -> TestedGroup:
+    return TestedGroup("other", cluster.network(), cluster.bootstrap, PLACES)
 
 
 async def ask(cluster: SimCluster, body: Any) -> Any:
@@ -36,7 +36,7 @@ async def ask(cluster: SimCluster, body: Any) -> Any:
     client = group_in(cluster).client()
     while True:
         with suppress(ClientError):
-            address = await client.locate(Coordinator("other"))
+            address = await client.locate(CoordinatorDestination("other"))
             await cluster.sleep(500_000)  # it loads
             return await client.send(address, body, version=0)
         await cluster.sleep(50_000)

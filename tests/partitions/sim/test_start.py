@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from metadata.cluster.codec import encode_entry
-from metadata.cluster.records import ConfigSet, ResourceType
+from metadata.cluster.records import ConfigResourceType, ConfigSet
 from partitions.testing import SimCluster
 from tests.partitions.replicas.test_returning import denied
 from tests.partitions.sim.test_dynamic_settings import BROKER, TOPIC, succeed
@@ -105,7 +105,7 @@ def test_a_setting_that_was_never_committed_deletes_nothing_and_does_not_stay():
     usual = log_on(cluster, controller.node).config
     cluster.cut_off(controller.node)
     changes = {"segment.bytes": "1024", "retention.ms": "1"}
-    records = [ConfigSet(ResourceType.TOPIC, "t", *each) for each in changes.items()]
+    records = [ConfigSet(ConfigResourceType.TOPIC, "t", *each) for each in changes.items()]
     controller.broker.metadata.propose(encode_entry(records), lambda outcome, delta: None)
     settle(cluster, 10)
     restart(cluster, controller.node)

@@ -6,7 +6,7 @@ from functools import partial
 
 import pytest
 
-from jepsen.simulated import Plan, simulate
+from jepsen.simulated import SimulationPlan, simulate
 from jepsen.simulated.draw import Draw
 from jepsen.simulated.mistakes import until
 from jepsen.simulated.swarm.stop_hooks import QUERY, run_hook
@@ -119,7 +119,7 @@ def test_below_its_level_the_hook_only_asks(monkeypatch):
 @pytest.mark.guard
 def test_the_swarm_catches_a_mutant_that_grants_every_request(monkeypatch):
     given = Draw(activities=("hooks",))
-    plan = Plan(given.workload, "swarm", 1, given=given)
+    plan = SimulationPlan(given.workload, "swarm", 1, given=given)
     assert simulate(plan).verdict.valid
     monkeypatch.setattr(stops, "reserve_stop", lambda *_: Decision((), True))
     assert "two-may-stop" in simulate(plan).verdict.anomalies

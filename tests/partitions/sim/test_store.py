@@ -9,7 +9,7 @@ import pytest
 
 from metadata.quorum.groups import STORE_GROUP
 from metadata.store.errors import Compacted, NoSpace, StoreError
-from metadata.store.member import Member, StoreLimits
+from metadata.store.member import StoreLimits, StoreMember
 from metadata.store.operations import Delete, Grant, Operation, Put
 from metadata.store.snapshots import GAP
 from metadata.store.state.untrusted import restored
@@ -25,7 +25,7 @@ from tests.partitions.sim.test_recover import WAL_SEGMENT_BYTES, force_all
 SETTINGS = {"store.listener": "127.0.0.1:7"}
 
 
-def member(cluster: SimCluster, node: int) -> Member:
+def member(cluster: SimCluster, node: int) -> StoreMember:
     found = cluster.brokers[node].broker.store
     assert found is not None
     return found

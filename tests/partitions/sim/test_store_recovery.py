@@ -82,7 +82,9 @@ def test_learners_that_were_ahead_get_the_recovered_state() -> None:
     survivors = [cluster.brokers[4].replica]
     plan = recover.plan(here.properties, here.copies, survivors, accept_worse=False, digits=DIGITS)
     recover.force(disk, plan, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(1))
-    report = recover.Report(plan.properties, here.copies, tuple([c.group for c in here.copies]))
+    report = recover.RecoveryReport(
+        plan.properties, here.copies, tuple([c.group for c in here.copies])
+    )
     other = cluster.brokers[4].disk
     following = recover.plan_follow(look(other), report)
     recover.follow(other, following, report, 0, part_bytes=WAL_SEGMENT_BYTES, random=Random(2))

@@ -126,7 +126,7 @@ def test_producers_expire_by_the_leaders_clock_on_every_replica(seed):
 
 def test_mutant_that_expires_producers_at_once_is_caught(monkeypatch):
     def at_once(self, now_ms, end_offset, expiration_ms):
-        return expiry.Clock(now_ms, end_offset)
+        return expiry.LeaderClock(now_ms, end_offset)
 
     monkeypatch.setattr(expiry.ProducerExpiry, "wanted", at_once)
     with pytest.raises(AssertionError):

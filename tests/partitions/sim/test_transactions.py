@@ -15,8 +15,8 @@ import pytest
 from partitions.client import ClientError
 from partitions.internal_topics import TRANSACTION_STATE
 from partitions.records import Record, build_batch
-from partitions.testing import Consumer, SimCluster
-from partitions.testing.transactions import Committer, TransactionalProducer
+from partitions.testing import SimCluster, SimConsumer
+from partitions.testing.transactions import SimCommitter, TransactionalProducer
 from raftlog.testing.network import PERFECT
 
 TOPIC = "words"
@@ -83,7 +83,7 @@ class World:
         await self.cluster.sleep(LATE_US)
         reader = self.cluster.client()
         reader.read_committed = True
-        consumer = Consumer(reader, TOPIC, 2)
+        consumer = SimConsumer(reader, TOPIC, 2)
         await consumer.read_to_end()
         return {value for values in consumer.values.values() for value in values} - {None}
 
@@ -173,7 +173,7 @@ def test_offsets_are_added_in_a_cluster_that_has_had_no_group() -> None:
 
     async def story() -> None:
         await world.begin()
-        await world.producer.commit_offsets(Committer("g"), {(TOPIC, 0): 1})
+        await world.producer.commit_offsets(SimCommitter("g"), {(TOPIC, 0): 1})
         await world.producer.end(commits=True)
 
     world.cluster.run(story())

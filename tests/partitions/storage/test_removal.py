@@ -6,7 +6,7 @@ from collections import deque
 
 import pytest
 
-from partitions.storage.removal import STEP_US, Garbage, Remover
+from partitions.storage.removal import STEP_US, Remover, UnusedFiles
 
 UNLINK_US = 1000
 
@@ -37,7 +37,7 @@ class Thread:
     ("others_us", "own_us"), [(0, STEP_US), (500_000, 500_000), (60_000_000, 2_000_000)]
 )
 def test_a_job_removes_files_for_as_long_as_it_has_waited(others_us, own_us):
-    thread, garbage, took_us = Thread(), Garbage(["file"] * 10_000), []
+    thread, garbage, took_us = Thread(), UnusedFiles(["file"] * 10_000), []
     garbage.may_go = True
     Remover(thread, thread, lambda: None).add(garbage)
     for _ in range(4):

@@ -6,12 +6,12 @@ from collections.abc import Callable, Coroutine
 from typing import Any
 
 from partitions.client import configs
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import Record, build_batch
 from partitions.replicas.replica import PartitionReplica
 from partitions.testing.cluster import LIMIT_US, SimCluster
-from partitions.testing.consumer import Consumer
+from partitions.testing.consumer import SimConsumer
 from partitions.testing.logs import quiet_logs
 from partitions.testing.network import US
 from partitions.testing.tiering import folder_of
@@ -56,14 +56,14 @@ class Rig:
             await self.client.produce(TOPIC, partition, bytes(batch))
 
     async def alter(self, changes: dict[str, str]) -> None:
-        await configs.alter(self.client, ResourceType.TOPIC, {TOPIC: changes})
+        await configs.alter(self.client, ConfigOwnerType.TOPIC, {TOPIC: changes})
 
     async def until(self, is_done: Callable[[], object]) -> None:
         while not is_done():
             await self.cluster.sleep(US // 50)
 
     async def offsets(self) -> list[int]:
-        consumer = Consumer(self.client, TOPIC, 1)
+        consumer = SimConsumer(self.client, TOPIC, 1)
         await consumer.read_to_end()
         return [offset for offset, value in enumerate(consumer.values[0]) if value is not None]
 

@@ -7,14 +7,14 @@ from typing import Any
 import pytest
 
 from partitions import wire
-from partitions.client import Leader
+from partitions.client import LeaderDestination
 from partitions.errors import ErrorCode
 from partitions.records import split_batches
 from partitions.storage.remote.reader import RETRY_US
 from tests.partitions.api.requests import fetch
 from tests.partitions.tiering.rig import GONE, TOPIC, Rig
 
-LEADER = Leader(TOPIC, 0)
+LEADER = LeaderDestination(TOPIC, 0)
 
 
 async def ask(rig: Rig, request: Any, version: int) -> Any:

@@ -6,7 +6,7 @@ import pytest
 
 from metadata.settings.tiering import MOVED_FROM, RESTORE_FROM, RESTORE_OFFSETS, URL
 from partitions.client import ClientError, configs
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.records import Record, build_batch
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate, MemoryBucket
@@ -52,7 +52,7 @@ async def copied(rig: Rig) -> MemoryBucket:
 
 async def move(rig: Rig) -> None:
     moved = {URL: "s3://new", MOVED_FROM: "s3://bucket"}
-    await configs.alter(rig.client, ResourceType.BROKER, {"": moved})
+    await configs.alter(rig.client, ConfigOwnerType.BROKER, {"": moved})
 
 
 def test_the_store_only_moves_to_a_place_that_has_every_segment() -> None:

@@ -11,7 +11,7 @@ from partitions.records import Record, build_batch
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate, MemoryObjectStore
 from partitions.testing.tiering import check_deleted, check_objects
-from partitions.tiering.scheduler import AT_ONCE, Job, Limits, Queues
+from partitions.tiering.scheduler import AT_ONCE, Job, Queues, TieringLimits
 from raftlog.metrics.exposition import pieces
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.ops.strict import parse
@@ -32,7 +32,7 @@ def metrics(rig: Rig):
 
 def test_jobs_that_fail_hold_up_no_other_and_are_repeated_ever_more_slowly() -> None:
     reactor = VirtualReactor(1)
-    queues = Queues(reactor.process("broker"), lambda: Limits(30 * US, 4, 0, US, -1, 0), {})
+    queues = Queues(reactor.process("broker"), lambda: TieringLimits(30 * US, 4, 0, US, -1, 0), {})
     failures, sound = [], []
 
     async def fails() -> bool:

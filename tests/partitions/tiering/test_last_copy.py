@@ -14,9 +14,9 @@ from jepsen.mutants import MUTANTS
 from metadata.cluster.feature_levels import OBJECT_STORE_OWNER
 from metadata.quorum import controller
 from partitions.client import ClientError, configs, tiering, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.storage.remote.folders import marker_key
-from partitions.storage.remote.manifest import Manifest
+from partitions.storage.remote.manifest import RemoteManifest
 from partitions.testing.broker import CLUSTER_ID
 from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of
@@ -82,7 +82,7 @@ def of_topics(objects: dict[str, bytes]) -> dict[str, bytes]:
 async def resume(rig: Rig, stop_id: str | None = None) -> None:
     stop = rig.cluster.brokers[1].broker.upkeep.tiering.tiers_of(rig.leader).stop
     change = {TOPIC: {"0": stop_id or str(stop and stop["id"])}}
-    await configs.alter(rig.client, ResourceType.STORED, change, address_of(1))
+    await configs.alter(rig.client, ConfigOwnerType.STORED, change, address_of(1))
 
 
 def a_stale_copy_uploads_trims_and_turns_off_without_effect(rig: Rig) -> None:
@@ -178,7 +178,7 @@ def an_operator_gives_up_only_what_was_shown(rig: Rig) -> None:
         for _ in range(3):  # through the terms that the other history had
             await check_objects(rig.cluster, TOPIC, 1)
             found = await stored_manifest(rig.cluster, f"{rig.folder}/0")
-            assert isinstance(found, Manifest) and found.end == 3
+            assert isinstance(found, RemoteManifest) and found.end == 3
             await restart(rig)
         assert await rig.offsets() == [0, 1, 2, 3] and not await rig.reasons()
         await rig.client.delete_topic(TOPIC)

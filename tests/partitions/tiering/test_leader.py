@@ -15,12 +15,12 @@ from structlog.testing import capture_logs
 
 from jepsen.mutants import MUTANTS
 from partitions.client import configs
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.object_stores.seam import ObjectStoreDenied
 from partitions.ops import tiering
 from partitions.ops.collector import TABLE
 from partitions.records import Record, build_batch
-from partitions.storage.remote.manifest import Manifest
+from partitions.storage.remote.manifest import RemoteManifest
 from partitions.testing.consumer import visible
 from partitions.testing.copies import Violation
 from partitions.testing.network import US, address_of
@@ -43,13 +43,13 @@ def test_segments_leave_all_disks_and_then_the_store_and_reports_show_it() -> No
         await check_objects(rig.cluster, TOPIC, 1)
         assert await rig.offsets() == [*range(6)]
         found = await stored_manifest(rig.cluster, f"{rig.folder}/0")
-        assert isinstance(found, Manifest)
+        assert isinstance(found, RemoteManifest)
         own = ON | {"retention.ms": "604800000", "retention.bytes": "-1"}
         assert (found.topic, found.partitions, found.settings, found.end) == (TOPIC, 1, own, 5)
 
         broker = rig.cluster.leader(TOPIC, 0)
         assert broker is not None
-        asked = ResourceType.TOPIC, [TOPIC], ["remote.log.state"], address_of(broker.node)
+        asked = ConfigOwnerType.TOPIC, [TOPIC], ["remote.log.state"], address_of(broker.node)
         entry = (await configs.describe(rig.client, *asked))[TOPIC]["remote.log.state.0"]
         state = json.loads(entry.value or "")
         assert (state["local_start"], state["remote_segments"], state["lag_bytes"]) == (5, 5, 0)

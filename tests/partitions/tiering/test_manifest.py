@@ -7,8 +7,8 @@ import pytest
 from partitions.object_stores.seam import ObjectMissing, ObjectStoreError
 from partitions.storage.remote.manifest import (
     BadManifest,
-    Manifest,
     ManifestWriter,
+    RemoteManifest,
     TopicFacts,
     head_key,
     page_key,
@@ -16,7 +16,7 @@ from partitions.storage.remote.manifest import (
 )
 from partitions.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSegment
 from partitions.testing.object_store import MemoryObjectStore
-from partitions.tiering.garbage import Garbage
+from partitions.tiering.garbage import RemoteGarbage
 from raftlog.tasks import run
 from raftlog.testing.reactor import VirtualReactor
 
@@ -49,15 +49,15 @@ class Rig:
         assert self.reactor.run_until(lambda: bool(ended), limit_us=1 << 40)
         assert ended == [None]
 
-    def read(self) -> Manifest | ObjectStoreError:
-        found: list[Manifest | ObjectStoreError] = []
+    def read(self) -> RemoteManifest | ObjectStoreError:
+        found: list[RemoteManifest | ObjectStoreError] = []
         read_manifest(self.store, PREFIX, found.append)
         assert self.reactor.run_until(lambda: bool(found), limit_us=1 << 40)
         return found[0]
 
 
-def manifest(log_start: int, end: int, rows: RemoteList) -> Manifest:
-    return Manifest("t", bytes(16), 2, {"retention.ms": "5"}, log_start, end, tuple(rows))
+def manifest(log_start: int, end: int, rows: RemoteList) -> RemoteManifest:
+    return RemoteManifest("t", bytes(16), 2, {"retention.ms": "5"}, log_start, end, tuple(rows))
 
 
 def test_each_change_is_read_back_and_costs_the_same_at_any_length() -> None:
@@ -89,7 +89,7 @@ def test_no_page_below_the_log_start_is_needed(log_start: int) -> None:
     writer = rig.writer(3)
     rig.write(writer, 0, segments(0, 13))
     rig.write(writer, log_start, left)
-    for key in [*filter(Garbage(PREFIX, 3, log_start, left, (3, 2), 7).has, rig.objects)]:
+    for key in [*filter(RemoteGarbage(PREFIX, 3, log_start, left, (3, 2), 7).has, rig.objects)]:
         del rig.objects[key]
     assert len(rig.objects) == 1 + sum(end > log_start for end in (40, 80, 120))
     assert rig.read() == manifest(log_start, max(130, log_start), left)
@@ -137,4 +137,4 @@ def test_a_missing_page_is_not_taken_for_a_shorter_log() -> None:
     ],
 )
 def test_what_the_leader_of_term_5_may_remove(key: str, goes: bool) -> None:
-    assert Garbage(PREFIX, 5, 25, segments(2, 4), head=(5, 2), serial=7).has(key) is goes
+    assert RemoteGarbage(PREFIX, 5, 25, segments(2, 4), head=(5, 2), serial=7).has(key) is goes

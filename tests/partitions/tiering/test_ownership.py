@@ -14,13 +14,13 @@ from metadata.cluster.feature_levels import LEVEL_FEATURE, LEVEL_MAX, OBJECT_STO
 from metadata.cluster.records import OwnerTokenSet
 from metadata.quorum import controller
 from partitions.client import ClientError, configs, tiering
-from partitions.client.configs import ResourceType
-from partitions.testing.clones import Clone
+from partitions.client.configs import ConfigOwnerType
+from partitions.testing.clones import ClonedCluster
 from partitions.testing.copies import Violation
 from partitions.testing.network import US
 from partitions.testing.object_store import Fate
 from partitions.testing.tiering import check_deleted
-from partitions.tiering.owner_tokens import Token, is_known
+from partitions.tiering.owner_tokens import OwnerToken, is_known
 from partitions.tools.admin.tiering import stops
 from partitions.tools.errors import Failed
 from tests.partitions.recover.kit import force, plan_of
@@ -36,7 +36,7 @@ class Staging:
 
     def __init__(self, original: Rig) -> None:
         self.clone, self.rig, self._original = (
-            Clone(original.cluster, Random(1)),
+            ClonedCluster(original.cluster, Random(1)),
             copy(original),
             original,
         )
@@ -318,7 +318,7 @@ def test_a_move_of_the_object_store_keeps_the_owner() -> None:
     wait(rig, 1)
     rig.cluster.brokers[1].bucket = moved
     change = {"remote.log.storage.url": "s3://new", "remote.log.storage.moved.from": "s3://bucket"}
-    rig.run(configs.alter(rig.client, ResourceType.BROKER, {"": change}))
+    rig.run(configs.alter(rig.client, ConfigOwnerType.BROKER, {"": change}))
     rig.cluster.world.bucket = rig.bucket = moved
     rig.run(uploaded(rig, 2))
     assert not refuses(rig)
@@ -344,13 +344,13 @@ def test_a_stale_copy_goes_on_after_a_take_over_though_the_objects_are_ahead() -
 @pytest.mark.parametrize(
     ("token", "url", "expected"),
     [
-        (Token(2, 9, b"now"), "s3://a", True),
-        (Token(2, 8, b"before"), "s3://a", True),
-        (Token(2, 9, b"other"), "s3://a", False),
-        (Token(2, 3, b"other"), "s3://a", False),
-        (Token(2, 3, b"other"), "s3://moved", True),
-        (Token(2, 9, b"other"), "s3://moved", False),
-        (Token(0, 3, b"other"), "s3://moved", False),
+        (OwnerToken(2, 9, b"now"), "s3://a", True),
+        (OwnerToken(2, 8, b"before"), "s3://a", True),
+        (OwnerToken(2, 9, b"other"), "s3://a", False),
+        (OwnerToken(2, 3, b"other"), "s3://a", False),
+        (OwnerToken(2, 3, b"other"), "s3://moved", True),
+        (OwnerToken(2, 9, b"other"), "s3://moved", False),
+        (OwnerToken(0, 3, b"other"), "s3://moved", False),
     ],
 )
 def test_which_tokens_a_cluster_takes_for_its_own(token, url, expected) -> None:

@@ -15,12 +15,12 @@ import trustme
 from cli.workers import endpoints
 from metadata.settings.addresses import Endpoint
 from partitions.tools import admin_port
-from partitions.tools.admin_port import Response
+from partitions.tools.admin_port import AdminPortResponse
 
 HEAD = b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\n"
 
 
-def get(sent: bytes, deadline: float = 60, bytes_max: int = 100) -> Response:
+def get(sent: bytes, deadline: float = 60, bytes_max: int = 100) -> AdminPortResponse:
     """The response of a server that sends this, and closes."""
     ours, theirs = socket.socketpair()
     with ours, theirs:
@@ -35,7 +35,7 @@ def each_read_takes_a_second(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_body_is_whole_if_it_has_its_length_and_fits() -> None:
-    assert get(HEAD + b"alive") == Response("HTTP/1.1 200 OK", b"alive", True)
+    assert get(HEAD + b"alive") == AdminPortResponse("HTTP/1.1 200 OK", b"alive", True)
     assert get(HEAD + b"ali")[1:] == (b"ali", False)
     assert get(HEAD + b"alive", bytes_max=2)[1:] == (b"ali", False)
 

@@ -7,16 +7,16 @@ from types import SimpleNamespace
 from typing import Any
 
 from partitions import wire
-from partitions.wire.schema import Field, Schema, load_index, load_schema
+from partitions.wire.schema import WireField, WireSchema, load_index, load_schema
 
 Path = tuple[str, ...]
-Value = Callable[[Field, str], Any]
+Value = Callable[[WireField, str], Any]
 """(field, primitive type) -> a value of it."""
 Count = Callable[[Path], int]
 """Path of an array in the body -> how many elements it shall have."""
 
 
-def schema_of(key: int) -> Schema:
+def schema_of(key: int) -> WireSchema:
     """The schema of an API."""
     return load_schema(load_index()[key].name)
 
@@ -36,7 +36,7 @@ def request_body(key: int, version: int, value: Value, count: Count) -> Any:
 
 
 def _struct(
-    schema: Schema,
+    schema: WireSchema,
     classes: SimpleNamespace,
     name: str,
     version: int,
@@ -63,7 +63,7 @@ def arrays(key: int, version: int) -> Iterator[Path]:
     yield from _arrays(schema, schema.request, version, ())
 
 
-def _arrays(schema: Schema, name: str, version: int, path: Path) -> Iterator[Path]:
+def _arrays(schema: WireSchema, name: str, version: int, path: Path) -> Iterator[Path]:
     for field in schema.fields(name, version):
         here = (*path, field.name)
         if field.is_array:

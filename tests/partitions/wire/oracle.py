@@ -18,7 +18,7 @@ from kio.static.primitive import i16, i32
 
 from docs.generators.wire_schemas import entity
 from partitions import wire
-from partitions.wire.schema import Schema, load_schema
+from partitions.wire.schema import WireSchema, load_schema
 
 _BITS = {"int8": 8, "int16": 16, "int32": 32, "int64": 64}
 _ERRORS = list(ErrorCode)
@@ -131,7 +131,7 @@ def to_message(value: Any, name: str, side: str) -> Any:
     return _message(value, schema, classes, top)
 
 
-def _message(value: Any, schema: Schema, classes: SimpleNamespace, struct: str) -> Any:
+def _message(value: Any, schema: WireSchema, classes: SimpleNamespace, struct: str) -> Any:
     fields = {field.name: field for field in schema.structs[struct]}
     out = {}
     for kio_field in dataclasses.fields(value):
@@ -146,7 +146,7 @@ def _message(value: Any, schema: Schema, classes: SimpleNamespace, struct: str) 
     return getattr(classes, struct)(**out)
 
 
-def _nested(raw: Any, field: Any, schema: Schema, classes: SimpleNamespace) -> Any:
+def _nested(raw: Any, field: Any, schema: WireSchema, classes: SimpleNamespace) -> Any:
     if raw is None:
         return None
     if isinstance(raw, tuple):

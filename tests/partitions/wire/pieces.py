@@ -6,7 +6,7 @@ import struct
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
-from partitions.wire.schema import FIXED, LENGTH_CODE, Field, Schema
+from partitions.wire.schema import FIXED, LENGTH_CODE, WireField, WireSchema
 from partitions.wire.varints import write_uvarint
 from tests.partitions.wire.bodies import schema_of
 
@@ -59,7 +59,7 @@ def request_pieces(key: int, version: int, body: Any) -> Iterator[Piece]:
     yield from _struct(schema, schema.request, version, body)
 
 
-def _struct(schema: Schema, name: str, version: int, body: Any) -> Iterator[Piece]:
+def _struct(schema: WireSchema, name: str, version: int, body: Any) -> Iterator[Piece]:
     for field in schema.fields(name, version):
         if field.tag is None:
             yield from _field(schema, field, version, getattr(body, field.name))
@@ -67,7 +67,7 @@ def _struct(schema: Schema, name: str, version: int, body: Any) -> Iterator[Piec
         yield b"\0"
 
 
-def _field(schema: Schema, field: Field, version: int, value: Any) -> Iterator[Piece]:
+def _field(schema: WireSchema, field: WireField, version: int, value: Any) -> Iterator[Piece]:
     nullable = field.nullable_in(version)
     if not field.is_array:
         if field.type in schema.structs and nullable:
@@ -80,7 +80,9 @@ def _field(schema: Schema, field: Field, version: int, value: Any) -> Iterator[P
         yield from _value(schema, field.element, version, element, nullable=False)
 
 
-def _value(schema: Schema, kind: str, version: int, value: Any, nullable: bool) -> Iterator[Piece]:
+def _value(
+    schema: WireSchema, kind: str, version: int, value: Any, nullable: bool
+) -> Iterator[Piece]:
     if kind in FIXED:
         yield struct.pack(">" + FIXED[kind], value)
     elif kind in LENGTH_CODE:

@@ -8,13 +8,13 @@ from random import Random
 import pytest
 
 from partitions import wire
-from partitions.wire import ApiKey, Client, MalformedFrame
+from partitions.wire import ApiKey, MalformedFrame, WireClient
 
 METADATA = wire.metadata
 PRODUCE = wire.produce
 
 
-def ask(client: Client) -> bytes:
+def ask(client: WireClient) -> bytes:
     return client.ask(ApiKey.METADATA, 9, METADATA.MetadataRequest(topics=None))
 
 
@@ -25,7 +25,7 @@ def answer(number: int, node: int) -> bytes:
 
 @pytest.mark.parametrize("size", [1, 3, 4, 30, 1000])
 def test_answers_come_in_order_wherever_their_bytes_are_torn(size: int) -> None:
-    client = Client("a")
+    client = WireClient("a")
     asked = [wire.decode_request(ask(client)[4:])[0].correlation_id for _ in range(3)]
     data = b"".join(answer(number, 10 + number) for number in asked)
     torn = [data[at : at + size] for at in range(0, len(data), size)]
@@ -47,7 +47,7 @@ def test_frames_are_whole_bytes_although_the_reader_reuses_its_buffer(seed: int)
 
 
 def test_nothing_answers_a_write_that_wants_no_answer() -> None:
-    client = Client("a")
+    client = WireClient("a")
     client.ask(ApiKey.PRODUCE, 9, PRODUCE.ProduceRequest(acks=0, timeout=1, topic_data=[]))
     ask(client)
     ((number, _),) = client.receive(answer(2, 1))
@@ -67,7 +67,7 @@ def test_nothing_answers_a_write_that_wants_no_answer() -> None:
     ],
 )
 def test_garbage_is_an_error(garbage: bytes, complaint: str) -> None:
-    client = Client("a", answer_bytes_max=100)
+    client = WireClient("a", answer_bytes_max=100)
     ask(client)
     with pytest.raises(MalformedFrame, match=complaint):
         client.receive(garbage)

@@ -13,7 +13,7 @@ from docs.generators import wire_schemas
 from partitions import wire
 from partitions.wire import ApiKey, MalformedFrame, UnsupportedApi
 from partitions.wire.encoding import compile_encoder
-from partitions.wire.schema import Schema, load_schema
+from partitions.wire.schema import WireSchema, load_schema
 from partitions.wire.varints import read_uvarint, skip_tags, write_uvarint
 from tests.own_process import in_own_process
 from tests.partitions.wire import oracle
@@ -119,7 +119,7 @@ def test_lengths_beyond_the_frame_are_named() -> None:
         wire.decode_request(fixed + b"\x01\x07\x09\x03ab")
 
 
-def minimal(schema: Schema, version: int, struct: str) -> Any:
+def minimal(schema: WireSchema, version: int, struct: str) -> Any:
     """The message of a struct that takes the fewest bytes."""
     cls = getattr(classes_of(schema.key), struct)
     values = {}

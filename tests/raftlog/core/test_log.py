@@ -7,9 +7,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from raftlog.core.log import Log
+from raftlog.core.log import RaftLog
 from raftlog.core.membership import (
-    Membership,
+    RaftMembership,
     decode_configuration,
     encode_configuration,
     members_of,
@@ -31,12 +31,12 @@ CONFIGURATION = Configuration((rid("A"),))
 
 
 class LogMachine(RuleBasedStateMachine):
-    """Drives a Log and its host's MemoryLog; `model` is the whole log as a list."""
+    """Drives a RaftLog and its host's MemoryLog; `model` is the whole log as a list."""
 
     def __init__(self) -> None:
         super().__init__()
         self.disk = MemoryLog(CONFIGURATION)
-        self.log = Log(self.disk)
+        self.log = RaftLog(self.disk)
         self.model: list[Entry] = []
         self.term = 1
 
@@ -112,7 +112,7 @@ TestLog.settings = settings(max_examples=25, stateful_step_count=25, deadline=No
 
 def test_reading_outside_the_log() -> None:
     disk = MemoryLog(SnapshotMeta(LogPosition(5, 2, 9), CONFIGURATION), [entry(6, 2, b"x", 9)])
-    log = Log(disk)
+    log = RaftLog(disk)
     assert (log.commit, log.commit_offset, log.term(5), log.last_index) == (5, 9, 2, 6)
     with pytest.raises(Compacted):
         log.term(4)
@@ -147,7 +147,7 @@ def test_configuration_bytes_are_read_or_refused(payload: bytes) -> None:
 
 def test_membership_follows_the_log() -> None:
     first, second, third = (Configuration((rid(name),)) for name in "ABC")
-    membership = Membership(first, [(4, second)])
+    membership = RaftMembership(first, [(4, second)])
     assert membership.active == second
     membership.append(7, third)
     membership.truncate(7)

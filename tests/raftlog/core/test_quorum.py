@@ -7,7 +7,7 @@ from itertools import combinations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftlog.core.quorum import Outcome, agreed, outcome
+from raftlog.core.quorum import ElectionOutcome, agreed, outcome
 from raftlog.types import Configuration, ReplicaId
 
 IDS = tuple(ReplicaId(node, bytes([node]) * 16) for node in range(7))
@@ -53,9 +53,9 @@ def test_outcome(
     granted = {voter for voter, vote in votes.items() if vote}
     possible = set(IDS) - {voter for voter, vote in votes.items() if not vote}
     if some_quorum(configuration, granted):
-        expected = Outcome.WON
+        expected = ElectionOutcome.WON
     elif some_quorum(configuration, possible):
-        expected = Outcome.PENDING
+        expected = ElectionOutcome.PENDING
     else:
-        expected = Outcome.LOST
+        expected = ElectionOutcome.LOST
     assert outcome(configuration, votes) is expected

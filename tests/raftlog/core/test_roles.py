@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from raftlog.core import replica
-from raftlog.core.roles import IMPOSSIBLE, TRANSITIONS, Event, diagram, next_role
-from raftlog.testing.simulation.options import Options
+from raftlog.core.roles import IMPOSSIBLE, TRANSITIONS, RoleEvent, diagram, next_role
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.runner import run_seed
 from raftlog.types import Role
 
@@ -23,7 +23,7 @@ SEEDS_MAX = 60
 
 
 def test_every_role_and_event_is_a_transition_or_impossible_never_both() -> None:
-    assert set(TRANSITIONS) | set(IMPOSSIBLE) == set(product(Role, Event))
+    assert set(TRANSITIONS) | set(IMPOSSIBLE) == set(product(Role, RoleEvent))
     assert not set(TRANSITIONS) & set(IMPOSSIBLE)
     assert all(IMPOSSIBLE.values())
 
@@ -34,7 +34,7 @@ def test_only_a_candidate_becomes_leader() -> None:
 
 
 @pytest.mark.parametrize("pair", IMPOSSIBLE, ids=lambda pair: f"{pair[0].name}-{pair[1].name}")
-def test_what_is_impossible_is_refused_with_its_reason(pair: tuple[Role, Event]) -> None:
+def test_what_is_impossible_is_refused_with_its_reason(pair: tuple[Role, RoleEvent]) -> None:
     role, event = pair
     sentence = f"{event.name} cannot happen to a {role.name}: {IMPOSSIBLE[pair]}"
     with pytest.raises(AssertionError, match=re.escape(sentence)):
@@ -45,7 +45,7 @@ def test_every_transition_happens(monkeypatch: pytest.MonkeyPatch) -> None:
     """A row that the core never takes would be a promise of the table, not a fact."""
     missing = set(TRANSITIONS)
 
-    def noting(role: Role, event: Event) -> Role:
+    def noting(role: Role, event: RoleEvent) -> Role:
         missing.discard((role, event))
         return next_role(role, event)
 
@@ -54,7 +54,7 @@ def test_every_transition_happens(monkeypatch: pytest.MonkeyPatch) -> None:
         run_file(path, rewrite=False)
     for seed in range(1, SEEDS_MAX + 1):
         if missing:
-            run_seed(Options.draw(seed, seconds=3))
+            run_seed(SimOptions.draw(seed, seconds=3))
     assert not missing
 
 

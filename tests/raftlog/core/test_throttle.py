@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from raftlog.core import UNLIMITED, Throttle
+from raftlog.core import UNLIMITED, ReplicationThrottle
 from raftlog.core.throttle import SAVED_US
 from raftlog.types import Configuration
 
@@ -16,7 +16,7 @@ TIMES = TIMING._replace(max_append_bytes=SIZE)
 
 
 def test_the_rate_holds_over_any_time() -> None:
-    limit, sent, start = Throttle(RATE), 0, 5 * SAVED_US
+    limit, sent, start = ReplicationThrottle(RATE), 0, 5 * SAVED_US
     for now in range(start, start + 20 * SAVED_US, 1_000):
         while limit.allows(now, "a"):
             limit.take(now, SIZE, "a")
@@ -30,7 +30,7 @@ def test_the_rate_holds_over_any_time() -> None:
 def test_all_get_their_turn(size: int) -> None:
     """Each asks once per heartbeat, always in the same order. A message of SIZE is paid for exactly
     when the first one asks again."""
-    limit, sent, beat = Throttle(RATE), dict.fromkeys("abc", 0), SIZE * 1_000_000 // RATE
+    limit, sent, beat = ReplicationThrottle(RATE), dict.fromkeys("abc", 0), SIZE * 1_000_000 // RATE
     end = 1_000 * size * 1_000_000 // RATE
     for start in range(SAVED_US, end, beat):
         for phase, who in enumerate(sent):
@@ -43,7 +43,7 @@ def test_all_get_their_turn(size: int) -> None:
 
 
 def test_one_that_does_not_come_back_holds_up_nobody() -> None:
-    limit = Throttle(RATE)
+    limit = ReplicationThrottle(RATE)
     limit.take(0, RATE, "a")
     assert not limit.allows(0, "gone")
     assert not limit.allows(SAVED_US, "a"), "the other one is first"
@@ -51,14 +51,14 @@ def test_one_that_does_not_come_back_holds_up_nobody() -> None:
 
 
 def test_a_message_larger_than_the_rate_passes_and_is_made_up_for() -> None:
-    limit = Throttle(RATE)
+    limit = ReplicationThrottle(RATE)
     limit.take(SAVED_US, 5 * RATE, "a")
     assert not limit.allows(4 * SAVED_US, "a")
     assert limit.allows(5 * SAVED_US, "a")
 
 
 def test_a_new_rate_applies_at_once() -> None:
-    limit = Throttle(1)
+    limit = ReplicationThrottle(1)
     limit.take(0, SIZE, "a")
     assert not limit.allows(SAVED_US, "a")
     limit.limit(UNLIMITED)
@@ -71,7 +71,7 @@ def learner_behind(outbound: int, inbound: int) -> World:
     members = Configuration((rid("A"), rid("B"), rid("C")), (), (rid("D"),))
     for name in "ABCD":
         world.add(name, members)
-        world[name].limit_learners(Throttle(outbound), Throttle(inbound))
+        world[name].limit_learners(ReplicationThrottle(outbound), ReplicationThrottle(inbound))
     world.elect("A")
     world.isolate("D")
     for _ in range(COUNT):
@@ -112,8 +112,8 @@ def test_writes_and_voters_do_not_wait(outbound: int, inbound: int) -> None:
 
 def test_voters_take_no_turns_of_learners() -> None:
     """Learners and voters of a node share its limit."""
-    world, shared = learner_behind(UNLIMITED, UNLIMITED), Throttle(RATE)
-    world["B"].limit_learners(Throttle(), shared)
+    world, shared = learner_behind(UNLIMITED, UNLIMITED), ReplicationThrottle(RATE)
+    world["B"].limit_learners(ReplicationThrottle(), shared)
     free_us = world.now + SAVED_US // 2
     shared.take(SAVED_US, RATE * free_us // 1_000_000, "a learner")
     world.propose("A", bytes(SIZE))
@@ -126,7 +126,7 @@ def test_snapshots_are_limited_too(outbound: int, inbound: int) -> None:
     """A snapshot of 80 bytes, in chunks of 4."""
     world = learner_behind(UNLIMITED, UNLIMITED)
     for name in "AD":
-        world[name].limit_learners(Throttle(outbound), Throttle(inbound))
+        world[name].limit_learners(ReplicationThrottle(outbound), ReplicationThrottle(inbound))
     state = bytes(range(80))
     world.compact("A", world["A"].commit, state)
     world.heal()

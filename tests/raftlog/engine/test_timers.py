@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from raftlog.core import Timing
-from raftlog.engine.timers import Schedule
+from raftlog.engine.timers import TickSchedule
 from raftlog.testing.reactor import VirtualReactor
 from raftlog.types import Role
 
@@ -36,7 +36,7 @@ class World:
     def __init__(self) -> None:
         self.reactor = VirtualReactor(1)
         self.process = self.reactor.process("node")
-        self.schedule = Schedule(self.process, self._tick, lambda group: True, TIMING)
+        self.schedule = TickSchedule(self.process, self._tick, lambda group: True, TIMING)
         self.ticked: list[int] = []
 
     def _tick(self, group: Any, now_us: int) -> None:

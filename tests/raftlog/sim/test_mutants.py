@@ -7,8 +7,8 @@ import pytest
 from jepsen.mutants.replication import ack_before_sync
 from jepsen.mutants.table import unasserted
 from raftlog.testing.__main__ import main
-from raftlog.testing.simulation.options import Options
-from raftlog.testing.simulation.runner import Failure, run_many, run_seed
+from raftlog.testing.simulation.options import SimOptions
+from raftlog.testing.simulation.runner import FailedSeed, run_many, run_seed
 from tests.raftlog.sim.mutants import MUTANTS, Mutant
 from tests.raftlog.sim.mutants.hosts import answers_clients_before_commit
 from tests.raftlog.sim.mutants.seen import SEEN
@@ -18,10 +18,10 @@ SEEDED = [mutant for mutant in MUTANTS.values() if not mutant.scripted]
 """`test_schedules.py` plays the script of each other one, with the mutant and without."""
 
 
-def first_failure(mutant: Mutant) -> Failure | None:
+def first_failure(mutant: Mutant) -> FailedSeed | None:
     for seed in (mutant.seen, *SEEDS):
         outcome = run_seed(mutant.options(seed))
-        if isinstance(outcome, Failure):
+        if isinstance(outcome, FailedSeed):
             return outcome
     return None
 
@@ -46,8 +46,8 @@ def test_a_failure_tells_how_to_see_it_again(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     unasserted(ack_before_sync)(monkeypatch)
-    failure = run_seed(Options.draw(1, seconds=2))
-    assert isinstance(failure, Failure)
+    failure = run_seed(SimOptions.draw(1, seconds=2))
+    assert isinstance(failure, FailedSeed)
     assert "nothing is acknowledged before it is durable" in failure.report
     assert "python -m raftlog.testing --seed 1 --seconds 2 --trace" in failure.report
     assert failure.report.count("\n") > 20

@@ -10,34 +10,34 @@ import pytest
 from raftlog.core.timing import Timing
 from raftlog.testing.__main__ import main
 from raftlog.testing.network import LinkQuality
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.overrides import add_to, arguments, override
 
 
-def read(given: list[str]) -> Options:
+def read(given: list[str]) -> SimOptions:
     parser = argparse.ArgumentParser()
     parser.add_argument("--seed", type=int)
     parser.add_argument("--seconds", type=float)
     add_to(parser)
     parsed = parser.parse_args(given)
-    drawn = Options.draw(parsed.seed, seconds=parsed.seconds)
+    drawn = SimOptions.draw(parsed.seed, seconds=parsed.seconds)
     return override(drawn, parsed)
 
 
 def test_what_the_seed_draws_is_not_said() -> None:
-    options = Options.draw(5, seconds=2.5)
+    options = SimOptions.draw(5, seconds=2.5)
     assert arguments(options) == ["--seed", "5", "--seconds", "2.5"]
 
 
 @pytest.mark.parametrize("seed", range(1, 12))
 def test_every_difference_is_said(seed: int) -> None:
-    drawn = Options.draw(seed, seconds=0.123457)
+    drawn = SimOptions.draw(seed, seconds=0.123457)
     for options in (
         replace(drawn, faults=(), nodes=3, spares=0, quality=LinkQuality(), timing=Timing()),
         replace(drawn, quality=replace(drawn.quality, loss=0.25), read_share=0.125, groups=3),
         replace(drawn, timing=drawn.timing._replace(lease_reads=True, max_append_bytes=77)),
         replace(drawn, faults=("crash", "weather"), pass_us=123),
-        Options(seed=seed),
+        SimOptions(seed=seed),
     ):
         assert read(arguments(options)) == options
 

@@ -15,15 +15,15 @@ from raftlog.testing.shrinking.recording import RecordedCluster
 from raftlog.testing.shrinking.schedule import (
     DASHES,
     WORDS,
-    Event,
-    Schedule,
+    EventSchedule,
+    ScheduleEvent,
     command,
     opening,
     parse,
 )
 from raftlog.testing.shrinking.shrink import transcript
-from raftlog.testing.simulation.cluster import SimCluster
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.cluster import RaftSimulation
+from raftlog.testing.simulation.options import SimOptions
 from tests.raftlog.sim.mutants import MUTANTS
 from tests.raftlog.sim.mutants.table import SCHEDULES
 from tests.soak import first
@@ -68,8 +68,8 @@ def test_schedules_are_kept() -> None:
     assert len([path for path in KEPT if path.stem in MUTANTS]) >= 3
 
 
-def record(seed: int) -> tuple[RecordedCluster, tuple[Event, ...]]:
-    cluster = RecordedCluster(Options.draw(seed, seconds=2))
+def record(seed: int) -> tuple[RecordedCluster, tuple[ScheduleEvent, ...]]:
+    cluster = RecordedCluster(SimOptions.draw(seed, seconds=2))
     cluster.run()
     return cluster, cluster.events()
 
@@ -91,8 +91,8 @@ def test_a_recorded_run_plays_as_it_ran(seed: int) -> None:
 
 
 def test_recording_changes_nothing() -> None:
-    options = Options.draw(7, seconds=2)
-    plain, recorded = SimCluster(options), RecordedCluster(options)
+    options = SimOptions.draw(7, seconds=2)
+    plain, recorded = RaftSimulation(options), RecordedCluster(options)
     plain.run()
     recorded.run()
     assert plain.trace.digest() == recorded.trace.digest()
@@ -116,29 +116,29 @@ def test_any_part_of_a_run_is_a_fair_run(seed: int) -> None:
 
 def test_the_text_says_all_of_a_schedule() -> None:
     timing = Timing(heartbeat_us=25_000, election_min_us=100_000, lease_reads=True)
-    options = Options(seed=0, nodes=4, spares=1, groups=2, pass_us=200, timing=timing)
+    options = SimOptions(seed=0, nodes=4, spares=1, groups=2, pass_us=200, timing=timing)
     events = (
-        Event("start", 1, 1_500, draws=(123_456, 200_000)),
-        Event("trip", 1, step=3, fate=2),
-        Event("trip", 1, call=1),
-        Event("connect", 1, peer=2),
-        Event("disconnect", 1, peer=2),
-        Event("deliver", 2, 250, 1, "append term=1 after=0/0 commit=0 [1/1 noop, 2/1 op7]"),
-        Event("tick", 1, 1),
-        Event("pass", 1),
-        Event("sync", 1),
-        Event("background", 1),
-        Event("write", 1, number=7, span=5, group=2),
-        Event("read", 2, number=8),
-        Event("transfer", 1, peer=2),
-        Event("campaign", 3),
-        Event("change", 1, voters=(1, 2), learners=(4,)),
-        Event("change", 1, voters=(1,)),
-        Event("crash", 1, fate=1),
+        ScheduleEvent("start", 1, 1_500, draws=(123_456, 200_000)),
+        ScheduleEvent("trip", 1, step=3, fate=2),
+        ScheduleEvent("trip", 1, call=1),
+        ScheduleEvent("connect", 1, peer=2),
+        ScheduleEvent("disconnect", 1, peer=2),
+        ScheduleEvent("deliver", 2, 250, 1, "append term=1 after=0/0 commit=0 [1/1 noop, 2/1 op7]"),
+        ScheduleEvent("tick", 1, 1),
+        ScheduleEvent("pass", 1),
+        ScheduleEvent("sync", 1),
+        ScheduleEvent("background", 1),
+        ScheduleEvent("write", 1, number=7, span=5, group=2),
+        ScheduleEvent("read", 2, number=8),
+        ScheduleEvent("transfer", 1, peer=2),
+        ScheduleEvent("campaign", 3),
+        ScheduleEvent("change", 1, voters=(1, 2), learners=(4,)),
+        ScheduleEvent("change", 1, voters=(1,)),
+        ScheduleEvent("crash", 1, fate=1),
     )
     assert {event.word for event in events} == set(WORDS)
     lines = ["# comment", *opening(options), "", *map(command, events), DASHES, "n1 is down"]
-    assert parse("\n".join(lines)) == Schedule(options, events)
+    assert parse("\n".join(lines)) == EventSchedule(options, events)
 
 
 @pytest.mark.parametrize(
@@ -158,32 +158,32 @@ def test_a_line_that_cannot_be_read_is_named(line: str) -> None:
 
 
 def test_what_makes_no_sense_is_passed_over() -> None:
-    options = Options(seed=0)
+    options = SimOptions(seed=0)
     events = [
-        Event("tick", 1),
-        Event("start", 9),
-        Event("start", 1),
-        Event("start", 1),
-        Event("deliver", 1, peer=2, message="timeout now term=4"),
-        Event("write", 1, number=1, span=1),
-        Event("connect", 1, peer=1),
-        Event("disconnect", 1, peer=2),
-        Event("change", 1, voters=(1, 7)),
-        Event("transfer", 1, peer=2),
-        Event("pass", 1),
+        ScheduleEvent("tick", 1),
+        ScheduleEvent("start", 9),
+        ScheduleEvent("start", 1),
+        ScheduleEvent("start", 1),
+        ScheduleEvent("deliver", 1, peer=2, message="timeout now term=4"),
+        ScheduleEvent("write", 1, number=1, span=1),
+        ScheduleEvent("connect", 1, peer=1),
+        ScheduleEvent("disconnect", 1, peer=2),
+        ScheduleEvent("change", 1, voters=(1, 7)),
+        ScheduleEvent("transfer", 1, peer=2),
+        ScheduleEvent("pass", 1),
     ]
-    assert Player(options).play(events).events == [Event("start", 1)]
+    assert Player(options).play(events).events == [ScheduleEvent("start", 1)]
 
 
 def test_a_trip_ends_the_process_inside_what_follows() -> None:
     """A candidate writes its vote, and is gone before that is synced."""
     events = [
-        Event("start", 1),
-        Event("trip", 1, call=1),
-        Event("tick", 1),
-        Event("start", 1),
+        ScheduleEvent("start", 1),
+        ScheduleEvent("trip", 1, call=1),
+        ScheduleEvent("tick", 1),
+        ScheduleEvent("start", 1),
     ]
-    player = Player(Options(seed=0, nodes=1), tell=True)
+    player = Player(SimOptions(seed=0, nodes=1), tell=True)
     played = player.play(events)
     assert not played.invariant, played.detail
     assert played.events == events

@@ -21,10 +21,10 @@ from raftlog.testing.__main__ import main
 from raftlog.testing.shrinking.minimize import Minimizer
 from raftlog.testing.shrinking.player import play
 from raftlog.testing.shrinking.recording import RecordedCluster
-from raftlog.testing.shrinking.schedule import Schedule, parse
+from raftlog.testing.shrinking.schedule import EventSchedule, parse
 from raftlog.testing.shrinking.shrink import RUNS_MAX, Shrunk, shrink
-from raftlog.testing.simulation.options import Options
-from raftlog.testing.simulation.runner import Failure, run_seed
+from raftlog.testing.simulation.options import SimOptions
+from raftlog.testing.simulation.runner import FailedSeed, run_seed
 from tests.raftlog.sim.mutants import MUTANTS
 from tests.raftlog.sim.mutants.table import under
 from tests.soak import first
@@ -56,12 +56,12 @@ class Case:
     patch: Callable[[pytest.MonkeyPatch], None]
     circumstances: Mapping[str, Any]
 
-    def fail(self) -> tuple[Options, Failure]:
+    def fail(self) -> tuple[SimOptions, FailedSeed]:
         """The first seed that shows it."""
         for seed in range(1, 100):
-            options = under(self.circumstances, Options.draw(seed, seconds=2))
+            options = under(self.circumstances, SimOptions.draw(seed, seconds=2))
             outcome = run_seed(options)
-            if isinstance(outcome, Failure):
+            if isinstance(outcome, FailedSeed):
                 return options, outcome
         pytest.fail("no seed shows it")
 
@@ -85,7 +85,7 @@ CASES = {
 
 
 @cache
-def shrunk_of(name: str) -> tuple[Failure, Shrunk]:
+def shrunk_of(name: str) -> tuple[FailedSeed, Shrunk]:
     """A case's first failure, and what it shrinks to; to be asked for while it is patched."""
     options, failure = CASES[name].fail()
     return failure, shrink(options, failure)
@@ -129,7 +129,9 @@ def test_the_search_ends_when_it_has_played_enough() -> None:
         with pytest.raises(AssertionError):
             cluster.run()
         events = cluster.events()
-        search = Minimizer(Schedule(cluster.options, events), failure.invariant, 3 * len(events))
+        search = Minimizer(
+            EventSchedule(cluster.options, events), failure.invariant, 3 * len(events)
+        )
         assert search.run()
         assert search.replays <= 10
         assert play(search.schedule).invariant == failure.invariant
@@ -147,7 +149,7 @@ def test_of_a_verdict_about_progress_only_the_options_shrink() -> None:
         assert set(shrunk.options.faults) < set(options.faults) or not options.faults
         assert "no schedule: the verdict is about what did not happen" in shrunk.text
         outcome = run_seed(shrunk.options)
-        assert isinstance(outcome, Failure)
+        assert isinstance(outcome, FailedSeed)
         assert outcome.invariant == failure.invariant
 
 
@@ -173,12 +175,12 @@ def test_a_failing_run_shows_its_schedule_and_keeps_it(
 def test_shrinking_does_not_depend_on_hash_seeds() -> None:
     program = (
         "from pytest import MonkeyPatch\n"
-        "from raftlog.testing.simulation.options import Options\n"
+        "from raftlog.testing.simulation.options import SimOptions\n"
         "from raftlog.testing.simulation.runner import run_seed\n"
         "from raftlog.testing.shrinking.shrink import shrink\n"
         "from tests.raftlog.sim.mutants import MUTANTS\n"
         "MUTANTS['cuts_matching_suffixes'].patch(MonkeyPatch())\n"
-        "options = Options.draw(1)\n"
+        "options = SimOptions.draw(1)\n"
         "print(shrink(options, run_seed(options)).text)\n"
     )
 

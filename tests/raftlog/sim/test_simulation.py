@@ -17,10 +17,10 @@ from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.testing.__main__ import main
 from raftlog.testing.shrinking.player import Player
 from raftlog.testing.shrinking.schedule import parse
-from raftlog.testing.simulation.cluster import SimCluster
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.cluster import RaftSimulation
+from raftlog.testing.simulation.options import SimOptions
 from raftlog.testing.simulation.probes import missing
-from raftlog.testing.simulation.runner import Failure, Summary, run_many, run_seed
+from raftlog.testing.simulation.runner import FailedSeed, Summary, run_many, run_seed
 from tests.raftlog.sim.mutants import MUTANTS
 from tests.raftlog.sim.mutants.table import SCHEDULES
 from tests.soak import first
@@ -39,7 +39,7 @@ def rare_paths():
     probes = player.probes.copy()
     for seed in range(1, 5):
         outcome = run_seed(MUTANTS["installs_a_snapshot_over_newer_entries"].options(seed))
-        assert not isinstance(outcome, Failure), outcome.report
+        assert not isinstance(outcome, FailedSeed), outcome.report
         probes += outcome.probes
     return probes
 
@@ -64,21 +64,21 @@ def test_a_hundred_seeds_hold_every_invariant_and_reach_every_path() -> None:
 
 def test_a_few_seeds_hold_every_invariant() -> None:
     for seed in range(5001, 5011):
-        outcome = run_seed(Options.draw(seed, seconds=3))
-        assert not isinstance(outcome, Failure), outcome.report
+        outcome = run_seed(SimOptions.draw(seed, seconds=3))
+        assert not isinstance(outcome, FailedSeed), outcome.report
         assert outcome.operations["write ok"] > 0
 
 
 def test_they_hold_if_no_probe_is_small(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftlog.core.progress.SMALL_PROBE_BYTES", -1)
     for seed in range(5001, 5006):
-        outcome = run_seed(Options.draw(seed, seconds=3))
-        assert not isinstance(outcome, Failure), outcome.report
+        outcome = run_seed(SimOptions.draw(seed, seconds=3))
+        assert not isinstance(outcome, FailedSeed), outcome.report
 
 
 def test_a_seed_gives_the_same_trace_twice() -> None:
     def digest(seed: int) -> str:
-        cluster = SimCluster(Options.draw(seed, seconds=2), whole_trace=True)
+        cluster = RaftSimulation(SimOptions.draw(seed, seconds=2), whole_trace=True)
         cluster.run()
         return cluster.trace.digest()
 
@@ -108,7 +108,7 @@ def test_the_trace_does_not_depend_on_hash_seeds() -> None:
 
 
 def test_without_faults_nothing_is_lost_and_nothing_repeats() -> None:
-    result = SimCluster(Options(seed=1, fault_phase_us=2_000_000)).run()
+    result = RaftSimulation(SimOptions(seed=1, fault_phase_us=2_000_000)).run()
     assert result.terms == 1
     assert result.operations["write ok"] > 50
     assert set(result.operations) <= {"write ok", "read ok", "read fail"}
@@ -159,6 +159,6 @@ def test_every_invariant_holds_while_reads_of_the_log_are_paused(
 
     for name in ("read", "end_offset", "prepare_truncate"):
         monkeypatch.setattr(CoreReader, name, slow(getattr(CoreReader, name)))
-    outcome = run_seed(Options.draw(seed, seconds=3))
-    assert not isinstance(outcome, Failure), outcome.report
+    outcome = run_seed(SimOptions.draw(seed, seconds=3))
+    assert not isinstance(outcome, FailedSeed), outcome.report
     assert outcome.operations["write ok"] > 0

@@ -7,7 +7,7 @@ import pytest
 from raftlog.ready import Ready, SnapshotInstall
 from raftlog.testing.invariants.directory import Change, DirectoryModel, Image
 from raftlog.testing.invariants.history import Violation
-from raftlog.testing.simulation.machine import OPERATION, Machine
+from raftlog.testing.simulation.machine import OPERATION, SimMachine
 from raftlog.types import (
     ZERO_POSITION,
     Configuration,
@@ -99,7 +99,7 @@ def test_a_snapshot_of_the_leader_may_leave_a_log_that_was_cut_for_it() -> None:
 
 
 def test_the_machine_survives_its_snapshot() -> None:
-    machine, copy = Machine(), Machine()
+    machine, copy = SimMachine(), SimMachine()
     where = LogPosition(1, 1, 1)
     assert [machine.apply(OPERATION.pack(number, 2), where) for number in (7, 8)] == [0, 2]
     copy.restore(b"".join(machine.snapshot()))

@@ -6,9 +6,9 @@ import pytest
 
 from raftlog.messages import AppendReply, Heartbeat, VoteReply, VoteRequest
 from raftlog.testing.invariants.directory import Change, Image
-from raftlog.testing.invariants.history import History, Violation
+from raftlog.testing.invariants.history import RunHistory, Violation
 from raftlog.testing.invariants.promises import Promises
-from raftlog.testing.simulation.workload import Operation, OperationHistory
+from raftlog.testing.simulation.workload import OperationHistory, SimOperation
 from raftlog.types import (
     ZERO_POSITION,
     Configuration,
@@ -33,7 +33,7 @@ def image(term: int, vote: ReplicaId | None, *terms: int) -> Image:
     return found
 
 
-def ended(history: OperationHistory, span: int, base: int) -> Operation:
+def ended(history: OperationHistory, span: int, base: int) -> SimOperation:
     operation = history.invoke(span)
     history.finish(operation, "ok", base)
     return operation
@@ -91,7 +91,7 @@ def test_ledger_judges_the_final_list(final: list[int], complaint: str) -> None:
 
 
 def test_history_has_one_leader_per_term() -> None:
-    history = History()
+    history = RunHistory()
     history.elected(1, A, 0)
     history.elected(1, A, 0)
     with pytest.raises(Violation, match="one leader per term"):
@@ -101,7 +101,7 @@ def test_history_has_one_leader_per_term() -> None:
 
 
 def test_history_holds_logs_against_each_other() -> None:
-    history = History()
+    history = RunHistory()
     history.written(1, 0, [entry(1, 1), entry(2, 2)])
     history.written(2, 0, [entry(1, 1)])
     history.written(2, 1, [entry(2, 3)])
@@ -113,7 +113,7 @@ def test_history_holds_logs_against_each_other() -> None:
 
 
 def test_history_keeps_what_was_committed_and_by_whom() -> None:
-    history = History()
+    history = RunHistory()
     history.commits(2, [entry(1, 1), entry(2, 2)])
     history.commits(4, [entry(3, 4)])
     assert [history.commit_before(term) for term in (1, 2, 3, 4, 5)] == [0, 0, 2, 2, 3]
@@ -126,7 +126,7 @@ def test_history_keeps_what_was_committed_and_by_whom() -> None:
 
 
 def test_an_ack_needs_a_durable_entry_and_term() -> None:
-    promises = Promises(History())
+    promises = Promises(RunHistory())
     promises.sent(A, image(3, None, 1, 3), B, AppendReply(3, True, 2))
     assert promises.acknowledged(A, 3) == 2
     assert promises.acknowledged(A, 2) == 0
@@ -137,7 +137,7 @@ def test_an_ack_needs_a_durable_entry_and_term() -> None:
 
 
 def test_a_vote_needs_to_be_durable_and_to_stay() -> None:
-    promises = Promises(History())
+    promises = Promises(RunHistory())
     with pytest.raises(Violation, match="no vote leaves"):
         promises.sent(A, image(2, None), B, VoteReply(2, granted=True, pre_vote=False))
     promises.sent(A, image(1, None), B, VoteReply(2, granted=True, pre_vote=True))
@@ -154,7 +154,7 @@ def test_a_vote_needs_to_be_durable_and_to_stay() -> None:
 
 
 def test_a_hard_state_never_goes_back() -> None:
-    promises = Promises(History())
+    promises = Promises(RunHistory())
     promises.wrote(A, HardState(2, None), HardState(2, B))
     for after in (HardState(1, None), HardState(2, C), HardState(2, None)):
         with pytest.raises(Violation):
@@ -162,7 +162,7 @@ def test_a_hard_state_never_goes_back() -> None:
 
 
 def test_only_the_elected_speak_for_a_term() -> None:
-    history = History()
+    history = RunHistory()
     promises = Promises(history)
     with pytest.raises(Violation, match="only the leader"):
         promises.sent(A, image(2, A), B, Heartbeat(2, 0, 0))

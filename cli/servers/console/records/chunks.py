@@ -36,7 +36,7 @@ ABORTED: Final = "aborted"
 UNDECIDED: Final = "undecided"
 
 
-class Field(NamedTuple):
+class RecordField(NamedTuple):
     """A key or a value, or its beginning."""
 
     data: bytes
@@ -48,22 +48,22 @@ class Field(NamedTuple):
         return len(self.data) == self.size
 
 
-class Found(NamedTuple):
+class FoundRecord(NamedTuple):
     """A record. None is null."""
 
     partition: int
     offset: int
     timestamp_ms: int
-    key: Field | None
-    value: Field | None
-    headers: list[tuple[Field, Field | None]]
+    key: RecordField | None
+    value: RecordField | None
+    headers: list[tuple[RecordField, RecordField | None]]
     header_count: int
     state: str | None
     """Why consumers with read_committed do not get it."""
     batch: BatchHeader
 
 
-class Wanted(NamedTuple):
+class SearchCriteria(NamedTuple):
     """What a search looks for."""
 
     filter: Selector
@@ -81,7 +81,7 @@ class Wanted(NamedTuple):
         return not self.filter.is_empty or self.until_ms is not None
 
 
-class Batch(NamedTuple):
+class ScannedBatch(NamedTuple):
     """A batch, and the `state` of its records."""
 
     header: BatchHeader
@@ -89,10 +89,10 @@ class Batch(NamedTuple):
     state: str | None
 
 
-class Chunk(NamedTuple):
+class ScannedChunk(NamedTuple):
     """The result of reading some batches."""
 
-    found: list[Found]
+    found: list[FoundRecord]
     """In the direction of the search."""
     reached: int
     """Forward: the first offset that was not read. Backward: the last one that was."""
@@ -101,7 +101,7 @@ class Chunk(NamedTuple):
     problem: str | None
 
 
-def batches_of(part: wire.fetch.PartitionData, *, decided: bool) -> list[Batch]:
+def batches_of(part: wire.fetch.PartitionData, *, decided: bool) -> list[ScannedBatch]:
     """`decided`: it was fetched with read_committed. Raises KafkaError."""
     data, end = memoryview(part.records or b""), 0
     while end + LENGTH_PREFIX_BYTES <= len(data):  # Apache Kafka may cut the last batch
@@ -120,21 +120,21 @@ def batches_of(part: wire.fetch.PartitionData, *, decided: bool) -> list[Batch]:
             state = "marker" if marker is None else f"{marker.type.name.lower()} marker"
         elif header.transactional and not decided:
             state = UNDECIDED
-        found.append(Batch(header, batch, state))
+        found.append(ScannedBatch(header, batch, state))
     return found
 
 
 def read(
     partition: int,
-    batches: list[Batch],
+    batches: list[ScannedBatch],
     offsets: range,
-    wanted: Wanted,
+    wanted: SearchCriteria,
     limit: int,
     check: Callable[[], object],
-) -> Chunk:
+) -> ScannedChunk:
     """At most `limit` records with these offsets, of which the batches have all. `check` is called
     often, and may raise. A batch that cannot be read is skipped, and named as the problem."""
-    found: list[Found] = []
+    found: list[FoundRecord] = []
     timestamp_ms, problem, decoded = None, None, 0
     for batch in reversed(batches) if wanted.backward else batches:
         header = batch.header
@@ -142,7 +142,7 @@ def read(
             continue
         if decoded > DECODED_BYTES:
             edge = header.next_offset if wanted.backward else header.base_offset
-            return Chunk(found, edge, timestamp_ms, problem)
+            return ScannedChunk(found, edge, timestamp_ms, problem)
         check()
         try:
             size, records = _wanted_in(batch, offsets, wanted, check)
@@ -156,13 +156,15 @@ def read(
             problem = f"the batch at offset {header.base_offset} cannot be read: {error.message}"
             decoded += DECODED_BYTES
         if len(found) == limit:
-            return Chunk(found, found[-1].offset + (not wanted.backward), None, problem)
+            return ScannedChunk(found, found[-1].offset + (not wanted.backward), None, problem)
         timestamp_ms = header.max_timestamp
-    return Chunk(found, offsets.start if wanted.backward else offsets.stop, timestamp_ms, problem)
+    return ScannedChunk(
+        found, offsets.start if wanted.backward else offsets.stop, timestamp_ms, problem
+    )
 
 
 def _wanted_in(
-    batch: Batch, offsets: range, wanted: Wanted, check: Callable[[], object]
+    batch: ScannedBatch, offsets: range, wanted: SearchCriteria, check: Callable[[], object]
 ) -> tuple[int, Iterator[Record]]:
     """The size of a batch without compression, and its wanted records."""
     if batch.state and not wanted.hidden:
@@ -187,9 +189,9 @@ def _wanted_in(
     return len(body), records()
 
 
-def _found(partition: int, record: Record, batch: Batch, whole: bool) -> Found:
-    def field(data: bytes, most: int) -> Field:
-        return Field(data if whole else data[:most], len(data))
+def _found(partition: int, record: Record, batch: ScannedBatch, whole: bool) -> FoundRecord:
+    def field(data: bytes, most: int) -> RecordField:
+        return RecordField(data if whole else data[:most], len(data))
 
     headers = [
         (
@@ -198,7 +200,7 @@ def _found(partition: int, record: Record, batch: Batch, whole: bool) -> Found:
         )
         for name, value in record.headers[: None if whole else HEADERS_MAX]
     ]
-    return Found(
+    return FoundRecord(
         partition,
         record.offset,
         record.timestamp,

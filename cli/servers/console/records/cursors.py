@@ -9,7 +9,7 @@ from typing import Annotated, Final, NamedTuple
 
 import msgspec
 
-from cli.servers.console.records.scan import Span
+from cli.servers.console.records.scan import ScanSpan
 
 CHARACTERS_MAX: Final = 2000
 """A longer one, of hundreds of partitions, stays in the console, and the address has its name."""
@@ -28,7 +28,7 @@ class Cursor(NamedTuple):
 
     total: int
     """The number of offsets at its start."""
-    spans: dict[int, Span]
+    spans: dict[int, ScanSpan]
     unknown: frozenset[int] = frozenset()
     """The partitions that have no span yet, because they have not told their offsets."""
 
@@ -53,4 +53,4 @@ def decode(text: str, kept: dict[str, str]) -> Cursor | None:
         total, spans, unknown = _DECODER.decode(zlib.decompressobj().decompress(packed, _BYTES_MAX))
     except (ValueError, zlib.error, msgspec.DecodeError):
         return None
-    return Cursor(total, {number: Span(*span) for number, span in spans.items()}, unknown)
+    return Cursor(total, {number: ScanSpan(*span) for number, span in spans.items()}, unknown)

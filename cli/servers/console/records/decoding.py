@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from cli.records import readable
-from cli.servers.console.records.chunks import Field
+from cli.servers.console.records.chunks import RecordField
 from cli.servers.console.records.schemas import by_schema
 from cli.servers.console.visit import Visit
 from metadata.input.text import LAYOUT, printable
@@ -46,7 +46,7 @@ class Shown(NamedTuple):
 
 
 async def decode(
-    visit: Visit, topic: str, field: str, data: Field, view: str, header: bytes | None
+    visit: Visit, topic: str, field: str, data: RecordField, view: str, header: bytes | None
 ) -> Shown:
     """The `field` "key" or "value" of a record, in one of VIEWS. Every record that a page shows
     passes through here. `header` is the value of the header that may name its schema."""
@@ -54,13 +54,13 @@ async def decode(
         return plain(data, view)
     found = await by_schema(visit, topic, field, data, header)
     if found.kind:
-        shown = plain(Field(found.json, len(found.json)), "json")
+        shown = plain(RecordField(found.json, len(found.json)), "json")
         return shown._replace(kind=found.kind, size=data.size)
     shown = plain(data, view)
     return shown._replace(note=found.note or shown.note)
 
 
-def plain(field: Field, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
+def plain(field: RecordField, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
     """By the first `most` bytes alone: as JSON, text or hex, whichever they are."""
     data = field.data[:most]
     is_cut = len(data) < field.size
@@ -79,7 +79,7 @@ def plain(field: Field, view: str = "auto", most: int = SHOWN_BYTES) -> Shown:
     )
 
 
-def integer(field: Field) -> str | None:
+def integer(field: RecordField) -> str | None:
     """With its type, if it looks like an Integer or a Long of Java's serializers."""
     number = readable.integer(field.data) if field.is_whole else None
     return None if number is None else f"int{8 * field.size} {number}"

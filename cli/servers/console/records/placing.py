@@ -10,14 +10,14 @@ from typing import Final, NamedTuple
 
 import trio
 
-from cli.servers.console.records.chunks import Found, Wanted
-from cli.servers.console.records.scan import Scan, Span
+from cli.servers.console.records.chunks import FoundRecord, SearchCriteria
+from cli.servers.console.records.scan import RecordScan, ScanSpan
 from cli.servers.console.records.sending import PARTITIONERS
-from cli.servers.console.routes import Refused
+from cli.servers.console.routes import ViewRefused
 from partitions.records import Record
 
 SEARCH_S: Final = 5.0
-MakeScan = Callable[[Mapping[int, Span], Wanted], Scan]
+MakeScan = Callable[[Mapping[int, ScanSpan], SearchCriteria], RecordScan]
 
 
 class WithKey(NamedTuple):
@@ -43,23 +43,27 @@ class Placed(NamedTuple):
 
 
 async def place(
-    key: bytes, count: int, spans: Mapping[int, Span], scan: MakeScan, recent: Iterable[Found]
+    key: bytes,
+    count: int,
+    spans: Mapping[int, ScanSpan],
+    scan: MakeScan,
+    recent: Iterable[FoundRecord],
 ) -> Placed:
     """`spans` has those of the `count` partitions that can be read, and `recent` some of their
-    records. Raises Refused if the key has records in several partitions."""
+    records. Raises ViewRefused if the key has records in several partitions."""
     hashed = await trio.to_thread.run_sync(_likeliest_first, key, count, recent)
     holders: list[int] = []
     searched = 0
     with trio.move_on_after(SEARCH_S):
         for number in dict.fromkeys([*hashed.values(), *spans]):
             if number in spans:
-                own = scan({number: spans[number]}, Wanted(WithKey(key), backward=True))
+                own = scan({number: spans[number]}, SearchCriteria(WithKey(key), backward=True))
                 while own.spans[number].size and not own.failures and number not in holders:
                     holders += [each.partition for each in await own.step(1, SEARCH_S, {})]
                 searched += not own.failures and not own.skipped
     if len(holders) > 1:
         numbers = ", ".join(map(str, sorted(holders)[:20]))
-        raise Refused(
+        raise ViewRefused(
             f"Nothing was sent: this key has records in the partitions {numbers}. Choose one. To "
             "delete the key, send a tombstone to each.",
             409,
@@ -73,7 +77,7 @@ async def place(
     return Placed(number, f"{found}, so {name} has placed it.")
 
 
-def _likeliest_first(key: bytes, count: int, recent: Iterable[Found]) -> dict[str, int]:
+def _likeliest_first(key: bytes, count: int, recent: Iterable[FoundRecord]) -> dict[str, int]:
     """The key's partition by each partitioner. The first one explains most of the records."""
     known = [(each.key.data, each.partition) for each in recent if each.key and each.key.is_whole]
 

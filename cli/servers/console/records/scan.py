@@ -19,7 +19,12 @@ from typing import Final, NamedTuple
 import trio
 
 from cli.servers.console.records import chunks
-from cli.servers.console.records.chunks import Batch, Chunk, Found, Wanted
+from cli.servers.console.records.chunks import (
+    FoundRecord,
+    ScannedBatch,
+    ScannedChunk,
+    SearchCriteria,
+)
 from partitions import wire
 from partitions.client import ClientError
 from partitions.errors import KafkaError
@@ -38,7 +43,7 @@ Fetch = Callable[[int, int, int, bool], Awaitable[wire.fetch.PartitionData]]
 """Takes a partition, an offset, the bytes, and whether to stop at the last stable offset."""
 
 
-class Span(NamedTuple):
+class ScanSpan(NamedTuple):
     """The offsets of a partition that are left to read: from `low` to before `high`."""
 
     low: int
@@ -51,12 +56,16 @@ class Span(NamedTuple):
         return max(0, self.high - self.low)
 
 
-class Scan:
+class RecordScan:
     """Reads `spans`, which it updates. A partition that fails keeps its span, and is named in
     `failures`."""
 
     def __init__(
-        self, fetch: Fetch, wanted: Wanted, spans: Mapping[int, Span], stable: Mapping[int, int]
+        self,
+        fetch: Fetch,
+        wanted: SearchCriteria,
+        spans: Mapping[int, ScanSpan],
+        stable: Mapping[int, int],
     ) -> None:
         """`stable` has the last stable offset of each partition."""
         self._fetch = fetch
@@ -70,7 +79,7 @@ class Scan:
         self.skipped: dict[int, str] = {}
         """The last damage that was met in a partition."""
 
-    async def step(self, limit: int, seconds: float, times: Mapping[int, int]) -> list[Found]:
+    async def step(self, limit: int, seconds: float, times: Mapping[int, int]) -> list[FoundRecord]:
         """The next `limit` records, or those that were found in this time. A partition with one of
         `times` has no record that comes before that time, so it may not have to be fetched."""
         sign = -1 if self._wanted.backward else 1
@@ -80,7 +89,7 @@ class Scan:
             if span.size
         ]
         heapq.heapify(waiting)
-        best: list[tuple[float, int, int, Found]] = []
+        best: list[tuple[float, int, int, FoundRecord]] = []
         deadline = trio.current_time() + seconds
         while waiting and (len(best) < limit or waiting[0][0] < best[-1][0]):
             rank, _, number = heapq.heappop(waiting)
@@ -99,7 +108,7 @@ class Scan:
                 break
         return [each[-1] for each in best]
 
-    async def next_records(self) -> list[Found] | None:
+    async def next_records(self) -> list[FoundRecord] | None:
         """The records of the next fetch, one partition after the other, or None at the end.
         Raises the first failure."""
         while self._unread and not self.spans[self._unread[-1]].size:
@@ -114,7 +123,7 @@ class Scan:
             raise ClientError(f"partition {number}: {chunk.problem}")
         return chunk.found
 
-    def _put_back(self, found: Found) -> None:
+    def _put_back(self, found: FoundRecord) -> None:
         """A later step finds it again. Records come back in the reverse order of the search."""
         span = self.spans[found.partition]
         self.spans[found.partition] = (
@@ -123,7 +132,7 @@ class Scan:
             else span._replace(low=found.offset)
         )
 
-    async def _advance(self, number: int, limit: int) -> Chunk:
+    async def _advance(self, number: int, limit: int) -> ScannedChunk:
         """One fetch."""
         try:
             move = self._backward if self._wanted.backward else self._forward
@@ -134,12 +143,12 @@ class Scan:
                 if isinstance(error, ClientError)
                 else ClientError.of(error.code, error.message)
             )
-            return Chunk([], 0, None, None)
+            return ScannedChunk([], 0, None, None)
         if chunk.problem:
             self.skipped[number] = chunk.problem
         return chunk
 
-    async def _forward(self, number: int, span: Span, limit: int) -> Chunk:
+    async def _forward(self, number: int, span: ScanSpan, limit: int) -> ScannedChunk:
         size = FETCH_BYTES if number in self._fetched else FIRST_FETCH_BYTES
         batches = await self._batches(number, span.low, size)
         stable = self._stable[number]
@@ -151,7 +160,7 @@ class Scan:
         self.spans[number] = span._replace(low=chunk.reached)
         return chunk
 
-    async def _backward(self, number: int, span: Span, limit: int) -> Chunk:
+    async def _backward(self, number: int, span: ScanSpan, limit: int) -> ScannedChunk:
         stable = self._stable[number]
         floor = max(span.low, stable) if span.high > stable else span.low
         low = max(floor, span.high - span.window)
@@ -159,23 +168,25 @@ class Scan:
         window = span.high - low
         if batches and batches[-1].header.next_offset < span.high and window > 1:
             self.spans[number] = span._replace(window=window // 2)
-            return Chunk([], span.high, None, None)
+            return ScannedChunk([], span.high, None, None)
         if batches:
             low = max(floor, min(low, batches[0].header.base_offset))
         chunk = await self._read(number, batches, range(low, span.high), limit)
         used = sum(each.header.size for each in batches if each.header.base_offset < span.high)
         factor = 4 if used < FETCH_BYTES // 8 else 2 if used < FETCH_BYTES // 2 else 1
-        self.spans[number] = Span(span.low, chunk.reached, min(window * factor, 2**62))
+        self.spans[number] = ScanSpan(span.low, chunk.reached, min(window * factor, 2**62))
         return chunk
 
-    async def _batches(self, number: int, offset: int, size: int) -> list[Batch]:
+    async def _batches(self, number: int, offset: int, size: int) -> list[ScannedBatch]:
         decided = offset < self._stable[number]
         part = await self._fetch(number, offset, size, decided)
         self._fetched.add(number)
         self.bytes += len(part.records or b"")
         return await trio.to_thread.run_sync(lambda: chunks.batches_of(part, decided=decided))
 
-    async def _read(self, number: int, batches: list[Batch], offsets: range, limit: int) -> Chunk:
+    async def _read(
+        self, number: int, batches: list[ScannedBatch], offsets: range, limit: int
+    ) -> ScannedChunk:
         return await trio.to_thread.run_sync(
             chunks.read,
             *(number, batches, offsets, self._wanted, limit, trio.from_thread.check_cancelled),

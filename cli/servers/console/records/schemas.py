@@ -12,8 +12,8 @@ from typing import Final, NamedTuple
 import trio
 
 from cli.records import readable
-from cli.servers.console.records.chunks import Field, Found
-from cli.servers.console.routes import Refused
+from cli.servers.console.records.chunks import FoundRecord, RecordField
+from cli.servers.console.routes import ViewRefused
 from cli.servers.console.visit import Visit
 from partitions.records import Record
 from partitions.registry.formats import InvalidData
@@ -21,12 +21,12 @@ from partitions.tools.admin import subjects
 from partitions.tools.admin.queues.dead_letters import topic_of
 from partitions.tools.errors import Failed, NotFound
 from partitions.tools.registry_client.client import RegistryClient
-from partitions.tools.registry_client.connecting import Registry, registry_of
+from partitions.tools.registry_client.connecting import RegistryAccess, registry_of
 from partitions.tools.registry_client.serdes import (
     HEADERS,
-    Decoded,
-    Decoder,
-    Frame,
+    DecodedField,
+    FramedField,
+    RegistryDecoder,
     UnknownSchema,
     encoder,
     frame_of,
@@ -47,7 +47,7 @@ class BySchema(NamedTuple):
 
 
 async def by_schema(
-    visit: Visit, topic: str, field: str, data: Field, header: bytes | None
+    visit: Visit, topic: str, field: str, data: RecordField, header: bytes | None
 ) -> BySchema:
     """`header` is the value of the record's header that may name the schema."""
     frame = frame_of(data.data, header)
@@ -80,7 +80,7 @@ async def client_of(visit: Visit) -> RegistryClient:
     """Where users log in, no login among the console's own settings is used. Raises Invalid if no
     registry is known."""
 
-    async def make() -> Registry:
+    async def make() -> RegistryAccess:
         registry = await trio.to_thread.run_sync(registry_of, visit.target)  # It reads files.
         if (authenticator := visit.user.authenticator) is not None:
             return replace(registry, authorization=None, kafka_authenticator=lambda: authenticator)
@@ -89,9 +89,9 @@ async def client_of(visit: Visit) -> RegistryClient:
     return RegistryClient(await visit.shared("registry", make, KEPT_S))
 
 
-async def _decoder(visit: Visit) -> Decoder:
-    async def make() -> Decoder:
-        return Decoder(await client_of(visit))
+async def _decoder(visit: Visit) -> RegistryDecoder:
+    async def make() -> RegistryDecoder:
+        return RegistryDecoder(await client_of(visit))
 
     return await visit.shared("schemas", make, KEPT_S)
 
@@ -101,7 +101,7 @@ class TopicDecoder:
 
     def __init__(self, topic: str) -> None:
         self._topic = topic
-        self._decoder: Decoder | Failed = Failed("no registry was asked")
+        self._decoder: RegistryDecoder | Failed = Failed("no registry was asked")
         self.failure: Failed | None = None
         """Why a value that names a schema could not be decoded, if that is the registry's fault."""
 
@@ -115,14 +115,14 @@ class TopicDecoder:
 
     def decode(
         self, field: str, data: bytes, header: bytes | None, origin: str = ""
-    ) -> Decoded | None:
+    ) -> DecodedField | None:
         """None if it has no schema, does not fit it, or is too large.
         `origin` is the topic that a dead letter names."""
         frame = frame_of(data, header) if len(data) <= DECODED_BYTES_MAX else None
         if frame is None:
             return None
         failure = self._decoder
-        if isinstance(failure, Decoder):
+        if isinstance(failure, RegistryDecoder):
             try:
                 return failure.decode(origin or self._topic, field, frame)
             except InvalidData:
@@ -141,7 +141,7 @@ class TopicDecoder:
         return None if found is None else (found.value,)
 
 
-def headers_of(found: Found) -> list[tuple[str, bytes | None]]:
+def headers_of(found: FoundRecord) -> list[tuple[str, bytes | None]]:
     """Return a record's headers, as far as they were read."""
     return [
         (name.data.decode(errors="surrogateescape"), None if value is None else value.data)
@@ -149,14 +149,14 @@ def headers_of(found: Found) -> list[tuple[str, bytes | None]]:
     ]
 
 
-def header_of(found: Found, field: str) -> bytes | None:
+def header_of(found: FoundRecord, field: str) -> bytes | None:
     """The value of the header that may name the schema of the record's "key" or "value"."""
     headers = {name.data: value.data for name, value in found.headers if value is not None}
     return headers.get(HEADERS[field].encode())
 
 
 async def encoded(
-    visit: Visit, topic: str, field: str, text: bytes, recent: Sequence[Found]
+    visit: Visit, topic: str, field: str, text: bytes, recent: Sequence[FoundRecord]
 ) -> tuple[bytes, str] | None:
     """The JSON of a "key" or "value" in the topic's schema, and that schema's name. None if the
     topic has none. That is the latest of its subject, or else the one of its newest record."""
@@ -171,7 +171,7 @@ async def encoded(
         is_plain = is_number or (frame is None and bool(given))
         if is_plain or (frame is None and not visit.target.registry.named):
             return None
-        raise Refused(
+        raise ViewRefused(
             f"Nothing was sent: the {field} may need a schema, and {error.reason.rstrip('.')}. To "
             "send it as it is, choose Text.",
             503,
@@ -179,7 +179,7 @@ async def encoded(
 
 
 def _encoded(
-    client: RegistryClient, topic: str, field: str, text: bytes, newest: Frame | None
+    client: RegistryClient, topic: str, field: str, text: bytes, newest: FramedField | None
 ) -> tuple[bytes, str] | None:
     entry = None
     with suppress(NotFound):
@@ -195,12 +195,12 @@ def _encoded(
     message = None
     if newest is not None and entry.type == "PROTOBUF":  # A file may have several messages.
         with suppress(InvalidData):
-            message = Decoder(client).decode(topic, field, newest).name
+            message = RegistryDecoder(client).decode(topic, field, newest).name
     encode = encoder(client, topic, field, f"id:{entry.id}", message)
     try:
         return encode(_as_json(text)), f"{_NAMES[entry.type]} schema {entry.id}"
     except ValueError as error:
-        raise Refused(f"Nothing was sent: {error}") from None
+        raise ViewRefused(f"Nothing was sent: {error}") from None
 
 
 def _as_json(text: bytes) -> bytes:
@@ -213,7 +213,7 @@ def _as_json(text: bytes) -> bytes:
     return text
 
 
-def _decoded(decoder: Decoder, topic: str, field: str, frame: Frame) -> BySchema:
+def _decoded(decoder: RegistryDecoder, topic: str, field: str, frame: FramedField) -> BySchema:
     found = decoder.decode(topic, field, frame)
     text = json.dumps(found.value, ensure_ascii=False)
     kind = f"{_NAMES[found.type]} {str(found.schema)[:10]}"

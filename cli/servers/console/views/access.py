@@ -7,18 +7,18 @@ from enum import IntEnum
 from functools import partial
 from typing import Final
 
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from metadata.cluster.acls import (
     AclFilter,
-    Operation,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
     PatternType,
-    Permission,
-    ResourceType,
 )
 from metadata.cluster.records import Acl
-from metadata.cluster.scram_credentials import ITERATIONS_USUAL, Mechanism
+from metadata.cluster.scram_credentials import ITERATIONS_USUAL, ScramMechanism
 from partitions.tools.errors import Denied
 from partitions.tools.security import acls, quotas, users
 
@@ -31,14 +31,14 @@ def _by_word(kind: type[IntEnum]) -> dict[str, int]:
 
 
 CHOICES: Final[Mapping[str, Mapping[str, int]]] = {
-    "resource": _by_word(ResourceType),
+    "resource": _by_word(AclResourceType),
     "pattern": _by_word(PatternType),
-    "operation": _by_word(Operation),
-    "permission": _by_word(Permission),
+    "operation": _by_word(AclOperation),
+    "permission": _by_word(AclPermission),
 }
 """The numbers for the words of `acls.described`."""
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 # --- users
@@ -58,8 +58,8 @@ async def create_user(visit: Visit) -> Done:
     name = forms.required(visit, "name", "the user a name")
     password = forms.required(visit, "password", "a password")
     if name in await users.credentials(visit.client):
-        raise Refused(f"There is a user {name} already.", 409)
-    wanted = {each.title: ITERATIONS_USUAL for each in Mechanism}
+        raise ViewRefused(f"There is a user {name} already.", 409)
+    wanted = {each.title: ITERATIONS_USUAL for each in ScramMechanism}
     await users.set_password(visit.client, name, wanted, password)
     return Done(f"User {name} is created.", url("/users"))
 
@@ -67,7 +67,7 @@ async def create_user(visit: Visit) -> Done:
 async def _mechanisms(visit: Visit, user: str) -> dict[str, int]:
     found = (await users.credentials(visit.client)).get(user)
     if found is None:
-        raise Refused(f"There is no user {user}.", 404)
+        raise ViewRefused(f"There is no user {user}.", 404)
     return found
 
 
@@ -98,7 +98,7 @@ async def list_acls(visit: Visit) -> Data:
         try:
             found = await acls.listed(visit.client, AclFilter())
         except Denied:
-            raise Refused("You may not describe the cluster, so not its ACLs.", 403) from None
+            raise ViewRefused("You may not describe the cluster, so not its ACLs.", 403) from None
         except acls.AclsAreOff:
             return None
         return sorted(map(acls.described, found), key=lambda row: [*row.values()])
@@ -114,7 +114,7 @@ async def list_acls(visit: Visit) -> Data:
 def _acl(visit: Visit) -> Acl:
     numbers = {name: own[forms.choice(visit, name, own)] for name, own in CHOICES.items()}
     principal = forms.required(visit, "principal", "a user, or * for everybody")
-    is_cluster = numbers["resource"] == ResourceType.CLUSTER
+    is_cluster = numbers["resource"] == AclResourceType.CLUSTER
     return Acl(
         numbers["resource"],
         CLUSTER if is_cluster else forms.required(visit, "name", "a name, or * for all"),
@@ -140,7 +140,7 @@ async def delete_acl(visit: Visit) -> Done:
     """Remove exactly one ACL."""
     acl = _acl(visit)
     if not await acls.remove(visit.client, acl.principal, [AclFilter(*acl)]):
-        raise Refused(f"{acl.principal} has no such ACL any more.", 404)
+        raise ViewRefused(f"{acl.principal} has no such ACL any more.", 404)
     return Done(f"The ACL for {acl.principal} is deleted.", url("/rules"))
 
 
@@ -150,7 +150,7 @@ async def delete_acl(visit: Visit) -> Done:
 @routes.page("/quotas", "quotas.html")
 async def list_quotas(visit: Visit) -> Data:
     """All quotas. As in `quorate quota list`, an empty name stands for the default."""
-    everybody = quotas.Entity(None, None, None)
+    everybody = quotas.QuotaOwner(None, None, None)
     rows = await visit.shared(("quotas",), partial(quotas.describe, visit.client, everybody))
 
     def words(row: Data) -> str:
@@ -160,11 +160,11 @@ async def list_quotas(visit: Visit) -> Data:
     return {"quotas": visit.paged(found), "names": list(quotas.UNITS)}
 
 
-def _entity(visit: Visit) -> quotas.Entity:
+def _entity(visit: Visit) -> quotas.QuotaOwner:
     names = [visit.text(kind) for kind in quotas.KINDS]
     if not any(names):
-        raise Refused(f"Give a user, a client id or an address, or {DEFAULT} for one.", 400)
-    return quotas.Entity(*["" if name == DEFAULT else name or None for name in names])
+        raise ViewRefused(f"Give a user, a client id or an address, or {DEFAULT} for one.", 400)
+    return quotas.QuotaOwner(*["" if name == DEFAULT else name or None for name in names])
 
 
 @routes.action("/quotas")

@@ -6,14 +6,14 @@ from functools import partial
 from typing import Final
 from weakref import WeakKeyDictionary
 
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
-from cli.servers.web.logins import User
+from cli.servers.web.logins import WebUser
 from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import Client, topics, transactions
-from partitions.client.transactions import OPEN, Transaction
+from partitions.client.transactions import OPEN, DescribedTransaction
 from partitions.tools.admin.connecting import silent
 from partitions.tools.admin.reassignments import progress
 
@@ -21,8 +21,10 @@ PARTITIONS_SHOWN: Final = 100
 RATE_S: Final = 5.0
 """The rate of a move is that since a look at least so long ago, if there was one."""
 
-routes = Routes()
-_samples: Final = WeakKeyDictionary[User, tuple[progress.Sample | None, progress.Sample]]()
+routes = ConsoleRoutes()
+_samples: Final = WeakKeyDictionary[
+    WebUser, tuple[progress.MoveSample | None, progress.MoveSample]
+]()
 
 
 @routes.page("/transactions", "transactions.html")
@@ -32,7 +34,7 @@ async def open_transactions(visit: Visit) -> Data:
     found, missing = await visit.shared(("txns", states), partial(_listed, visit.client, states))
     now_ms = visit.client.network.wall_ms()
 
-    def open_ms(each: Transaction) -> int | None:
+    def open_ms(each: DescribedTransaction) -> int | None:
         return None if each.started_ms is None else max(0, now_ms - each.started_ms)
 
     page = visit.paged(
@@ -55,7 +57,9 @@ async def open_transactions(visit: Visit) -> Data:
     return {"transactions": forms.with_rows(page, rows), "missing": missing}
 
 
-async def _listed(client: Client, states: tuple[str, ...]) -> tuple[list[Transaction], list[str]]:
+async def _listed(
+    client: Client, states: tuple[str, ...]
+) -> tuple[list[DescribedTransaction], list[str]]:
     brokers = await client.brokers()
     answers = await transactions.list_transactions(client, brokers, states)
     found = [each for some in answers.values() if isinstance(some, list) for each in some]
@@ -68,11 +72,11 @@ async def abort(visit: Visit, name: str) -> Done:
     """Abort the open transaction of an id, which excludes its producer."""
     brokers = await visit.client.brokers()
     found = (await transactions.describe(visit.client, brokers, [name]))[name]
-    if not isinstance(found, Transaction):
+    if not isinstance(found, DescribedTransaction):
         for error in found.values():
             raise error
-    if not isinstance(found, Transaction) or found.state != transactions.ONGOING:
-        raise Refused(f"{name} has no transaction to abort any more.", 409)
+    if not isinstance(found, DescribedTransaction) or found.state != transactions.ONGOING:
+        raise ViewRefused(f"{name} has no transaction to abort any more.", 409)
     await transactions.fence_producer(visit.client, found)
     return Done(f"The transaction of {name} is aborted.", url("/transactions"))
 
@@ -108,8 +112,8 @@ def _share_copied(row: Data) -> float | None:
 def _move(
     partition: TopicAndPartition,
     part: wire.list_partition_reassignments.OngoingPartitionReassignment,
-    before: progress.Sample,
-    now: progress.Sample,
+    before: progress.MoveSample,
+    now: progress.MoveSample,
 ) -> Data:
     pace = progress.pace(before if partition in before.left else None, now, [partition])
     return {

@@ -9,17 +9,17 @@ from typing import Any
 from cli.servers.console import history, plots
 from cli.servers.console.health import Health
 from cli.servers.console.plots import Plot
-from cli.servers.console.routes import Data, Refused, Routes
+from cli.servers.console.routes import ConsoleRoutes, Data, ViewRefused
 from cli.servers.console.views import forms
 from cli.servers.console.views.overview import DISKS_S, brokers
 from cli.servers.console.views.topics import leader_of, ordered_settings, setting_row
 from cli.servers.console.visit import Visit
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from partitions.client import Address, Client
 from partitions.tools.admin import configs, log_dirs
-from partitions.tools.admin.configs import BROKER, Owner
+from partitions.tools.admin.configs import BROKER, ConfigOwner
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 def _broker(health: Health, broker: str) -> dict[str, Any]:
@@ -28,7 +28,7 @@ def _broker(health: Health, broker: str) -> dict[str, Any]:
             racks = {node: rack for view in health.views for node, rack in view.racks.items()}
             own = [each for each in health.brokers if each["id"] == row["id"]]
             return row | {"rack": racks.get(row["id"]), "reason": own[0]["reason"] if own else None}
-    raise Refused(f"There is no broker {broker}.", 404)
+    raise ViewRefused(f"There is no broker {broker}.", 404)
 
 
 @routes.page("/brokers/{broker}", "broker.html", when_down=True)
@@ -36,7 +36,7 @@ async def replicas(visit: Visit, broker: str) -> Data:
     """Its replicas of the topics that the user may describe. Sizes and plots need more
     permissions."""
     health = await visit.health()
-    about, sees_all = _broker(health, broker), Operation.DESCRIBE in health.permissions
+    about, sees_all = _broker(health, broker), AclOperation.DESCRIBE in health.permissions
     node, disk, sizes = about["id"], None, dict[tuple[str, int], int]()
     if sees_all and about["up"]:
         work = partial(_disk, visit.client, node, health.addresses[node])
@@ -99,7 +99,7 @@ async def _plots(visit: Visit, broker: str) -> list[Plot]:
 async def settings(visit: Visit, broker: str) -> Data:
     """Those that are not the default come first. Brokers do not tell secrets."""
     about = _broker(await visit.health(), broker)
-    work = partial(configs.describe, visit.client, Owner(BROKER, broker))
+    work = partial(configs.describe, visit.client, ConfigOwner(BROKER, broker))
     rows = await visit.shared(("broker's settings", broker), work)
     found = [setting_row(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
     found.sort(key=lambda row: row["source"] == "default")

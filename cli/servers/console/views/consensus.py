@@ -12,15 +12,15 @@ import trio
 from cli.dev.controls import COMMANDS, KILL, PAUSE, RESTART, RESUME, START
 from cli.servers.console.elections import Lead
 from cli.servers.console.health import Health
-from cli.servers.console.routes import Data, Done, Refused, Routes
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import ClientError
 from partitions.tools.admin import quorum
 
-routes = Routes()
+routes = ConsoleRoutes()
 EVERY_S: Final = 1.0
 METADATA: Final = "cluster metadata"
 """No partition has this name."""
@@ -77,16 +77,16 @@ async def control(visit: Visit, broker: str, command: str) -> Done:
     """Kill, pause or start a broker of `quorate dev`."""
     dev = visit.site.dev
     if dev is None or command not in COMMANDS or broker not in map(str, await dev.states()):
-        raise Refused("Only the brokers of `quorate dev` can be stopped and started here.", 404)
+        raise ViewRefused("Only the brokers of `quorate dev` can be stopped and started here.", 404)
     if not _may_stop(visit, await visit.health()):
-        raise Refused("This needs permission to alter the cluster.", 403)
+        raise ViewRefused("This needs permission to alter the cluster.", 403)
     if not await dev.send(command, int(broker)):
-        raise Refused("`quorate dev` does not respond.", 503)
+        raise ViewRefused("`quorate dev` does not respond.", 503)
     return Done(f"Broker {broker} {_DONE[command]}.", "/consensus")
 
 
 def _may_stop(visit: Visit, health: Health) -> bool:
-    return not visit.site.logins.required or Operation.ALTER in health.permissions
+    return not visit.site.logins.required or AclOperation.ALTER in health.permissions
 
 
 def _unlisted(node: int) -> dict[str, Any]:

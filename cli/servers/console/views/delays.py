@@ -7,8 +7,8 @@ from functools import partial
 from typing import Final
 
 from cli.servers.console.records import decoding
-from cli.servers.console.records.chunks import Field
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.records.chunks import RecordField
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views.topics import partitions_of, summary
 from cli.servers.console.visit import Visit
 from partitions.client import ClientError
@@ -25,7 +25,7 @@ LISTED: Final = 200
 REFUSED_LISTED: Final = 50
 SHOWN_BYTES: Final = 1024
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 async def all_delay_topics(visit: Visit) -> list[delays.DelayTopic]:
@@ -82,7 +82,7 @@ async def _kept(visit: Visit, partitions: list[tuple[str, int]], may_read: bool)
     ]
 
 
-async def _row(visit: Visit, record: delays.Waiting) -> Data:
+async def _row(visit: Visit, record: delays.DelayedRecord) -> Data:
     return {
         "room": record.room,
         "partition": record.partition,
@@ -93,12 +93,12 @@ async def _row(visit: Visit, record: delays.Waiting) -> Data:
     }
 
 
-async def _shown(visit: Visit, record: delays.Waiting, field: str) -> Data | None:
+async def _shown(visit: Visit, record: delays.DelayedRecord, field: str) -> Data | None:
     data = record.key if field == "key" else record.value
     if data is None:
         return None
     header = dict(record.headers).get(HEADERS[field].encode())
-    whole = Field(data, len(data))
+    whole = RecordField(data, len(data))
     shown = await decoding.decode(visit, record.room, field, whole, "auto", header)
     integer = decoding.integer(whole) if shown.kind == "hex" else None
     return shown.within(SHOWN_BYTES)._asdict() | {"integer": integer}
@@ -109,7 +109,9 @@ async def cancel(visit: Visit, topic: str) -> Done:
     """Cancel one record; `topic` is the page to return to."""
     delay_topic, partition, offset = await _named_record(visit)
     if not await cancel_offsets(visit.client, delay_topic, partition, [offset]):
-        raise Refused(f"It is too late: the record at offset {offset} does not wait any more.", 409)
+        raise ViewRefused(
+            f"It is too late: the record at offset {offset} does not wait any more.", 409
+        )
     return Done("The record is cancelled, and never arrives.", url("/topics/{}/delayed", topic))
 
 
@@ -138,9 +140,9 @@ def _retried(rows: Sequence[Data], topic: str) -> Done:
     delivered = sum(row["outcome"] == refused_records.DELIVERED for row in rows)
     said = f"Delivered {delivered} of {counted(len(rows), 'record')}."
     if reasons := [row["reason"] for row in rows if row["reason"]]:
-        raise Refused(f"{said} The delay topic keeps {len(reasons)}: {reasons[0]}.", 409)
+        raise ViewRefused(f"{said} The delay topic keeps {len(reasons)}: {reasons[0]}.", 409)
     if not delivered:
-        raise Refused("No such record is kept: it was retried or dropped before.", 409)
+        raise ViewRefused("No such record is kept: it was retried or dropped before.", 409)
     return Done(said, url("/topics/{}/delayed", topic))
 
 
@@ -150,7 +152,7 @@ async def drop(visit: Visit, topic: str) -> Done:
     delay_topic, partition, offset = await _named_record(visit)
     (row,) = await refused_records.drop(visit.client, delay_topic, partition, [offset])
     if row["outcome"] != refused_records.DROPPED:
-        raise Refused(f"The record at offset {offset} is not kept any more.", 409)
+        raise ViewRefused(f"The record at offset {offset} is not kept any more.", 409)
     return Done("The record is dropped, and never arrives.", url("/topics/{}/delayed", topic))
 
 
@@ -159,5 +161,5 @@ async def _named_record(visit: Visit) -> tuple[str, int, int]:
     delay_topic, offset = visit.text("room"), visit.number("offset", -1)
     partition = visit.number("partition", -1, high=len(await partitions_of(visit, delay_topic)) - 1)
     if min(partition, offset) < 0:
-        raise Refused("A record is named by its partition and its offset.", 400)
+        raise ViewRefused("A record is named by its partition and its offset.", 400)
     return delay_topic, partition, offset

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 from zoneinfo import ZoneInfo
 
 from cli.servers.console.paging import Paged
-from cli.servers.console.routes import Data, Refused
+from cli.servers.console.routes import Data, ViewRefused
 from cli.servers.console.visit import Visit
 from metadata.input.dates import moment_ms
 from metadata.input.units import duration_ms
@@ -38,7 +38,7 @@ def beside_form(data: Data) -> Iterator[None]:
     be corrected."""
     try:
         yield
-    except Refused as error:
+    except ViewRefused as error:
         error.page = data if error.status == 400 else None
         raise
 
@@ -47,14 +47,14 @@ def choice(visit: Visit, name: str, choices: Collection[str]) -> str:
     """One of `choices`, by default the first."""
     given = visit.text(name) or next(iter(choices))
     if given not in choices:
-        raise Refused(f"{name} must be one of {', '.join(filter(None, choices))}.", 400)
+        raise ViewRefused(f"{name} must be one of {', '.join(filter(None, choices))}.", 400)
     return given
 
 
 def required(visit: Visit, name: str, what: str) -> str:
     """A field that must not be empty."""
     if not (given := visit.text(name)):
-        raise Refused(f"Give {what}.", 400)
+        raise ViewRefused(f"Give {what}.", 400)
     return given
 
 
@@ -65,7 +65,7 @@ def whole(text: str, what: str, low: int, high: int) -> int:
     except ValueError:
         number = None
     if number is None or not low <= number <= high:
-        raise Refused(f"{what} must be a whole number from {low:,} to {high:,}.", 400)
+        raise ViewRefused(f"{what} must be a whole number from {low:,} to {high:,}.", 400)
     return number
 
 
@@ -74,7 +74,7 @@ def duration(text: str) -> int:
     try:
         return int(duration_ms(text))
     except ValueError as error:
-        raise Refused(f"{text[:80]!r} is not a duration: {error}.", 400) from None
+        raise ViewRefused(f"{text[:80]!r} is not a duration: {error}.", 400) from None
 
 
 def moment(visit: Visit, text: str) -> int:
@@ -84,7 +84,7 @@ def moment(visit: Visit, text: str) -> int:
     try:
         return moment_ms(text, visit.client.network.wall_ms(), zone)
     except ValueError as error:
-        raise Refused(f"{text[:80]!r} is not a time: {error}.", 400) from None
+        raise ViewRefused(f"{text[:80]!r} is not a time: {error}.", 400) from None
 
 
 def _zone(text: str) -> tzinfo:
@@ -96,7 +96,7 @@ def _zone(text: str) -> tzinfo:
     with suppress(ValueError, LookupError, OSError):
         return ZoneInfo(name)
     if not re.fullmatch("-?[0-9]{1,3}", minutes):
-        raise Refused(f"The console does not know the zone {name[:80]!r}.", 400)
+        raise ViewRefused(f"The console does not know the zone {name[:80]!r}.", 400)
     return timezone(timedelta(minutes=int(minutes)))
 
 
@@ -108,5 +108,5 @@ def pairs(visit: Visit, name: str) -> list[tuple[str, str]]:
         if key.strip() and equals:
             found.append((key.strip(), value))
         elif line.strip():
-            raise Refused(f"Line {number} of the {name} is not name=value.", 400)
+            raise ViewRefused(f"Line {number} of the {name} is not name=value.", 400)
     return found

@@ -5,23 +5,23 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.visit import Visit
 from partitions.client import TopicPartition
 from partitions.client.groups import descriptions
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.groups.resets import Goal
 from partitions.errors import ErrorCode
 from partitions.tools.admin import groups
 from partitions.tools.admin.group_rows import ResetRow
 from partitions.tools.admin.groups import LOCKED, REDELIVERED
 from partitions.tools.admin.topic_partitions import PartitionSelection
-from partitions.tools.errors import Denied, Failed, TimedOut, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Denied, Failed, TimedOut
 
 GOALS: Final = ("earliest", "latest", "time", "offset", "shift")
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 @routes.page("/groups", "groups.html")
@@ -43,7 +43,7 @@ async def _described(visit: Visit, group: str) -> Data:
         try:
             document = await groups.describe(visit.client, group, with_locks=False)
         except groups.NoSuchGroup:
-            raise Refused(f"There is no group {group}.", 404) from None
+            raise ViewRefused(f"There is no group {group}.", 404) from None
         unread = [row["lag"] or 0 for row in document["offsets"] if row["offset"] is None]
         return {**document, "uncommitted": sum(unread)}
 
@@ -77,7 +77,7 @@ async def offsets(visit: Visit, group: str) -> Data:
     """A group's lag: over time, and in each partition."""
     document = await _described(visit, group)
     page = visit.paged(document["offsets"])
-    if document["type"] == Kind.SHARE and document["members"]:
+    if document["type"] == GroupProtocol.SHARE and document["members"]:
         counts = await share_counts(visit, group)
         rows = [x | counts.get(TopicPartition(x["topic"], x["partition"]), {}) for x in page.rows]
         page = forms.with_rows(page, rows)
@@ -103,9 +103,12 @@ async def preview(visit: Visit, group: str) -> Data:
         try:
             rows = await visit.shared(("preview", group, goal, *chosen), plan)
         except Failed as error:
-            if isinstance(error, Denied | Unavailable | TimedOut) or error.__cause__ is not None:
+            if (
+                isinstance(error, Denied | ClusterUnavailable | TimedOut)
+                or error.__cause__ is not None
+            ):
                 raise
-            raise Refused(f"This cannot be reset: {error.reason}.", 400) from None
+            raise ViewRefused(f"This cannot be reset: {error.reason}.", 400) from None
     shifts = [each for each in map(_change, rows) if each is not None]
     fields = {name: visit.text(name) for name in ("to", "topic", "partitions")}
     return {
@@ -130,7 +133,7 @@ async def reset(visit: Visit, group: str) -> Done:
     rows = await groups.reset(visit.client, group, chosen, goal, True, whole_topics=True)
     if failed := [row for row in rows if row["error"]]:
         first = failed[0]
-        raise Refused(
+        raise ViewRefused(
             f"{len(failed):,} of {len(rows):,} offsets were not reset, such as that of "
             f"{first['topic']} {first['partition']}: {first['error']}.",
             409,
@@ -167,6 +170,6 @@ async def delete(visit: Visit, group: str) -> Done:
     """Delete a group without members, with its offsets."""
     if error := (await descriptions.delete(visit.client, [group]))[group]:
         if error.code is ErrorCode.NON_EMPTY_GROUP:
-            raise Refused(f"Group {group} still has members. Stop its consumers first.", 409)
+            raise ViewRefused(f"Group {group} still has members. Stop its consumers first.", 409)
         raise error
     return Done(f"Group {group} is deleted.", url("/groups"))

@@ -6,16 +6,16 @@ from collections.abc import Iterable, Sequence
 from functools import partial
 from typing import Final
 
-from cli.servers.console.routes import Data, Refused
+from cli.servers.console.routes import Data, ViewRefused
 from cli.servers.console.visit import Visit
 from partitions.client import Client, ClientError
 from partitions.client.groups import descriptions
-from partitions.client.groups.descriptions import Group, Kind, Listed
-from partitions.client.groups.progress import Progress, progress_of_all
+from partitions.client.groups.descriptions import DescribedGroup, GroupProtocol, ListedGroupSummary
+from partitions.client.groups.progress import GroupProgress, progress_of_all
 from partitions.tools.admin import groups
 from partitions.tools.admin.connecting import told
 
-KINDS: Final = {kind.value: kind for kind in Kind}
+KINDS: Final = {kind.value: kind for kind in GroupProtocol}
 ASKED_MAX: Final = 2000
 """Groups that are all asked, to sort them or to find those of a topic."""
 ALL_S: Final = 10.0
@@ -28,37 +28,41 @@ def total(lags: Iterable[int | None]) -> int | None:
     return None if not given or None in given else sum(filter(None, given))
 
 
-async def listed(visit: Visit) -> tuple[list[Listed], list[str]]:
+async def listed(visit: Visit) -> tuple[list[ListedGroupSummary], list[str]]:
     """All groups that the user may describe, and the brokers that did not list theirs."""
     found, missing = await visit.shared(("groups",), partial(groups.listing, visit.client))
     return found, [each.reason for each in missing]
 
 
-async def rows_of_all(visit: Visit, found: Sequence[Listed]) -> list[Data]:
-    """`rows` for more than a page. Raises Refused if that would take too long."""
+async def rows_of_all(visit: Visit, found: Sequence[ListedGroupSummary]) -> list[Data]:
+    """`rows` for more than a page. Raises ViewRefused if that would take too long."""
     if len(found) > ASKED_MAX:
-        raise Refused(f"This needs the offsets of more than {ASKED_MAX:,} groups.", 400)
+        raise ViewRefused(f"This needs the offsets of more than {ASKED_MAX:,} groups.", 400)
     work = partial(rows, visit.client, found)
     return await visit.shared(("all lags", *found), work, ALL_S)
 
 
-async def rows(client: Client, found: Sequence[Listed]) -> list[Data]:
+async def rows(client: Client, found: Sequence[ListedGroupSummary]) -> list[Data]:
     """For each group its members, its topics, and its lag: in all, and in each topic."""
-    kinds = {each.group: KINDS.get(each.type, Kind.CLASSIC) for each in found}
+    kinds = {each.group: KINDS.get(each.type, GroupProtocol.CLASSIC) for each in found}
     described = await descriptions.describe_listed(client, found)
     progress = await progress_of_all(client, kinds, described)
     return [_row(each, progress[each.group], described[each.group]) for each in found]
 
 
-def _row(listed: Listed, own: Progress | ClientError, group: Group | ClientError) -> Data:
-    by_topic = own.by_topic() if isinstance(own, Progress) else {}
+def _row(
+    listed: ListedGroupSummary,
+    own: GroupProgress | ClientError,
+    group: DescribedGroup | ClientError,
+) -> Data:
+    by_topic = own.by_topic() if isinstance(own, GroupProgress) else {}
     return {
         "group": listed.group,
         "state": listed.state,
         "type": listed.type,
-        "members": len(group.members) if isinstance(group, Group) else None,
+        "members": len(group.members) if isinstance(group, DescribedGroup) else None,
         "topics": sorted(by_topic),
-        "lag": own.lag if isinstance(own, Progress) else None,
+        "lag": own.lag if isinstance(own, GroupProgress) else None,
         "lags": {topic: each.lag for topic, each in by_topic.items()},
         "problem": told(own) if isinstance(own, ClientError) else None,
     }

@@ -10,13 +10,13 @@ import trio
 from cli.servers.console import advice, history, plots
 from cli.servers.console.health import Health
 from cli.servers.console.plots import Plot
-from cli.servers.console.routes import Data, Routes
+from cli.servers.console.routes import ConsoleRoutes, Data
 from cli.servers.console.visit import Visit
-from metadata.cluster.acls import Operation
+from metadata.cluster.acls import AclOperation
 from partitions.client import Address, Client
 from partitions.tools.admin import log_dirs
 
-routes = Routes()
+routes = ConsoleRoutes()
 DISKS_S: Final = 10.0
 """How long sizes are kept: a broker lists all its replicas for them."""
 LINES_MAX: Final = 5
@@ -32,7 +32,7 @@ async def status(visit: Visit) -> Data:
 async def overview(visit: Visit) -> Data:
     """Users who may not describe the cluster see the sums of their own topics."""
     health, disks = await visit.health(), dict[int, dict[str, Any]]()
-    summary, sees_all = health.summary, Operation.DESCRIBE in health.permissions
+    summary, sees_all = health.summary, AclOperation.DESCRIBE in health.permissions
 
     async def ask_for_disks() -> None:
         up = {row["id"]: health.addresses[row["id"]] for row in brokers(health) if row["up"]}
@@ -119,7 +119,7 @@ def _without_zeros(values: Sequence[float | None]) -> list[float | None]:
     return [value or None for value in values]
 
 
-def _fullest(past: history.History) -> dict[str, list[float | None]]:
+def _fullest(past: history.MetricHistory) -> dict[str, list[float | None]]:
     def of(broker: str) -> list[float | None]:
         return _without_zeros(past.total(history.DISK, lambda owner, _: owner == broker))
 

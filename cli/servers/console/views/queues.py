@@ -8,10 +8,10 @@ from typing import Final
 import trio
 
 from cli.servers.console.paging import ordered
-from cli.servers.console.records.chunks import Found
-from cli.servers.console.records.scan import Span
+from cli.servers.console.records.chunks import FoundRecord
+from cli.servers.console.records.scan import ScanSpan
 from cli.servers.console.records.schemas import headers_of
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms, records
 from cli.servers.console.views.delays import all_delay_topics
 from cli.servers.console.views.groups import share_counts
@@ -22,8 +22,8 @@ from partitions.tools.admin.connecting import told
 from partitions.tools.admin.groups import LOCKED
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import Queue, all_queues
-from partitions.tools.admin.queues.replay import Outcome, Replay
+from partitions.tools.admin.queues.lookup import ShareQueue, all_queues
+from partitions.tools.admin.queues.replay import Replay, ReplayOutcome
 from partitions.tools.admin.queues.stats import stats
 from partitions.tools.errors import Failed
 
@@ -43,22 +43,22 @@ REPLAY_S: Final = 20.0
 STEPS_MAX: Final = 20
 """The reads with which a page looks for dead letters among those that were sent back."""
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
-async def _queues(visit: Visit) -> dict[str, Queue]:
+async def _queues(visit: Visit) -> dict[str, ShareQueue]:
     topics = {each.name or "" for each in (await visit.metadata()).topics}
     found = await visit.shared("all queues", partial(all_queues, visit.client, topics))
     return {each.name: each for each in found}
 
 
-async def _queue(visit: Visit, name: str) -> Queue:
+async def _queue(visit: Visit, name: str) -> ShareQueue:
     if (queue := (await _queues(visit)).get(name)) is None:
-        raise Refused(f"There is no queue {name}.", 404)
+        raise ViewRefused(f"There is no queue {name}.", 404)
     return queue
 
 
-async def _stats(visit: Visit, queue: Queue, counted_bytes: int) -> Data:
+async def _stats(visit: Visit, queue: ShareQueue, counted_bytes: int) -> Data:
     """`waiting` are the open messages that no worker has, and that are not in backoff."""
     row = await visit.shared(
         ("queue", queue, counted_bytes),
@@ -81,7 +81,7 @@ async def _stats(visit: Visit, queue: Queue, counted_bytes: int) -> Data:
     return {**row} | counted | {"problem": None}
 
 
-async def _in_backoff(visit: Visit, queue: Queue) -> list[int]:
+async def _in_backoff(visit: Visit, queue: ShareQueue) -> list[int]:
     """For each partition whose leader tells it."""
     return [
         int(value)
@@ -114,7 +114,7 @@ async def listing(visit: Visit) -> Data:
     names = forms.searched(visit, list(queues), str)
     if visit.sorts_by(*NUMBERS):
         if len(names) > SORTED_MAX:
-            raise Refused(f"More than {SORTED_MAX} queues cannot be sorted by this.", 400)
+            raise ViewRefused(f"More than {SORTED_MAX} queues cannot be sorted by this.", 400)
         everything = await visit.shared(("queues", *names), partial(rows, names), SORTED_S)
         return {"queues": visit.paged(everything, PER_PAGE)}
     page = visit.paged([{"queue": name} for name in names], PER_PAGE)
@@ -123,7 +123,7 @@ async def listing(visit: Visit) -> Data:
 
 async def _dead_letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]]:
     """Return the newest dead letters that were not sent back, and why others cannot be read."""
-    search = records.Search(visit, topic)
+    search = records.RecordSearch(visit, topic)
     await search.look("")
     for error in search.failures.values():
         raise error
@@ -134,14 +134,16 @@ async def _dead_letters(visit: Visit, topic: str) -> tuple[list[Data], list[str]
         newest = {n: spans.pop() for n, spans in left.items() if spans and n in search.ends}
         if not newest or len(rows) >= PER_PAGE:
             break
-        found, scan, _ = await search.step({n: Span(x.start, x.stop) for n, x in newest.items()})
+        found, scan, _ = await search.step(
+            {n: ScanSpan(x.start, x.stop) for n, x in newest.items()}
+        )
         rows += [await _shown(visit, topic, each) for each in found]
         for error in scan.failures.values():
             return rows, [told(error)]
     return rows, []
 
 
-async def _shown(visit: Visit, topic: str, dead_letter: Found) -> Data:
+async def _shown(visit: Visit, topic: str, dead_letter: FoundRecord) -> Data:
     headers = headers_of(dead_letter)
     origin = dead_letters.origin(headers)
     return {
@@ -180,7 +182,7 @@ async def replay(visit: Visit, queue: str) -> Done:
     """Send dead letters back for a limited time."""
     deadline = trio.current_time() + REPLAY_S
 
-    def has_time(outcome: Outcome) -> bool:
+    def has_time(outcome: ReplayOutcome) -> bool:
         return trio.current_time() < deadline
 
     outcome = await Replay(visit.client, await _queue(visit, queue), goes_on=has_time).run()
@@ -191,5 +193,5 @@ async def replay(visit: Visit, queue: str) -> Done:
         )
     text = " ".join(f"{each[0].upper()}{each[1:]}." for each in sentences)
     if outcome.stayed and not outcome.destinations:
-        raise Refused(f"Nothing was sent. {text}", 409)
+        raise ViewRefused(f"Nothing was sent. {text}", 409)
     return Done(text or "There are no dead letters.", url("/queues/{}", queue))

@@ -13,17 +13,17 @@ import trio
 from starlette.responses import Response, StreamingResponse
 from starlette.types import Send
 
-from cli.records.filters import Filter, InvalidPattern
+from cli.records.filters import InvalidPattern, RecordFilter
 from cli.records.rendering import json_value
 from cli.servers.console.records import cursors, decoding, schemas
-from cli.servers.console.records.chunks import Field, Found, Wanted
+from cli.servers.console.records.chunks import FoundRecord, RecordField, SearchCriteria
 from cli.servers.console.records.cursors import Cursor
-from cli.servers.console.records.scan import Scan, Span
-from cli.servers.console.routes import Data, Refused, Routes
+from cli.servers.console.records.scan import RecordScan, ScanSpan
+from cli.servers.console.routes import ConsoleRoutes, Data, ViewRefused
 from cli.servers.console.views import forms
 from cli.servers.console.views.topics import leader_of, partitions_of, summary
 from cli.servers.console.visit import Visit
-from cli.servers.web.logins import User
+from cli.servers.web.logins import WebUser
 from partitions import wire
 from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.client.offsets import EARLIEST, LATEST, MAX_TIMESTAMP, Offset, list_offsets
@@ -53,12 +53,12 @@ HEADER_BYTES: Final = 1024
 """Few headers get more: one may have the stack trace of a dead letter."""
 _UNDECODED: Final = "Records with a schema were only searched as they are stored"
 
-routes = Routes()
-_cursors: Final = WeakKeyDictionary[User, dict[str, str]]()
+routes = ConsoleRoutes()
+_cursors: Final = WeakKeyDictionary[WebUser, dict[str, str]]()
 """Those that are too long for an address."""
 
 
-class Search:
+class RecordSearch:
     """What the address of a page asks for, and where the topic's partitions begin and end."""
 
     def __init__(self, visit: Visit, topic: str) -> None:
@@ -70,13 +70,13 @@ class Search:
         self._fields = [text for text in visit.texts("field") if text.strip()]
         texts, regex = map(visit.text, FILTERS), visit.flag("regex")
         try:
-            wanted = Filter(*texts, fields=self._fields, regex=regex, decode=self.decoder)
+            wanted = RecordFilter(*texts, fields=self._fields, regex=regex, decode=self.decoder)
         except InvalidPattern as error:
-            raise Refused(str(error), 400) from None
+            raise ViewRefused(str(error), 400) from None
         until = visit.text("until").strip()
         if until and self.start == "live":
-            raise Refused("A live tail has no end: leave the end time empty.", 400)
-        self.wanted = Wanted(
+            raise ViewRefused("A live tail has no end: leave the end time empty.", 400)
+        self.wanted = SearchCriteria(
             wanted,
             visit.flag("aborted"),
             backward=self.start == "newest",
@@ -130,19 +130,19 @@ class Search:
         if text := self.visit.text("cursor"):
             cursor = cursors.decode(text, _cursors.get(self.visit.user, {}))
         if cursor is None:
-            raise Refused("This search has expired. Start it again.", 410)
+            raise ViewRefused("This search has expired. Start it again.", 410)
         lows = await self._lows([number for number in self.ends if number in cursor.unknown])
         highs = await self._highs(list(lows))
-        spans = {number: Span(lows[number], high) for number, high in highs.items()}
+        spans = {number: ScanSpan(lows[number], high) for number, high in highs.items()}
         total = cursor.total + sum(span.size for span in spans.values())
         spans |= {n: span for n, span in cursor.spans.items() if n in self.failures}
         for number in sorted(self.ends.keys() - cursor.unknown):
             span = cursor.spans.get(number)
             if self.start == "live":  # a partition that is new to it is read from its start
-                span = Span(min(span.low if span else 0, self.ends[number]), self._end(number))
+                span = ScanSpan(min(span.low if span else 0, self.ends[number]), self._end(number))
             if span is not None:
                 low, high = max(span.low, self.firsts[number]), min(span.high, self._end(number))
-                spans[number] = Span(low, high, span.window)
+                spans[number] = ScanSpan(low, high, span.window)
         return Cursor(total, spans, cursor.unknown.intersection(self.failures))
 
     async def _lows(self, numbers: list[int]) -> dict[int, int]:
@@ -160,25 +160,27 @@ class Search:
         if not (lateness := self.visit.text("lateness").strip()):
             return {number: self._end(number) for number in numbers}
         if self.wanted.until_ms is None:
-            raise Refused("A lateness needs an end time.", 400)
+            raise ViewRefused("A lateness needs an end time.", 400)
         stop_ms = min(self.wanted.until_ms + forms.duration(lateness), 2**63 - 1)
         found = _offsets(await self._at(numbers, stop_ms))
         return {n: self._end(n) if at < 0 else min(at, self._end(n)) for n, at in found.items()}
 
-    def scan(self, spans: Mapping[int, Span], wanted: Wanted, client: Client | None = None) -> Scan:
+    def scan(
+        self, spans: Mapping[int, ScanSpan], wanted: SearchCriteria, client: Client | None = None
+    ) -> RecordScan:
         """Without the partitions that have failed. By default with the visit's client."""
         own = {number: span for number, span in spans.items() if number not in self.failures}
-        return Scan(
+        return RecordScan(
             partial(fetch, client or self.visit.client, self.topic), wanted, own, self.stable
         )
 
-    async def step(self, spans: Mapping[int, Span]) -> Step:
+    async def step(self, spans: Mapping[int, ScanSpan]) -> Step:
         """Tabs that are at the same place share it."""
         asked = [self.visit.text(name) for name in (*FILTERS, "regex", "aborted", "until", "zone")]
         key = ("step", self.topic, self.start, self.limit, *asked, *self._fields, *spans.items())
         return await self.visit.shared(key, partial(self._step, spans))
 
-    async def _step(self, spans: Mapping[int, Span]) -> Step:
+    async def _step(self, spans: Mapping[int, ScanSpan]) -> Step:
         scan = self.scan(spans, self.wanted)
         numbers = [number for number, span in scan.spans.items() if span.size]
         times = {}
@@ -188,7 +190,7 @@ class Search:
         seconds = STEP_S if self.wanted.filter.is_empty else SEARCH_STEP_S
         with trio.move_on_after(STEP_MAX_S):
             return Step(await scan.step(self.limit, seconds, times), scan, self.decoder.failure)
-        raise Refused(
+        raise ViewRefused(
             f"One batch took more than {STEP_MAX_S:g} s to fetch and search. Is a broker slow, or "
             "would a simpler pattern do?",
             504,
@@ -198,8 +200,8 @@ class Search:
 class Step(NamedTuple):
     """The records of one page, and the scan that has found them."""
 
-    found: list[Found]
-    scan: Scan
+    found: list[FoundRecord]
+    scan: RecordScan
     undecoded: Failed | None
     """Why records with a schema could not be decoded for the filter."""
 
@@ -218,7 +220,7 @@ async def fetch(
 
 def _refuse_without_permission(topic: str, failures: Mapping[int, ClientError]) -> None:
     if any(each.code is ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in failures.values()):
-        raise Refused(f"You may not read the topic {topic}.", 403)
+        raise ViewRefused(f"You may not read the topic {topic}.", 403)
 
 
 # --- lists
@@ -234,12 +236,12 @@ async def listing(visit: Visit, topic: str) -> Data:
 
 async def _listing(visit: Visit, topic: str) -> Data:
     view = forms.choice(visit, "view", decoding.VIEWS)
-    search = Search(visit, topic)
+    search = RecordSearch(visit, topic)
     await search.look(visit.text("partition").strip())
     total, spans, unknown = await search.cursor()
     is_live, passed = search.start == "live", 0
     if is_live and search.wanted.filter.is_empty:  # it stays live on a topic of any speed
-        recent = {n: Span(max(x.low, x.high - search.limit), x.high) for n, x in spans.items()}
+        recent = {n: ScanSpan(max(x.low, x.high - search.limit), x.high) for n, x in spans.items()}
         passed, spans = sum(recent[n].low - spans[n].low for n in spans), recent
     found, scan, undecoded = await search.step(spans)
     failures = search.failures | scan.failures
@@ -276,11 +278,11 @@ def _problems(reasons: Mapping[int, str]) -> list[str]:
     ]
 
 
-async def shown(visit: Visit, topic: str, found: Found, view: str, characters: int) -> Data:
+async def shown(visit: Visit, topic: str, found: FoundRecord, view: str, characters: int) -> Data:
     """A record as pages show it."""
     topic = topic_of(schemas.headers_of(found)) or topic
 
-    async def decoded(name: str, field: Field | None) -> Data | None:
+    async def decoded(name: str, field: RecordField | None) -> Data | None:
         if field is None:
             return None
         header = schemas.header_of(found, name)
@@ -288,7 +290,7 @@ async def shown(visit: Visit, topic: str, found: Found, view: str, characters: i
         integer = decoding.integer(field) if view == "auto" and text.kind == "hex" else None
         return text.within(characters)._asdict() | {"integer": integer}
 
-    def short(field: Field) -> str:
+    def short(field: RecordField) -> str:
         most = max(HEADER_BYTES, decoding.SHOWN_BYTES // found.header_count)
         text = decoding.plain(field, "text", most)
         if integer := decoding.integer(field):
@@ -314,17 +316,17 @@ async def shown(visit: Visit, topic: str, found: Found, view: str, characters: i
 # --- one record
 
 
-async def _one(visit: Visit, topic: str, partition: str, offset: str) -> Found:
+async def _one(visit: Visit, topic: str, partition: str, offset: str) -> FoundRecord:
     at = forms.whole(offset, "The offset", 0, forms.OFFSET_MAX)
     if not partition:
-        raise Refused("The address of a record needs its partition.", 404)
-    search = Search(visit, topic)
+        raise ViewRefused("The address of a record needs its partition.", 404)
+    search = RecordSearch(visit, topic)
     await search.look(partition)
     for error in search.failures.values():
         raise error
     ((number, end),) = search.ends.items()
-    span = Span(max(at, search.firsts[number]), min(at + 1, end))
-    scan = search.scan({number: span}, Wanted(Filter(), hidden=True, whole=True))
+    span = ScanSpan(max(at, search.firsts[number]), min(at + 1, end))
+    scan = search.scan({number: span}, SearchCriteria(RecordFilter(), hidden=True, whole=True))
     for found in await scan.step(1, STEP_S, {}):
         return found
     _refuse_without_permission(topic, scan.failures)
@@ -332,7 +334,7 @@ async def _one(visit: Visit, topic: str, partition: str, offset: str) -> Found:
         raise error
     why = "it is not written yet" if at >= end else "retention or compaction has removed it"
     text = f"Partition {number} of {topic} has no record at offset {at}"
-    raise Refused(f"{text}: {scan.skipped.get(number, why)}.", 404)
+    raise ViewRefused(f"{text}: {scan.skipped.get(number, why)}.", 404)
 
 
 @routes.page("/topics/{topic}/records/{partition}/{offset}", "record.html")
@@ -369,7 +371,7 @@ async def field(visit: Visit, topic: str, partition: str, offset: str, field: st
         return Response(line, headers=attachment(f"{name}.json"))
     data = {"key": found.key, "value": found.value}.get(field)
     if data is None:
-        raise Refused(f"This record has no {field}.", 404)
+        raise ViewRefused(f"This record has no {field}.", 404)
     return Response(data.data, headers=attachment(f"{name}.{field}"))
 
 
@@ -389,12 +391,14 @@ def attachment(name: str) -> dict[str, str]:
 async def download(visit: Visit, topic: str) -> Response:
     """All records of a search, whole, by partition and offset. Each `range`, such as `0:5-9`,
     limits it to these offsets of a partition. With `decode`, they are decoded by their schemas."""
-    search = Search(visit, topic)
+    search = RecordSearch(visit, topic)
     await search.look(visit.text("partition").strip())
     spans = (await search.cursor()).spans
     if ranges := dict(map(_range, visit.texts("range"))):
         spans = {
-            number: Span(max(span.low, search.firsts[number]), min(span.high, search.ends[number]))
+            number: ScanSpan(
+                max(span.low, search.firsts[number]), min(span.high, search.ends[number])
+            )
             for number, span in ranges.items()
             if number in search.ends
         }
@@ -438,22 +442,22 @@ class _Download(StreamingResponse):
                 log.warning("a download is broken off", reason=str(error))
 
 
-def _range(text: str) -> tuple[int, Span]:
+def _range(text: str) -> tuple[int, ScanSpan]:
     number, _, offsets = text.partition(":")
     first, _, last = offsets.partition("-")
     found = [
         forms.whole(x, "Each part of a range", 0, forms.OFFSET_MAX) for x in (number, first, last)
     ]
-    return found[0], Span(found[1], found[2] + 1)
+    return found[0], ScanSpan(found[1], found[2] + 1)
 
 
-def _lines(topic: str, some: Iterable[Found], decoder: schemas.TopicDecoder | None) -> bytes:
+def _lines(topic: str, some: Iterable[FoundRecord], decoder: schemas.TopicDecoder | None) -> bytes:
     """As `quorate consume --output json` prints them, and `quorate produce` takes them."""
 
-    def value(field: Field | None) -> object:
+    def value(field: RecordField | None) -> object:
         return json_value(None if field is None else field.data)
 
-    def decoded(found: Found, name: str, field: Field | None) -> Data:
+    def decoded(found: FoundRecord, name: str, field: RecordField | None) -> Data:
         if decoder is None or field is None:
             return {}
         origin = topic_of(schemas.headers_of(found))

@@ -12,15 +12,20 @@ import msgspec
 import trio
 
 from cli.servers.console.records import decoding
-from cli.servers.console.records.chunks import Field
+from cli.servers.console.records.chunks import RecordField
 from cli.servers.console.records.schemas import client_of
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
 from cli.servers.console.visit import Visit
 from partitions.registry.formats import LEVELS, TYPES
 from partitions.tools.errors import Invalid, NotFound
-from partitions.tools.registry_client.client import NO_SUBJECT, Entry, RegistryClient, reasons_in
-from partitions.tools.registry_client.client import Refused as RegistryRefused
+from partitions.tools.registry_client.client import (
+    NO_SUBJECT,
+    RegistryClient,
+    RegistryRefused,
+    SchemaEntry,
+    reasons_in,
+)
 
 T = TypeVar("T")
 
@@ -31,7 +36,7 @@ COMPARED_LINES_MAX: Final = 3000
 VERSIONS_SHOWN: Final = 200
 _SIGNS: Final = {"+": "added", "-": "removed", " ": "same", "@": "gap"}
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 async def _ask(visit: Visit, work: Callable[[RegistryClient], T]) -> T:
@@ -74,7 +79,7 @@ def _version(subject: str, wanted: int, against: int, client: RegistryClient) ->
     try:
         numbers = client.versions(subject)
     except NotFound:
-        raise Refused(f"There is no subject {subject}.", 404) from None
+        raise ViewRefused(f"There is no subject {subject}.", 404) from None
     latest = client.version(subject)
     entry = client.version(subject, wanted) if wanted else latest
     against = against or max([n for n in numbers if n < (entry.version or 0)], default=0)
@@ -95,12 +100,14 @@ def _version(subject: str, wanted: int, against: int, client: RegistryClient) ->
     }
 
 
-def _laid_out(entry: Entry) -> decoding.Shown:
+def _laid_out(entry: SchemaEntry) -> decoding.Shown:
     data = entry.schema.encode(errors="replace")
-    return decoding.plain(Field(data, len(data)), "text" if entry.type == "PROTOBUF" else "auto")
+    return decoding.plain(
+        RecordField(data, len(data)), "text" if entry.type == "PROTOBUF" else "auto"
+    )
 
 
-def _editable(entry: Entry) -> str:
+def _editable(entry: SchemaEntry) -> str:
     """The text that a new version begins with. It is never cut."""
     if _laid_out(entry).kind != "JSON":
         return entry.schema
@@ -120,7 +127,7 @@ def _differences(old: str, new: str) -> list[tuple[str, str]] | None:
 async def create(visit: Visit) -> Done:
     """The first version of a subject."""
     subject = forms.required(visit, "subject", "the subject a name").strip()
-    new = Entry(_text(visit), forms.choice(visit, "type", TYPES))
+    new = SchemaEntry(_text(visit), forms.choice(visit, "type", TYPES))
     return await _ask(visit, partial(_register, subject, new))
 
 
@@ -152,12 +159,12 @@ def _text(visit: Visit) -> str:
     return forms.required(visit, "schema", "the schema").replace("\r\n", "\n")
 
 
-def _successor(client: RegistryClient, subject: str, text: str) -> Entry:
+def _successor(client: RegistryClient, subject: str, text: str) -> SchemaEntry:
     latest = client.version(subject)
-    return Entry(text, latest.type, latest.references)
+    return SchemaEntry(text, latest.type, latest.references)
 
 
-def _require_compatible(client: RegistryClient, subject: str, new: Entry) -> None:
+def _require_compatible(client: RegistryClient, subject: str, new: SchemaEntry) -> None:
     try:
         verdict = client.check(subject, new, None, normalize=False)
     except RegistryRefused as error:
@@ -166,10 +173,10 @@ def _require_compatible(client: RegistryClient, subject: str, new: Entry) -> Non
         return
     if not verdict.is_compatible:
         reasons = reasons_in(verdict.messages or [])[:5]
-        raise Refused(" ".join(["It is not compatible.", *reasons])[:2000], 409)
+        raise ViewRefused(" ".join(["It is not compatible.", *reasons])[:2000], 409)
 
 
-def _register(subject: str, new: Entry, client: RegistryClient) -> Done:
+def _register(subject: str, new: SchemaEntry, client: RegistryClient) -> Done:
     """The registry refuses what is not compatible, and names an equal version if there is one."""
     try:
         number, found = client.register(subject, new, normalize=False)

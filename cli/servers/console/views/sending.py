@@ -12,13 +12,13 @@ import trio
 from starlette.datastructures import QueryParams
 
 from cli.records import readable
-from cli.records.filters import Filter
+from cli.records.filters import RecordFilter
 from cli.servers.console.records import placing, schemas, sending
-from cli.servers.console.records.chunks import Found, Wanted
-from cli.servers.console.records.scan import Span
-from cli.servers.console.routes import Done, Refused, Routes, url
+from cli.servers.console.records.chunks import FoundRecord, SearchCriteria
+from cli.servers.console.records.scan import ScanSpan
+from cli.servers.console.routes import ConsoleRoutes, Done, ViewRefused, url
 from cli.servers.console.views import forms
-from cli.servers.console.views.records import Search
+from cli.servers.console.views.records import RecordSearch
 from cli.servers.console.views.topics import partitions_of
 from cli.servers.console.visit import Visit
 from partitions.client import TopicPartition
@@ -38,7 +38,7 @@ RECENT: Final = 20
 """The newest records, from which a form learns how a topic is encoded and partitioned."""
 RECENT_S: Final = 1.0
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 @routes.action("/topics/{topic}/records")
@@ -50,8 +50,10 @@ async def send(visit: Visit, topic: str) -> Done:
     # A delay topic's records must be like its target's.
     model = await final_topic(visit.client, topic)
     search = await _look(visit, model if model in await visit.topics() else topic)
-    spans = {n: Span(search.firsts[n], end) for n, end in search.ends.items() if n < count}
-    recent = await search.scan(spans, Wanted(Filter(), backward=True)).step(RECENT, RECENT_S, {})
+    spans = {n: ScanSpan(search.firsts[n], end) for n, end in search.ends.items() if n < count}
+    recent = await search.scan(spans, SearchCriteria(RecordFilter(), backward=True)).step(
+        RECENT, RECENT_S, {}
+    )
     key, value, remarks = None, None, list[str]()
     if visit.text("key"):
         key = await _encoded(visit, model, "key", recent, remarks) or None
@@ -72,16 +74,16 @@ async def send(visit: Visit, topic: str) -> Done:
     return Done(text, url("/topics/{}/records", topic))
 
 
-async def _look(visit: Visit, topic: str) -> Search:
+async def _look(visit: Visit, topic: str) -> RecordSearch:
     """With the offsets as they are now, and like a page: it waits for no partition that is down."""
     visit.account.forget()
-    search = Search(Visit(visit.site, visit.session, QueryParams()), topic)
+    search = RecordSearch(Visit(visit.site, visit.session, QueryParams()), topic)
     await search.look("")
     return search
 
 
 async def _encoded(
-    visit: Visit, topic: str, field: str, recent: Sequence[Found], remarks: list[str]
+    visit: Visit, topic: str, field: str, recent: Sequence[FoundRecord], remarks: list[str]
 ) -> bytes:
     text, encoding = visit.text(field), forms.choice(visit, f"{field}_encoding", (AUTO, *ENCODINGS))
     if encoding == AUTO:
@@ -93,10 +95,10 @@ async def _encoded(
     try:
         return ENCODINGS[encoding](text)
     except (ValueError, OverflowError) as error:
-        raise Refused(f"The {field} is not {encoding}: {error}.", 400) from None
+        raise ViewRefused(f"The {field} is not {encoding}: {error}.", 400) from None
 
 
-def _like(recent: Sequence[Found], field: str) -> str:
+def _like(recent: Sequence[FoundRecord], field: str) -> str:
     """The encoding of a number: that of the recent records, if all of them have the same."""
     given = [getattr(each, field).data for each in recent if getattr(each, field) is not None]
     kinds = {"text" if readable.integer(x) is None else f"int{8 * len(x)}" for x in given}

@@ -17,8 +17,8 @@ import trio
 from starlette.responses import Response
 
 from cli.servers.console.records import decoding
-from cli.servers.console.records.chunks import Field
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.records.chunks import RecordField
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms
 from cli.servers.console.views.records import attachment
 from cli.servers.console.visit import Visit
@@ -51,7 +51,7 @@ SORTED_MAX: Final = 20_000
 """The store only lists keys in their own order. For another, so many are read without values."""
 _ESCAPE: Final = re.compile(rb"\\(\\|x[0-9a-fA-F]{2})")
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 @dataclass(frozen=True)
@@ -100,7 +100,7 @@ def unspelled(text: str) -> bytes:
 
 
 async def _ports(client: Client) -> Ports:
-    kind, brokers = configs.ResourceType.BROKER, await client.brokers()
+    kind, brokers = configs.ConfigOwnerType.BROKER, await client.brokers()
     asked = {
         node: configs.describe(client, kind, [str(node)], [LISTENER, PROTOCOLS], address)
         for node, address in brokers.items()
@@ -117,7 +117,9 @@ async def _ports(client: Client) -> Ports:
             has_tls |= "STORE:SSL" in values.get(PROTOCOLS, "").upper().replace(" ", "").split(",")
     if failures and not addresses:
         if failures[0].code is ErrorCode.CLUSTER_AUTHORIZATION_FAILED:
-            raise Refused("You may not read the brokers' settings, which locate the store.", 403)
+            raise ViewRefused(
+                "You may not read the brokers' settings, which locate the store.", 403
+            )
         raise failures[0]
     return Ports(addresses, has_tls)
 
@@ -142,7 +144,7 @@ def _tls(visit: Visit, stack: ExitStack) -> Tls:
 
 
 async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaitable[T]]) -> T:
-    """Raises NoAccess and Refused."""
+    """Raises NoAccess and ViewRefused."""
     from metadata.host.client import connect
 
     ports = await visit.shared(("store",), partial(_ports, visit.client))
@@ -166,14 +168,14 @@ async def _with_store(visit: Visit, login: Login, work: Callable[[Store], Awaita
         raise NoAccess("denied", str(error)) from None
     except errors.StoreError as error:
         status = 400 if isinstance(error, errors.Refused) else 503
-        raise Refused(f"The store: {error}.", status) from None
+        raise ViewRefused(f"The store: {error}.", status) from None
     except Misconfigured as error:
-        raise Refused(f"The store: {error}.", 400) from None
+        raise ViewRefused(f"The store: {error}.", 400) from None
     if is_secret_wrong:
         raise NoAccess(
             "login", "the store needs its secret" + (", not this one" if login.secret else "")
         )
-    raise Refused(f"No member of the store responds: {problem}.", 503)
+    raise ViewRefused(f"No member of the store responds: {problem}.", 503)
 
 
 async def _page(visit: Visit, key: Hashable, work: Callable[[Store], Awaitable[Data]]) -> Data:
@@ -195,11 +197,11 @@ async def log_in(visit: Visit) -> Done:
     """The login is tried, and kept until the session ends."""
     login = Login(visit.text("user"), visit.text("password"), visit.text("secret"))
     if bool(login.user) != bool(login.password):
-        raise Refused("Give both a user and a password, or neither.", 400)
+        raise ViewRefused("Give both a user and a password, or neither.", 400)
     try:
         await _with_store(visit, login, lambda store: store.members())
     except NoAccess as error:
-        raise Refused(f"Not logged in: {str(error) or 'the store is off'}.", 403) from None
+        raise ViewRefused(f"Not logged in: {str(error) or 'the store is off'}.", 403) from None
     visit.state["store"] = login
     return Done("You are logged in to the store.", url("/store"))
 
@@ -217,7 +219,7 @@ async def log_out(visit: Visit) -> Done:
 def _row(found: KeyValue, view: str, most: int) -> Data:
     return {
         "key": spelled(found.key),
-        "value": decoding.plain(Field(found.value, len(found.value)), view, most)._asdict(),
+        "value": decoding.plain(RecordField(found.value, len(found.value)), view, most)._asdict(),
         "created": found.created,
         "modified": found.modified,
         "version": found.version,
@@ -235,10 +237,12 @@ async def _keys(
 
 
 async def _all_keys(store: Store, prefix: bytes) -> list[KeyValue]:
-    """Without their values. Raises Refused if they are too many to sort."""
+    """Without their values. Raises ViewRefused if they are too many to sort."""
     found = await _keys(store, prefix, b"", SORTED_MAX, values=False)
     if len(found) > SORTED_MAX:
-        raise Refused(f"More than {SORTED_MAX:,} keys cannot be sorted. Give a longer prefix.", 400)
+        raise ViewRefused(
+            f"More than {SORTED_MAX:,} keys cannot be sorted. Give a longer prefix.", 400
+        )
     return found
 
 
@@ -304,9 +308,9 @@ async def value(visit: Visit, key: str) -> Response:
     try:
         found = await _with_store(visit, login, lambda x: x.get(unspelled(key), revision=revision))
     except NoAccess as error:
-        raise Refused(f"No access: {str(error) or 'the store is off'}.", 403) from None
+        raise ViewRefused(f"No access: {str(error) or 'the store is off'}.", 403) from None
     if found is None:
-        raise Refused(f"There is no key {printable(key)}.", 404)
+        raise ViewRefused(f"There is no key {printable(key)}.", 404)
     return Response(found.value, headers=attachment(key))
 
 

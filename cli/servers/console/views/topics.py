@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 from cli.servers.console import history, plots
 from cli.servers.console.paging import Paged
 from cli.servers.console.plots import Plot
-from cli.servers.console.routes import Data, Done, Refused, Routes, url
+from cli.servers.console.routes import ConsoleRoutes, Data, Done, ViewRefused, url
 from cli.servers.console.views import forms, lags
 from cli.servers.console.views.overview import brokers
 from cli.servers.console.visit import Visit
@@ -22,7 +22,7 @@ from partitions.client.configs import describe
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode
 from partitions.tools.admin import configs, log_dirs, two_replicas
-from partitions.tools.admin.configs import TOPIC, Change, Owner, plain_value
+from partitions.tools.admin.configs import TOPIC, ConfigOwner, SettingChange, plain_value
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.tiering.states import states, tiered
 from partitions.tools.admin.topics import TierState
@@ -39,7 +39,7 @@ SORTED_S: Final = 10.0
 PARTITIONS_MAX: Final = 100_000
 POLICY: Final = "cleanup.policy"
 
-routes = Routes()
+routes = ConsoleRoutes()
 
 
 class Usage(NamedTuple):
@@ -62,11 +62,11 @@ async def partitions_of(visit: Visit, topic: str) -> list[Partition]:
     metadata = await visit.shared(("topic", topic), partial(visit.client.metadata, [topic]))
     code = metadata.topics[0].error_code if metadata.topics else 0
     if code == ErrorCode.TOPIC_AUTHORIZATION_FAILED:
-        raise Refused(f"You may not describe the topic {topic}.", 403)
+        raise ViewRefused(f"You may not describe the topic {topic}.", 403)
     if not metadata.topics or not metadata.topics[0].partitions:
         if code == ErrorCode.LEADER_NOT_AVAILABLE:
             raise ClientError.of(code, f"topic {topic} is being created")
-        raise Refused(f"There is no topic {topic}.", 404)
+        raise ViewRefused(f"There is no topic {topic}.", 404)
     parts = (await visit.health()).corrected(topic, metadata.topics[0].partitions)
     return sorted(parts, key=lambda each: each.partition_index)
 
@@ -204,7 +204,7 @@ async def _page_of_partitions(
     usage: Mapping[TopicPartition, Usage] = {}
     if visit.sorts_by("first_offset", "next_offset", "bytes"):
         if len(parts) > SORTED_MAX:
-            raise Refused(f"More than {SORTED_MAX:,} partitions cannot be sorted by this.", 400)
+            raise ViewRefused(f"More than {SORTED_MAX:,} partitions cannot be sorted by this.", 400)
         work = partial(_usage, visit.client, partitions)
         usage = await visit.shared(("usage", topic, len(parts)), work, SORTED_S)
     unknown = Usage(None, None, {}, None)
@@ -300,7 +300,7 @@ async def settings(visit: Visit, topic: str) -> Data:
     """Those that the topic has of its own come first, then those of the brokers."""
     parts = await partitions_of(visit, topic)
     rows = await visit.shared(
-        ("settings", topic), partial(configs.describe, visit.client, Owner(TOPIC, topic))
+        ("settings", topic), partial(configs.describe, visit.client, ConfigOwner(TOPIC, topic))
     )
     found = [setting_row(row) for row in forms.searched(visit, rows, lambda row: row["name"])]
     found.sort(key=lambda row: (row["source"] != "topic", row["source"] == "default"))
@@ -354,11 +354,11 @@ async def change(visit: Visit, topic: str) -> Done:
     """Set one value, or with `unset` go back to that of the brokers."""
     name = forms.required(visit, "name", "the name of a setting")
     if visit.flag("unset"):
-        edit, outcome = Change("unset", name), "no longer has a value of its own"
+        edit, outcome = SettingChange("unset", name), "no longer has a value of its own"
     else:
         value = plain_value(TOPIC, name, visit.text("value").strip())
-        edit, outcome = Change("set", name, value), f"is now {value or 'empty'}"
-    await configs.alter(visit.client, Owner(TOPIC, topic), [edit])
+        edit, outcome = SettingChange("set", name, value), f"is now {value or 'empty'}"
+    await configs.alter(visit.client, ConfigOwner(TOPIC, topic), [edit])
     return Done(f"{name} {outcome}.", url("/topics/{}/settings", topic))
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from metadata.settings.kinds import Writer
+from metadata.settings.kinds import PartitionWriter
 from partitions.api.admin.delays.request import DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.delays.control_entries import REASON_CHARACTERS_MAX, Refusal
+from partitions.delays.control_entries import REASON_CHARACTERS_MAX, DeliveryRefusal
 from partitions.delays.progress import NO_PROGRESS, STORED_STEPS_MAX
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.admission import check_writer
@@ -54,7 +54,7 @@ def import_state(
     asked = DelayRequest(services, context, request.topic, request.partition)
     asked.require_new_formats("copies of delay topics")
     replica, state = asked.delay_partition.replica, asked.state
-    check_writer(replica.topic, replica.config.kind, replica.state, Writer.COPIER)
+    check_writer(replica.topic, replica.config.kind, replica.state, PartitionWriter.COPIER)
     done = NO_PROGRESS
     for step in request.progress:
         done = done.with_step(step.horizon, (step.due_time, step.offset))
@@ -64,7 +64,9 @@ def import_state(
         cancelled = zip(request.cancelled_offsets, request.cancelled_due_times, strict=True)
         state.cancel({offset: due_ms for offset, due_ms in cancelled if offset in in_log})
         rows = [
-            Refusal(each.offset, each.due_time, each.reason[:REASON_CHARACTERS_MAX], each.stored_at)
+            DeliveryRefusal(
+                each.offset, each.due_time, each.reason[:REASON_CHARACTERS_MAX], each.stored_at
+            )
             for each in request.refused
         ]
         state.merge_kept(rows, range(request.refused_from, request.refused_below), done)

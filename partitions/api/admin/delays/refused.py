@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from metadata.settings.kinds import Writer
+from metadata.settings.kinds import PartitionWriter
 from partitions.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.delays.control_entries import Refusal
-from partitions.delays.index import Waiting
+from partitions.delays.control_entries import DeliveryRefusal
+from partitions.delays.index import WaitingRecord
 from partitions.delays.moving import read_kept
 from partitions.replicas.admission import check_writer
 from partitions.security import Operation, topic_resource
@@ -27,7 +27,7 @@ def list_refused(
 
     async def work() -> None:
         rows = asked.state.kept.listed(request.after_offset, RECORDS_MAX)
-        found: dict[int, Waiting | None] = {}
+        found: dict[int, WaitingRecord | None] = {}
         if request.with_contents:
             found = await read_kept(
                 services.reactor, asked.state, asked.delay_partition.index, rows
@@ -39,7 +39,7 @@ def list_refused(
     return asked.answer(body, work())
 
 
-def _shown(row: Refusal, stored: Waiting | None) -> listing.KeptRecord:
+def _shown(row: DeliveryRefusal, stored: WaitingRecord | None) -> listing.KeptRecord:
     shown = listing.KeptRecord(
         offset=row.offset, due_time=row.due_ms, reason=row.reason, stored_at=row.stored_at
     )
@@ -61,7 +61,7 @@ def retry_refused(
     asked = DelayRequest(services, context, request.topic, request.partition)
     asked.require_new_formats("retries of refused records")
     replica, body = asked.delay_partition.replica, retrying.RetryRefusedResponse()
-    check_writer(replica.topic, replica.config.kind, replica.state, Writer.PRODUCER)
+    check_writer(replica.topic, replica.config.kind, replica.state, PartitionWriter.PRODUCER)
 
     async def work() -> None:
         rows = asked.state.kept.rows

@@ -9,10 +9,10 @@ from typing import Final, TypeVar
 from partitions.api.admin.delays.request import RECORDS_MAX, DelayRequest, check_count
 from partitions.api.admin.services import AdminServices
 from partitions.api.framework.context import Answer, RequestContext
-from partitions.delays.index import Waiting
+from partitions.delays.index import WaitingRecord
 from partitions.delays.progress import Key
 from partitions.delays.replicas import DelayPartition
-from partitions.delays.waiting import Page
+from partitions.delays.waiting import WaitingPage
 from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource
 from partitions.wire import cancel_delayed, describe_delays
@@ -59,7 +59,7 @@ def describe(
     return asked.answer(body, work())
 
 
-async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> Page:
+async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> WaitingPage:
     """Go past the pages whose records are all cancelled."""
     listed = asked.delay_partition.waiting.listed
     page = _loaded(await asked.read(partial(listed, after, count, PAGE_BYTES)))
@@ -67,7 +67,7 @@ async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> Page
         await asked.pause()
         page = _loaded(await asked.read(partial(listed, page.last, RECORDS_MAX, PAGE_BYTES)))
     records = page.records[:count]
-    return page if len(records) == len(page.records) else Page(records, records[-1][:2])
+    return page if len(records) == len(page.records) else WaitingPage(records, records[-1][:2])
 
 
 def _open_transaction(delay_partition: DelayPartition) -> str | None:
@@ -85,7 +85,7 @@ def _loaded(result: T | None) -> T:
     return result
 
 
-def _shown(waiting: Waiting) -> describe_delays.WaitingRecord:
+def _shown(waiting: WaitingRecord) -> describe_delays.WaitingRecord:
     record = waiting.record()
     return describe_delays.WaitingRecord(
         offset=waiting.offset,

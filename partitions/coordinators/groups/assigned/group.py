@@ -17,10 +17,10 @@ from partitions.coordinators.groups.assigned import records
 from partitions.coordinators.groups.assigned.assignors import Assignments
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
+    AssignedMember,
     Assignment,
-    Member,
+    AssignmentPosition,
     MemberState,
-    Position,
     S,
     Subscription,
 )
@@ -28,31 +28,31 @@ from partitions.coordinators.groups.assigned.reconciliation import reconcile
 from partitions.coordinators.groups.assigned.records import (
     ConsumerKey,
     GroupEpoch,
-    Kind,
-    Layout,
+    KeyKind,
+    RecordLayout,
     Since,
 )
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES_FOR_NOW,
-    Heartbeat,
     HeartbeatAnswer,
+    MemberHeartbeat,
     Topics,
 )
 from partitions.coordinators.groups.assigned.subscribed_topics import SubscribedTopics
-from partitions.coordinators.groups.rebalances import Cause, Rebalance
+from partitions.coordinators.groups.rebalances import Rebalance, RebalanceCause
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
 
 MEMBER_BYTES = 2048
 """Approximate memory of a member, without its texts."""
-NOWHERE: tuple[Position, Since] = (Position(), {})
+NOWHERE: tuple[AssignmentPosition, Since] = (AssignmentPosition(), {})
 WAITING_MS = 1_000
 """Heartbeat interval of members that wait for partitions, if it is shorter than others'."""
 
-R = TypeVar("R", bound=Heartbeat)
+R = TypeVar("R", bound=MemberHeartbeat)
 A = TypeVar("A", bound=HeartbeatAnswer)
 
 
@@ -64,16 +64,16 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     changed nothing.
     """
 
-    layout: Layout[S]
+    layout: RecordLayout[S]
     blank: S
     """The subscription of a member that has said nothing yet."""
-    outer_records: ClassVar[tuple[Kind, ...]] = ()
+    outer_records: ClassVar[tuple[KeyKind, ...]] = ()
     """Further records of the group: written before its own, and deleted after it."""
 
     def __init__(self, group_id: str, settings: ConsumerGroupSettings) -> None:
         self.group_id = group_id
         self.settings = settings
-        self.members: dict[str, Member[S]] = {}
+        self.members: dict[str, AssignedMember[S]] = {}
         self.deadline: int | None = None
         """The time for the next `tick`; it may be earlier than necessary."""
         self.held_bytes = 0
@@ -84,7 +84,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._target_epoch = 0
         self._targets: dict[str, Assignment] = {}
         self._topics = SubscribedTopics()
-        self._static: dict[str, Member[S]] = {}
+        self._static: dict[str, AssignedMember[S]] = {}
         """By instance id."""
         self._owners: dict[object, str] = {}
         """Members by what only one may have."""
@@ -131,7 +131,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         """The target assignment of this epoch; None if it has to wait."""
 
     @abstractmethod
-    def claims(self, member: Member[S], partitions: Assignment) -> Set[object]:
+    def claims(self, member: AssignedMember[S], partitions: Assignment) -> Set[object]:
         """What nobody else may have while the member holds `partitions`."""
 
     @abstractmethod
@@ -151,20 +151,20 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         stable = all((each.epoch, each.state) == reached for each in positions)
         return "Stable" if stable else "Reconciling"
 
-    def encode_record(self, kind: Kind) -> bytes:
+    def encode_record(self, kind: KeyKind) -> bytes:
         """The group's own record, or one of `outer_records`."""
         return self.layout.encode_group_epoch(self._epoch)
 
-    def on_record(self, kind: Kind, value: bytes) -> None:
+    def on_record(self, kind: KeyKind, value: bytes) -> None:
         """A record is loaded."""
 
-    def on_subscription(self, member: Member[S], new: S) -> None:
+    def on_subscription(self, member: AssignedMember[S], new: S) -> None:
         """The member's subscription is about to change."""
 
-    def on_position(self, member: Member[S], new: Position) -> None:
+    def on_position(self, member: AssignedMember[S], new: AssignmentPosition) -> None:
         """The member's position is about to change."""
 
-    def on_removed(self, member: Member[S]) -> None:
+    def on_removed(self, member: AssignedMember[S]) -> None:
         """The member has left, or was replaced."""
 
     def on_erased(self) -> None:
@@ -183,7 +183,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
                     self._target_epoch = records.decode_target_epoch(value)
                 case layout.target:
                     self._targets[name] = layout.decode_target(value)
-                case Kind.PATTERN:
+                case KeyKind.PATTERN:
                     self._topics.matches[name] = records.decode_matches(value)
                 case layout.subscription:
                     self._set_subscription(self._add(name), layout.decode_subscription(value))
@@ -198,7 +198,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     def _is_left_over(self, key: ConsumerKey) -> bool:
         """Is this record of a member or group that was deleted in part?"""
-        if key.kind is Kind.PATTERN:
+        if key.kind is KeyKind.PATTERN:
             return all(each.subscription.pattern != key.name for each in self.members.values())
         return key.name not in self.members if key.name else self.is_erased
 
@@ -226,14 +226,14 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self,
         now_us: int,
         member_id: str,
-        member: Member[S] | None,
+        member: AssignedMember[S] | None,
         subscription: S,
         owned: Assignment | None,
         topics: Topics,
-    ) -> Member[S]:
+    ) -> AssignedMember[S]:
         """Carry out an accepted request: lead the member towards its target assignment. `member` is
         None if it is new; one with another id is replaced."""
-        cause = Cause.JOINED if member is None else Cause.SUBSCRIPTION
+        cause = RebalanceCause.JOINED if member is None else RebalanceCause.SUBSCRIPTION
         if member is None:
             member = self._add(member_id)
         elif member.member_id != member_id or member.position.epoch == LEAVES_FOR_NOW:
@@ -249,7 +249,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self.extend_session(now_us, member)
         return member
 
-    def _sender(self, request: Heartbeat) -> Member[S] | None:
+    def _sender(self, request: MemberHeartbeat) -> AssignedMember[S] | None:
         """The member that sent the request, or whose place it takes; None if it is new."""
         joins = request.epoch == JOINS
         member = self._holder(request)
@@ -265,7 +265,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self._check_epoch(member.position, request)
         return member
 
-    def _check_epoch(self, position: Position, request: Heartbeat) -> None:
+    def _check_epoch(self, position: AssignmentPosition, request: MemberHeartbeat) -> None:
         """A member may be one epoch behind, if it did not get the last answer."""
         if request.epoch == position.epoch:
             return
@@ -281,11 +281,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             text = f"the group has its {self.settings.max_size} members already"
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, text)
 
-    def static_member(self, instance_id: str | None) -> Member[S] | None:
+    def static_member(self, instance_id: str | None) -> AssignedMember[S] | None:
         """The member with this instance id."""
         return self._static.get(instance_id or "")
 
-    def _holder(self, request: Heartbeat) -> Member[S] | None:
+    def _holder(self, request: MemberHeartbeat) -> AssignedMember[S] | None:
         """The static member with the instance id of the request, if there is one."""
         holder = self.static_member(request.instance_id)
         if holder is None or holder.member_id == request.member_id:
@@ -303,12 +303,12 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._begin_epoch(0)
         self._begun = None
 
-    def _begin_epoch(self, topics_hash: int, cause: Cause = Cause.TOPICS) -> None:
+    def _begin_epoch(self, topics_hash: int, cause: RebalanceCause = RebalanceCause.TOPICS) -> None:
         """Changes share an epoch until its target assignment is computed, and count as one
         rebalance. An empty group may have waited long for that, so its first member begins another.
         `cause` counts if no member is the reason."""
         why, self._why = self._why or Rebalance(cause), None
-        is_first = why.cause is Cause.JOINED and len(self.members) == 1
+        is_first = why.cause is RebalanceCause.JOINED and len(self.members) == 1
         if self._epoch.epoch <= self._target_epoch or is_first:
             self._begun = why
         self._epoch = GroupEpoch(max(self._epoch.epoch, self._target_epoch + 1), topics_hash)
@@ -338,7 +338,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         asked = Counter([member.subscription.assignor for member in self.members.values()])
         return max(allowed, key=lambda name: asked[name])
 
-    def _reconcile(self, now_us: int, member: Member[S], owned: Assignment | None) -> None:
+    def _reconcile(self, now_us: int, member: AssignedMember[S], owned: Assignment | None) -> None:
         position = reconcile(
             member.position,
             self._target_epoch,
@@ -351,7 +351,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     # --- leaving
 
-    def _leave(self, now_us: int, request: Heartbeat) -> str:
+    def _leave(self, now_us: int, request: MemberHeartbeat) -> str:
         """Returns the member's id. A static member may leave for now: it keeps its partitions until
         its session ends. Raises KafkaError."""
         static = request.instance_id is not None
@@ -362,7 +362,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             position = member.position._replace(epoch=LEAVES_FOR_NOW, revoked=NOTHING)
             self._set_position(now_us, member, position)
         else:
-            self.remove(member, Cause.LEFT)
+            self.remove(member, RebalanceCause.LEFT)
         return member.member_id
 
     def tick(self, now_us: int) -> None:
@@ -372,7 +372,9 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             return
         for member in [each for each in self.members.values() if each.deadline_us <= now_us]:
             is_silent = member.session_end_us <= now_us
-            self.remove(member, Cause.SESSION_EXPIRED if is_silent else Cause.NOT_REVOKED)
+            self.remove(
+                member, RebalanceCause.SESSION_EXPIRED if is_silent else RebalanceCause.NOT_REVOKED
+            )
         self.deadline = min([each.deadline_us for each in self.members.values()], default=None)
 
     # --- offsets
@@ -426,11 +428,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return len(self.members)
 
     @only_reads
-    def target(self, member: Member[S]) -> Assignment:
+    def target(self, member: AssignedMember[S]) -> Assignment:
         """The member's part of the last target assignment."""
         return self._targets.get(member.member_id, NOTHING)
 
-    def waits(self, member: Member[S]) -> bool:
+    def waits(self, member: AssignedMember[S]) -> bool:
         """Does it wait for partitions that others still have?"""
         missing = self.target(member) - member.position.assigned
         return bool(self._taken(member, missing))
@@ -438,7 +440,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     def erase(self) -> None:
         """Delete all records. A member may still join."""
         for member in list(self.members.values()):
-            self.remove(member, Cause.LEFT)
+            self.remove(member, RebalanceCause.LEFT)
         self._epoch, self._target_epoch, self._begun = GroupEpoch(), 0, None
         for kind in (self.layout.group, self.layout.target_epoch, *self.outer_records):
             self._change(kind)
@@ -451,11 +453,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     # --- records
 
-    def changes(self) -> list[Change]:
+    def changes(self) -> list[StateChange]:
         """The records that have changed since the last call."""
         self.has_lost_members = False
         changed, self._unwritten = self._unwritten, {}
-        return [Change(key, self._value(key)) for key in sorted(changed, key=self._place)]
+        return [StateChange(key, self._value(key)) for key in sorted(changed, key=self._place)]
 
     def _place(self, key: ConsumerKey) -> int:
         """The log may end in the middle of a change. So an epoch is there before its target
@@ -466,7 +468,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             return 0 if self._epoch.epoch else 3
         return 2 if key.kind is self.layout.target_epoch else 1
 
-    def write_again(self, changes: list[Change]) -> None:
+    def write_again(self, changes: list[StateChange]) -> None:
         """These were not written: the next `changes` have them, as they are then."""
         self._unwritten = dict.fromkeys([*[key for key, _ in changes], *self._unwritten])
 
@@ -474,10 +476,10 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     def has_changes(self) -> bool:
         return bool(self._unwritten)
 
-    def _key(self, kind: Kind, name: str = "") -> ConsumerKey:
+    def _key(self, kind: KeyKind, name: str = "") -> ConsumerKey:
         return ConsumerKey(self.group_id, kind, name)
 
-    def _change(self, kind: Kind, name: str = "") -> None:
+    def _change(self, kind: KeyKind, name: str = "") -> None:
         self._unwritten[self._key(kind, name)] = None
 
     def _value(self, key: ConsumerKey) -> bytes | None:
@@ -487,7 +489,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             return None if self.is_erased else self.encode_record(kind)
         if kind is layout.target_epoch:
             return records.encode_target_epoch(self._target_epoch) if self._target_epoch else None
-        if kind is Kind.PATTERN:
+        if kind is KeyKind.PATTERN:
             matches = self._topics.matches.get(name)
             return None if matches is None else records.encode_matches(matches)
         member = self.members.get(name)
@@ -501,14 +503,16 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     # --- members
 
-    def _add(self, member_id: str) -> Member[S]:
-        member = self.members[member_id] = Member(member_id, self.blank)
+    def _add(self, member_id: str) -> AssignedMember[S]:
+        member = self.members[member_id] = AssignedMember(member_id, self.blank)
         self.held_bytes += MEMBER_BYTES
         self._change(self.layout.subscription, member_id)
         self._resubscribed = True
         return member
 
-    def remove(self, member: Member[S], cause: Cause, client_reason: str = "") -> None:
+    def remove(
+        self, member: AssignedMember[S], cause: RebalanceCause, client_reason: str = ""
+    ) -> None:
         """The others share its partitions from the next epoch on."""
         self._drop(member)
         self._set_pattern(member.subscription.pattern, "")
@@ -516,7 +520,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._why = Rebalance(cause, member.member_id, member.subscription, client_reason)
         self._begin_epoch(self._epoch.topics_hash)
 
-    def _drop(self, member: Member[S]) -> None:
+    def _drop(self, member: AssignedMember[S]) -> None:
         member_id, subscription = member.member_id, member.subscription
         self._own(member, NOTHING)
         layout = self.layout
@@ -530,7 +534,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self.has_lost_members = True
         self.on_removed(member)
 
-    def _replace(self, now_us: int, old: Member[S], member_id: str) -> Member[S]:
+    def _replace(self, now_us: int, old: AssignedMember[S], member_id: str) -> AssignedMember[S]:
         """A static member is back, with a new id: its partitions are still there."""
         target = self.target(old)
         self._drop(old)
@@ -543,7 +547,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._set_position(now_us, member, old.position._replace(epoch=0, previous_epoch=0))
         return member
 
-    def _set_subscription(self, member: Member[S], new: S) -> None:
+    def _set_subscription(self, member: AssignedMember[S], new: S) -> None:
         old = member.subscription
         if new == old:
             return
@@ -563,9 +567,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         if old and old != new:
             if all(each.subscription.pattern != old for each in self.members.values()):
                 self._topics.matches.pop(old, None)
-                self._change(Kind.PATTERN, old)
+                self._change(KeyKind.PATTERN, old)
 
-    def _set_position(self, now_us: int, member: Member[S], new: Position) -> None:
+    def _set_position(
+        self, now_us: int, member: AssignedMember[S], new: AssignmentPosition
+    ) -> None:
         self.on_position(member, new)
         self._own(member, new.held)
         since = self._since.get(member.member_id, {})
@@ -580,7 +586,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self.wake(member.revocation_end_us)
         self._change(self.layout.position, member.member_id)
 
-    def _own(self, member: Member[S], partitions: Assignment) -> None:
+    def _own(self, member: AssignedMember[S], partitions: Assignment) -> None:
         """The member holds these from now on, instead of those before."""
         before, now = self.claims(member, member.position.held), self.claims(member, partitions)
         for claim in before - now:
@@ -588,7 +594,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         for claim in now - before:
             self._owners[claim] = member.member_id
 
-    def _taken(self, member: Member[S], partitions: Assignment) -> Assignment:
+    def _taken(self, member: AssignedMember[S], partitions: Assignment) -> Assignment:
         """Those that the member cannot have yet, because of what others hold."""
         owners, me = self._owners, member.member_id
         held = {claim for claim in self.claims(member, partitions) if owners.get(claim, me) != me}
@@ -598,7 +604,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             [one for one in partitions if held & self.claims(member, frozenset([one]))]
         )
 
-    def extend_session(self, now_us: int, member: Member[S]) -> None:
+    def extend_session(self, now_us: int, member: AssignedMember[S]) -> None:
         """The member is alive."""
         classic = member.subscription.classic
         times = self.settings.times(self.group_id) if classic is None else classic

@@ -84,7 +84,7 @@ _NEW = ClassicProtocols(0, ())
 S = TypeVar("S", bound=Subscription)
 
 
-class Position(NamedTuple):
+class AssignmentPosition(NamedTuple):
     """How far a member is on the way to its target assignment."""
 
     epoch: int = 0
@@ -103,12 +103,12 @@ class Position(NamedTuple):
 
 
 @dataclass(eq=False, slots=True)
-class Member(Generic[S]):
+class AssignedMember(Generic[S]):
     """One member. Its group counts: change it there."""
 
     member_id: str
     subscription: S
-    position: Position = Position()
+    position: AssignmentPosition = AssignmentPosition()
     session_end_us: int = 0
     revocation_end_us: int | None = None
     """When it must have given up its revoked partitions, or joined again if it uses the classic

@@ -12,16 +12,20 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from partitions.coordinators.groups.assigned.members import Assignment, MemberState, Position
+from partitions.coordinators.groups.assigned.members import (
+    Assignment,
+    AssignmentPosition,
+    MemberState,
+)
 
 
 def reconcile(
-    now: Position,
+    now: AssignmentPosition,
     epoch: int,
     target: Assignment,
     owned: Assignment | None,
     taken: Callable[[Assignment], Assignment],
-) -> Position:
+) -> AssignmentPosition:
     """The member's next position on the way to `target` of `epoch`.
 
     `owned`: what the member says that it reads; None if it says nothing. `taken`: returns those of
@@ -37,14 +41,16 @@ def reconcile(
     kept = now.assigned & target
     revoked = now.assigned - kept
     if revoked and _still_reads(owned, revoked):
-        return Position(own_epoch, now.epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoked)
+        return AssignmentPosition(
+            own_epoch, now.epoch, MemberState.UNREVOKED_PARTITIONS, kept, revoked
+        )
     missing = target - kept
     assigned = kept | (missing - taken(missing))
     waits = len(assigned) < len(target)
     state = MemberState.UNRELEASED_PARTITIONS if waits else MemberState.STABLE
     if (epoch, state, assigned) == (now.epoch, now.state, now.assigned):
         return now
-    return Position(epoch, now.epoch, state, assigned)
+    return AssignmentPosition(epoch, now.epoch, state, assigned)
 
 
 def _still_reads(owned: Assignment | None, revoked: Assignment) -> bool:

@@ -13,8 +13,8 @@ from typing import Any, Generic, NamedTuple, TypeAlias
 
 from partitions.coordinators.groups.assigned.members import (
     Assignment,
+    AssignmentPosition,
     MemberState,
-    Position,
     S,
     by_topic,
 )
@@ -23,7 +23,7 @@ from partitions.wire import consumer_records as schema
 from partitions.wire import encode_data
 
 
-class Kind(IntEnum):
+class KeyKind(IntEnum):
     """The types of keys."""
 
     GROUP = 3
@@ -49,22 +49,22 @@ class ConsumerKey(NamedTuple):
     """The key of one record."""
 
     group: str
-    kind: Kind
+    kind: KeyKind
     name: str = ""
     """The member's id, or the regular expression; empty for the group's own records."""
 
 
 KINDS_WITH_NAME = (
-    Kind.SUBSCRIPTION,
-    Kind.TARGET,
-    Kind.POSITION,
-    Kind.PATTERN,
-    Kind.SHARE_SUBSCRIPTION,
-    Kind.SHARE_TARGET,
-    Kind.SHARE_POSITION,
-    Kind.STREAMS_MEMBER,
-    Kind.STREAMS_TARGET,
-    Kind.STREAMS_POSITION,
+    KeyKind.SUBSCRIPTION,
+    KeyKind.TARGET,
+    KeyKind.POSITION,
+    KeyKind.PATTERN,
+    KeyKind.SHARE_SUBSCRIPTION,
+    KeyKind.SHARE_TARGET,
+    KeyKind.SHARE_POSITION,
+    KeyKind.STREAMS_MEMBER,
+    KeyKind.STREAMS_TARGET,
+    KeyKind.STREAMS_POSITION,
 )
 
 
@@ -90,20 +90,20 @@ Since: TypeAlias = Mapping[tuple[Any, int], int]
 """The epoch of a member when it got each of its partitions."""
 
 
-class Layout(NamedTuple, Generic[S]):
+class RecordLayout(NamedTuple, Generic[S]):
     """The records of one kind of groups."""
 
-    group: Kind
-    subscription: Kind
-    target_epoch: Kind
-    target: Kind
-    position: Kind
+    group: KeyKind
+    subscription: KeyKind
+    target_epoch: KeyKind
+    target: KeyKind
+    position: KeyKind
     encode_group_epoch: Callable[[GroupEpoch], bytes]
     decode_group_epoch: Callable[[bytes], GroupEpoch]
     encode_subscription: Callable[[S], bytes]
     decode_subscription: Callable[[bytes], S]
-    encode_position: Callable[[Position, Since], bytes]
-    decode_position: Callable[[bytes], tuple[Position, Since]]
+    encode_position: Callable[[AssignmentPosition, Since], bytes]
+    decode_position: Callable[[bytes], tuple[AssignmentPosition, Since]]
     encode_target: Callable[[Assignment], bytes]
     decode_target: Callable[[bytes], Assignment]
 

@@ -17,7 +17,7 @@ LEAVES_FOR_NOW = -2
 
 
 @dataclass(frozen=True, slots=True)
-class Heartbeat:
+class MemberHeartbeat:
     """A ConsumerGroupHeartbeat. A field is None if it has not changed since the last one."""
 
     member_id: str

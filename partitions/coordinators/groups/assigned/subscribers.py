@@ -14,29 +14,33 @@ from partitions.coordinators.groups.assigned.members import (
     Subscription,
     TopicIdPartition,
 )
-from partitions.coordinators.groups.assigned.records import Kind
-from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer, Topics
+from partitions.coordinators.groups.assigned.records import KeyKind
+from partitions.coordinators.groups.assigned.requests import (
+    HeartbeatAnswer,
+    MemberHeartbeat,
+    Topics,
+)
 from raftlog.only_reads import only_reads
 
 
-class SubscriberGroup(AssignedGroup[Subscription, Heartbeat, HeartbeatAnswer]):
+class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnswer]):
     """A kind of these groups has its records, its assignors and its `claims`."""
 
     blank = Subscription()
     assignors: ClassVar[Mapping[str, Assignor]]
 
     @abstractmethod
-    def is_full(self, request: Heartbeat) -> bool:
+    def is_full(self, request: MemberHeartbeat) -> bool:
         """Has the request every field? Then the member may have missed an answer, and is told its
         partitions again."""
 
-    def heartbeat(self, now_us: int, request: Heartbeat, topics: Topics) -> HeartbeatAnswer:
+    def heartbeat(self, now_us: int, request: MemberHeartbeat, topics: Topics) -> HeartbeatAnswer:
         member = self._sender(request)
         subscription = request.applied_to(self.blank if member is None else member.subscription)
         pattern = subscription.pattern
         if pattern and pattern not in self._topics.matches:
             self._topics.match(pattern, topics)  # the last step that may refuse the request
-            self._change(Kind.PATTERN, pattern)
+            self._change(KeyKind.PATTERN, pattern)
         before = NOTHING if member is None else member.position.assigned
         member = self.admit(now_us, request.member_id, member, subscription, request.owned, topics)
         position = member.position
@@ -50,14 +54,14 @@ class SubscriberGroup(AssignedGroup[Subscription, Heartbeat, HeartbeatAnswer]):
             min(interval_ms, WAITING_MS) if waits else interval_ms,
         )
 
-    def leave(self, now_us: int, request: Heartbeat) -> HeartbeatAnswer:
+    def leave(self, now_us: int, request: MemberHeartbeat) -> HeartbeatAnswer:
         return HeartbeatAnswer(self._leave(now_us, request), request.epoch)
 
     def update_epoch(self, topics: Topics) -> None:
         """Begin a new epoch if members, their topics, or the sizes of these have changed."""
         rematched = self._topics.match_again(topics)
         for pattern in rematched:
-            self._change(Kind.PATTERN, pattern)
+            self._change(KeyKind.PATTERN, pattern)
         changed = self._resubscribed or bool(rematched)
         if changed:
             self._topics.subscribe(self.subscriptions())

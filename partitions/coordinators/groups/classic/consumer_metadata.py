@@ -12,7 +12,7 @@ from struct import error as StructError
 from typing import Final, TypeVar
 
 from partitions import wire
-from partitions.coordinators.groups.classic.members import Member
+from partitions.coordinators.groups.classic.members import ClassicMember
 from partitions.coordinators.runtime.state import BadRecord
 from partitions.wire.errors import MalformedFrame
 
@@ -69,7 +69,7 @@ def _decode(kind: type[_M], data: bytes) -> _M:
         raise BadRecord(str(error)) from error
 
 
-def topics_of(protocol_type: str | None, members: Iterable[Member]) -> frozenset[str] | None:
+def topics_of(protocol_type: str | None, members: Iterable[ClassicMember]) -> frozenset[str] | None:
     """The topics of all members; None if unknown, then it may be any. Each of a member's protocols
     counts: a rebalance may choose any."""
     found: set[str] = set()

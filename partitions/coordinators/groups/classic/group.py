@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from partitions.coordinators.groups.classic.consumer_metadata import topics_of
-from partitions.coordinators.groups.classic.members import Member
+from partitions.coordinators.groups.classic.members import ClassicMember
 from partitions.coordinators.groups.classic.messages import (
     UNKNOWN_MEMBER,
+    ClassicGroupState,
     Effect,
     GroupDescription,
     GroupSnapshot,
-    GroupState,
     HeartbeatRequest,
     JoinAnswer,
     JoinRequest,
@@ -21,12 +21,12 @@ from partitions.coordinators.groups.classic.messages import (
     Ticket,
 )
 from partitions.coordinators.groups.classic.rebalance import Phases, because, join_replacing
-from partitions.coordinators.groups.rebalances import Cause, Rebalance
+from partitions.coordinators.groups.rebalances import Rebalance, RebalanceCause
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.errors import ErrorCode
 from raftlog.only_reads import only_reads
 
-_IN_GENERATION = (GroupState.COMPLETING_REBALANCE, GroupState.STABLE)
+_IN_GENERATION = (ClassicGroupState.COMPLETING_REBALANCE, ClassicGroupState.STABLE)
 
 
 MEMBER_BYTES = 1024
@@ -60,7 +60,7 @@ class ClassicGroup:
 
     @property
     @only_reads
-    def state(self) -> GroupState:
+    def state(self) -> ClassicGroupState:
         """The group's current state."""
         return self._phases.state
 
@@ -92,13 +92,15 @@ class ClassicGroup:
         """Is the group Empty, without reserved member ids and pending records? Without committed
         offsets it may then be dropped (after `delete`, if `snapshot` is not None)."""
         phases = self._phases
-        return phases.state is GroupState.EMPTY and not (phases.pending or phases.writing.busy)
+        return phases.state is ClassicGroupState.EMPTY and not (
+            phases.pending or phases.writing.busy
+        )
 
     @property
     def gone(self) -> bool:
         """Is the group deleted, with its tombstone committed, or dropped? Until then a group that
         is being deleted answers COORDINATOR_NOT_AVAILABLE, so that clients retry."""
-        return self.state is GroupState.DEAD and not self._phases.writing.busy
+        return self.state is ClassicGroupState.DEAD and not self._phases.writing.busy
 
     @property
     def held_bytes(self) -> int:
@@ -136,7 +138,7 @@ class ClassicGroup:
             return ErrorCode.INVALID_GROUP_ID
         if not self.settings.allows_session(request.session_timeout_ms):
             return ErrorCode.INVALID_SESSION_TIMEOUT
-        if self.state is GroupState.DEAD:
+        if self.state is ClassicGroupState.DEAD:
             return ErrorCode.COORDINATOR_NOT_AVAILABLE
         if not request.protocol_type or not request.protocols:
             return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
@@ -145,13 +147,13 @@ class ClassicGroup:
     def _has_capacity(self, request: JoinRequest) -> bool:
         """During a rebalance only the members that have joined count: so a group that is too large
         loses its slowest members. A static member that rejoins does not count as a new one."""
-        if self.state is GroupState.EMPTY:
+        if self.state is ClassicGroupState.EMPTY:
             return True
         members = self._phases.members
         member = members.get(request.member_id)
         if request.member_id == UNKNOWN_MEMBER:
             member = members.static(request.group_instance_id)
-        if self.state is GroupState.PREPARING_REBALANCE:
+        if self.state is ClassicGroupState.PREPARING_REBALANCE:
             counted = member is not None and member.has_joined
             return counted or members.joined < self.settings.max_size
         return member is not None or len(members) < self.settings.max_size
@@ -198,15 +200,15 @@ class ClassicGroup:
     ) -> None:
         phases = self._phases
         phases.pending.pop(member_id, None)
-        member = Member.asking(member_id, request)
+        member = ClassicMember.asking(member_id, request)
         member.is_new = True
         if not phases.members:
             phases.protocol_type = request.protocol_type
         phases.members.add(member)
         phases.wait_join(now_us, member, ticket)
-        if self.state is GroupState.PREPARING_REBALANCE:
+        if self.state is ClassicGroupState.PREPARING_REBALANCE:
             phases.member_came()
-        phases.changed(now_us, because(Cause.JOINED, member, request.reason))
+        phases.changed(now_us, because(RebalanceCause.JOINED, member, request.reason))
 
     def _join_again(self, now_us: int, ticket: Ticket, request: JoinRequest) -> None:
         """A member without changes gets the same answer again: the first may have been lost. In a
@@ -216,12 +218,16 @@ class ClassicGroup:
         if isinstance(member, ErrorCode):
             self._answer_join(ticket, member, request.member_id)
             return
-        leads = self.state is GroupState.STABLE and phases.members.leader == member.member_id
+        leads = self.state is ClassicGroupState.STABLE and phases.members.leader == member.member_id
         if self.state in _IN_GENERATION and request.protocols == member.protocols and not leads:
             phases.alive(now_us, member)
             phases.waiting.effects.append(phases.generation_for(member, ticket))
             return
-        cause = Cause.JOINED_AGAIN if request.protocols == member.protocols else Cause.METADATA
+        cause = (
+            RebalanceCause.JOINED_AGAIN
+            if request.protocols == member.protocols
+            else RebalanceCause.METADATA
+        )
         phases.members.update(member, request)
         phases.wait_join(now_us, member, ticket)
         phases.changed(now_us, because(cause, member, request.reason))
@@ -237,7 +243,7 @@ class ClassicGroup:
         member = self._sync_member(request)
         if isinstance(member, ErrorCode):
             phases.waiting.effects.append(SyncAnswer(ticket, member))
-        elif self.state is GroupState.STABLE:
+        elif self.state is ClassicGroupState.STABLE:
             phases.synced(member)
             phases.alive(now_us, member)
             phases.waiting.effects.append(phases.assignment_for(member, ticket))
@@ -246,7 +252,7 @@ class ClassicGroup:
             if member.member_id == phases.members.leader:
                 phases.assign(request.assignments or {})
 
-    def _sync_member(self, request: SyncRequest) -> Member | ErrorCode:
+    def _sync_member(self, request: SyncRequest) -> ClassicMember | ErrorCode:
         """The member that sent a SyncGroup, or the error."""
         phases = self._phases
         member = self._require(request.member_id, request.group_instance_id)
@@ -262,7 +268,7 @@ class ClassicGroup:
             phases.protocol,
         ):
             return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
-        if self.state is GroupState.PREPARING_REBALANCE:
+        if self.state is ClassicGroupState.PREPARING_REBALANCE:
             return ErrorCode.REBALANCE_IN_PROGRESS
         return member
 
@@ -276,7 +282,7 @@ class ClassicGroup:
         if request.generation_id != self._phases.generation:
             return ErrorCode.ILLEGAL_GENERATION
         self._phases.alive(now_us, member)
-        if self.state is GroupState.PREPARING_REBALANCE:
+        if self.state is ClassicGroupState.PREPARING_REBALANCE:
             return ErrorCode.REBALANCE_IN_PROGRESS
         return ErrorCode.NONE
 
@@ -304,7 +310,7 @@ class ClassicGroup:
         if isinstance(member, ErrorCode):
             return member
         phases.remove(member)
-        left.append(because(Cause.LEFT, member, request.reason))
+        left.append(because(RebalanceCause.LEFT, member, request.reason))
         return ErrorCode.NONE
 
     def check_commit(
@@ -317,9 +323,9 @@ class ClassicGroup:
         transactional: bool = False,
     ) -> ErrorCode:
         """May this member commit offsets? If so, its session is extended."""
-        if self.state is GroupState.DEAD:
+        if self.state is ClassicGroupState.DEAD:
             return ErrorCode.COORDINATOR_NOT_AVAILABLE
-        if generation_id < 0 and self.state is GroupState.EMPTY:
+        if generation_id < 0 and self.state is ClassicGroupState.EMPTY:
             return ErrorCode.NONE  # a client with manual assignment, or an operator
         if generation_id < 0 and not member_id and group_instance_id is None:
             return ErrorCode.NONE if transactional else ErrorCode.UNKNOWN_MEMBER_ID
@@ -328,15 +334,15 @@ class ClassicGroup:
             return member
         if generation_id != self._phases.generation:
             return ErrorCode.ILLEGAL_GENERATION
-        if not transactional and self.state is GroupState.COMPLETING_REBALANCE:
+        if not transactional and self.state is ClassicGroupState.COMPLETING_REBALANCE:
             return ErrorCode.REBALANCE_IN_PROGRESS
         self._phases.alive(now_us, member)
         return ErrorCode.NONE
 
-    def _require(self, member_id: str, group_instance_id: str | None) -> Member | ErrorCode:
+    def _require(self, member_id: str, group_instance_id: str | None) -> ClassicMember | ErrorCode:
         if not self.group_id:
             return ErrorCode.INVALID_GROUP_ID
-        if self.state is GroupState.DEAD:
+        if self.state is ClassicGroupState.DEAD:
             return ErrorCode.COORDINATOR_NOT_AVAILABLE
         return self._phases.members.require(member_id, group_instance_id)
 
@@ -373,9 +379,9 @@ class ClassicGroup:
         """NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, or NONE: then the effects have a Persist of a
         tombstone and the group is Dead; it is deleted when that is committed (and Empty again if it
         is refused)."""
-        if self.state is GroupState.DEAD:
+        if self.state is ClassicGroupState.DEAD:
             return ErrorCode.GROUP_ID_NOT_FOUND
-        if self.state is not GroupState.EMPTY:
+        if self.state is not ClassicGroupState.EMPTY:
             return ErrorCode.NON_EMPTY_GROUP
         phases = self._phases
         phases.end(ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -384,13 +390,13 @@ class ClassicGroup:
 
     def _on_deleted(self, _now_us: int, error: ErrorCode) -> None:
         if error is not ErrorCode.NONE:
-            self._phases.state = GroupState.EMPTY
+            self._phases.state = ClassicGroupState.EMPTY
 
     @only_reads
     def describe(self) -> GroupDescription:
         """The group in DescribeGroups."""
         phases = self._phases
-        protocol = phases.protocol if self.state is GroupState.STABLE else None
+        protocol = phases.protocol if self.state is ClassicGroupState.STABLE else None
         return GroupDescription(
             self.group_id,
             self.state,

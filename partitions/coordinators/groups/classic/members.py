@@ -19,8 +19,8 @@ PROTOCOL_BYTES = 200
 
 
 @dataclass(eq=False, slots=True)
-class Member:
-    """One member. `Members` counts: change `protocols`, `join_ticket` and `lost` there."""
+class ClassicMember:
+    """One member. `ClassicMembers` counts: change `protocols`, `join_ticket` and `lost` there."""
 
     member_id: str
     group_instance_id: str | None
@@ -41,7 +41,7 @@ class Member:
     """End of its session; None while it waits for an answer."""
 
     @classmethod
-    def asking(cls, member_id: str, request: JoinRequest) -> Member:
+    def asking(cls, member_id: str, request: JoinRequest) -> ClassicMember:
         """A member from its JoinGroup request."""
         return cls(
             member_id,
@@ -54,7 +54,7 @@ class Member:
         )
 
     @classmethod
-    def restored(cls, snapshot: MemberSnapshot, protocol: str | None) -> Member:
+    def restored(cls, snapshot: MemberSnapshot, protocol: str | None) -> ClassicMember:
         """A member from the group's record: it has one protocol until it joins again."""
         return cls(
             snapshot.member_id,
@@ -103,7 +103,7 @@ def size_of(protocols: Protocols) -> int:
     return sum(PROTOCOL_BYTES + len(name) + len(metadata) for name, metadata in protocols)
 
 
-class Members:
+class ClassicMembers:
     """Members by id in the order of joining. Counts are maintained, so that a join does not iterate
     over all members."""
 
@@ -118,7 +118,7 @@ class Members:
     )
 
     def __init__(self) -> None:
-        self._by_id: dict[str, Member] = {}
+        self._by_id: dict[str, ClassicMember] = {}
         self._static: dict[str, str] = {}  # instance id -> member id
         self._supporters: dict[str, int] = {}  # protocol -> members that support it
         self.held_bytes = 0
@@ -135,24 +135,24 @@ class Members:
         return len(self._by_id)
 
     @only_reads
-    def __iter__(self) -> Iterator[Member]:
+    def __iter__(self) -> Iterator[ClassicMember]:
         return iter(self._by_id.values())
 
     def __contains__(self, member_id: object) -> bool:
         return member_id in self._by_id
 
     @only_reads
-    def get(self, member_id: str) -> Member | None:
+    def get(self, member_id: str) -> ClassicMember | None:
         """The member with this id, or None."""
         return self._by_id.get(member_id)
 
-    def static(self, group_instance_id: str | None) -> Member | None:
+    def static(self, group_instance_id: str | None) -> ClassicMember | None:
         """The member with this instance id, or None."""
         if group_instance_id is None or group_instance_id not in self._static:
             return None
         return self._by_id[self._static[group_instance_id]]
 
-    def require(self, member_id: str, group_instance_id: str | None) -> Member | ErrorCode:
+    def require(self, member_id: str, group_instance_id: str | None) -> ClassicMember | ErrorCode:
         """The member that sent a request; UNKNOWN_MEMBER_ID if there is none, FENCED_INSTANCE_ID if
         another member has taken over its instance id."""
         if group_instance_id is not None:
@@ -163,7 +163,7 @@ class Members:
                 return ErrorCode.FENCED_INSTANCE_ID
         return self._by_id.get(member_id) or ErrorCode.UNKNOWN_MEMBER_ID
 
-    def add(self, member: Member) -> None:
+    def add(self, member: ClassicMember) -> None:
         """Add a member with a new id and a free instance id; the first member becomes the
         leader."""
         self._by_id[member.member_id] = member
@@ -173,7 +173,7 @@ class Members:
         if self.leader is None:
             self.leader = member.member_id
 
-    def remove(self, member: Member) -> None:
+    def remove(self, member: ClassicMember) -> None:
         """Remove a member; if it was the leader, the oldest member becomes the leader."""
         del self._by_id[member.member_id]
         if member.group_instance_id is not None:
@@ -184,7 +184,7 @@ class Members:
         if not self._by_id:
             self.assigned_bytes = 0
 
-    def replace(self, old: Member, new: Member) -> None:
+    def replace(self, old: ClassicMember, new: ClassicMember) -> None:
         """Replace `old` by `new` with the same instance id, including its leadership."""
         leads = self.leader == old.member_id
         self.remove(old)
@@ -192,7 +192,7 @@ class Members:
         if leads:
             self.leader = new.member_id
 
-    def update(self, member: Member, request: JoinRequest) -> None:
+    def update(self, member: ClassicMember, request: JoinRequest) -> None:
         """Update the member from a new JoinGroup request."""
         self._count(member, -1)
         member.protocols = request.protocols
@@ -200,13 +200,13 @@ class Members:
         member.session_timeout_ms = request.session_timeout_ms
         member.rebalance_timeout_ms = max(request.rebalance_timeout_ms, 0)
 
-    def set_join_ticket(self, member: Member, ticket: Ticket | None) -> None:
+    def set_join_ticket(self, member: ClassicMember, ticket: Ticket | None) -> None:
         """The member waits for the next generation under `ticket`, or (None) no longer."""
         self.joined -= member.has_joined
         member.join_ticket, member.lost = ticket, False
         self.joined += member.has_joined
 
-    def set_lost(self, member: Member, lost: bool) -> None:
+    def set_lost(self, member: ClassicMember, lost: bool) -> None:
         """The member's connection broke while it waited, or (False) it was heard of again."""
         self.joined -= member.has_joined
         member.lost = lost
@@ -243,7 +243,7 @@ class Members:
         """The longest rebalance time-out of all members; 0 without members."""
         return 1000 * max((member.rebalance_timeout_ms for member in self), default=0)
 
-    def _count(self, member: Member, change: int) -> None:
+    def _count(self, member: ClassicMember, change: int) -> None:
         self.joined += change * member.has_joined
         self.held_bytes += change * size_of(member.protocols)
         for name in {name for name, _ in member.protocols}:

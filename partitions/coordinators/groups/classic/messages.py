@@ -30,7 +30,7 @@ Ticket: TypeAlias = Requester[Any]
 """Either of them: state machines only compare tickets."""
 
 
-class GroupState(Enum):
+class ClassicGroupState(Enum):
     """Kafka's states of a classic group; the values are the names shown to clients."""
 
     EMPTY = "Empty"
@@ -111,7 +111,7 @@ class GroupDescription:
     """A group for DescribeGroups."""
 
     group_id: str
-    state: GroupState
+    state: ClassicGroupState
     protocol_type: str
     """Empty for a group that never had a member."""
     protocol: str

@@ -12,19 +12,19 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import NamedTuple, TypeAlias
 
-from partitions.coordinators.groups.classic.members import Member, Members
+from partitions.coordinators.groups.classic.members import ClassicMember, ClassicMembers
 from partitions.coordinators.groups.classic.messages import (
     UNKNOWN_MEMBER,
+    ClassicGroupState,
     Effect,
     GroupSnapshot,
-    GroupState,
     JoinAnswer,
     JoinRequest,
     Persist,
     SyncAnswer,
     Ticket,
 )
-from partitions.coordinators.groups.rebalances import Cause, Rebalance
+from partitions.coordinators.groups.rebalances import Rebalance, RebalanceCause
 from partitions.coordinators.groups.settings import ClassicGroupSettings
 from partitions.coordinators.runtime.state import to_client
 from partitions.errors import ErrorCode
@@ -36,7 +36,7 @@ Then: TypeAlias = Callable[[int, ErrorCode], None]
 """Called with the time when the record is committed (NONE) or refused."""
 
 
-def because(cause: Cause, member: Member, client_reason: str = "") -> Rebalance:
+def because(cause: RebalanceCause, member: ClassicMember, client_reason: str = "") -> Rebalance:
     """A rebalance that this member causes."""
     return Rebalance(cause, member.member_id, member, client_reason)
 
@@ -46,11 +46,11 @@ class Phases:
 
     def __init__(self, settings: ClassicGroupSettings, loaded: GroupSnapshot | None = None) -> None:
         self.settings = settings
-        self.state = GroupState.EMPTY
+        self.state = ClassicGroupState.EMPTY
         self.generation = 0
         self.protocol_type: str | None = None
         self.protocol: str | None = None
-        self.members = Members()
+        self.members = ClassicMembers()
         self.pending: dict[str, int] = {}
         """Member ids returned with MEMBER_ID_REQUIRED -> when they expire."""
         self.waiting = PendingAnswers()
@@ -75,18 +75,18 @@ class Phases:
         self.protocol_type = snapshot.protocol_type or None
         self.protocol = snapshot.protocol
         for recorded in snapshot.members:
-            member = Member.restored(recorded, snapshot.protocol)
+            member = ClassicMember.restored(recorded, snapshot.protocol)
             self.members.add(member)
             self.alive(now_us, member)
         self.members.assigned_bytes = sum(len(each.assignment) for each in snapshot.members)
         if snapshot.leader is not None and snapshot.leader in self.members:
             self.members.leader = snapshot.leader
         if self.members:
-            self.state = GroupState.STABLE
+            self.state = ClassicGroupState.STABLE
         if len(self.members) > self.settings.max_size:  # group.max.size was lowered
-            self.rebalance(now_us, Rebalance(Cause.TOO_LARGE))
+            self.rebalance(now_us, Rebalance(RebalanceCause.TOO_LARGE))
 
-    def alive(self, now_us: int, member: Member) -> None:
+    def alive(self, now_us: int, member: ClassicMember) -> None:
         """Extend the member's session, unless it waits for an answer."""
         if member.waiting:
             return
@@ -100,14 +100,14 @@ class Phases:
         if self.due_us is None or at_us < self.due_us:
             self.due_us = at_us
 
-    def remove(self, member: Member) -> None:
+    def remove(self, member: ClassicMember) -> None:
         """Remove a member; if it waits, it is answered with an error."""
         self.waiting.refuse_join(self.members, member, ErrorCode.UNKNOWN_MEMBER_ID, "")
         self.waiting.refuse_sync(member, ErrorCode.UNKNOWN_MEMBER_ID)
         self._unsynced.discard(member.member_id)
         self.members.remove(member)
 
-    def replace(self, old: Member, new: Member) -> None:
+    def replace(self, old: ClassicMember, new: ClassicMember) -> None:
         """A static member rejoined as `new`: `old` is fenced."""
         self.waiting.refuse_join(self.members, old, ErrorCode.FENCED_INSTANCE_ID, old.member_id)
         self.waiting.refuse_sync(old, ErrorCode.FENCED_INSTANCE_ID)
@@ -118,7 +118,7 @@ class Phases:
 
     # Pending answers
 
-    def wait_join(self, now_us: int, member: Member, ticket: Ticket) -> None:
+    def wait_join(self, now_us: int, member: ClassicMember, ticket: Ticket) -> None:
         """The member joins the next generation. A new member may not know its id yet and cannot
         send heartbeats, so its wait has a time-out."""
         self.waiting.join(self.members, member, ticket)
@@ -127,20 +127,20 @@ class Phases:
             member.deadline_us = now_us + 1000 * self.settings.new_member_join_timeout_ms
             self.wake(member.deadline_us)
 
-    def wait_sync(self, member: Member, ticket: Ticket) -> None:
+    def wait_sync(self, member: ClassicMember, ticket: Ticket) -> None:
         """The member waits for its assignment."""
         self.members.set_lost(member, False)
         self.waiting.sync(member, ticket)
         member.deadline_us = None
         self.synced(member)
 
-    def synced(self, member: Member) -> None:
+    def synced(self, member: ClassicMember) -> None:
         """The member sent its sync of this generation."""
         self._unsynced.discard(member.member_id)
         if not self._unsynced:
             self._sync_deadline_us = None
 
-    def generation_for(self, member: Member, ticket: Ticket) -> JoinAnswer:
+    def generation_for(self, member: ClassicMember, ticket: Ticket) -> JoinAnswer:
         """The answer to a member's JoinGroup for this generation; the leader's has all members."""
         leads = member.member_id == self.members.leader
         return JoinAnswer(
@@ -154,7 +154,7 @@ class Phases:
             members=tuple(m.snapshot(self.protocol, b"") for m in self.members) if leads else (),
         )
 
-    def assignment_for(self, member: Member, ticket: Ticket) -> SyncAnswer:
+    def assignment_for(self, member: ClassicMember, ticket: Ticket) -> SyncAnswer:
         """The answer to a member's SyncGroup with its assignment; the group must be Stable."""
         return SyncAnswer(
             ticket, ErrorCode.NONE, self.protocol_type, self.protocol, member.assignment
@@ -172,7 +172,7 @@ class Phases:
 
     def changed(self, now_us: int, why: Rebalance) -> None:
         """The members or their protocols changed: rebalance, or check whether all have joined."""
-        if self.state is GroupState.PREPARING_REBALANCE:
+        if self.state is ClassicGroupState.PREPARING_REBALANCE:
             self.complete_if_joined(now_us)
         else:
             self.rebalance(now_us, why)
@@ -181,17 +181,17 @@ class Phases:
         """Make all members join again; those that wait for assignments are answered with an
         error."""
         self.begun = why
-        if self.state is GroupState.COMPLETING_REBALANCE:
+        if self.state is ClassicGroupState.COMPLETING_REBALANCE:
             self._void_assignments(now_us, _REBALANCING)
         self._unsynced.clear()
         self._sync_deadline_us = None
         timeout_us = self.members.rebalance_timeout_us()
-        if self.state is GroupState.EMPTY:
+        if self.state is ClassicGroupState.EMPTY:
             delay_us = 1000 * self.settings.initial_rebalance_delay_ms
             self._initial_end_us = now_us + max(timeout_us, delay_us)
             self._member_came = False
             timeout_us = delay_us
-        self.state = GroupState.PREPARING_REBALANCE
+        self.state = ClassicGroupState.PREPARING_REBALANCE
         self._set_join_deadline(now_us + timeout_us)
         self.complete_if_joined(now_us)
 
@@ -203,7 +203,7 @@ class Phases:
         """Begin the next generation if all members have joined; an initial rebalance waits for its
         delay."""
         if (
-            self.state is GroupState.PREPARING_REBALANCE
+            self.state is ClassicGroupState.PREPARING_REBALANCE
             and self._initial_end_us is None
             and self.members.joined == len(self.members)
             and not self.pending
@@ -240,7 +240,7 @@ class Phases:
     def _become_empty(self) -> None:
         self.generation += 1
         self.protocol = None
-        self.state = GroupState.EMPTY
+        self.state = ClassicGroupState.EMPTY
         # An empty generation has no members to answer. If its record is refused, the next leader
         # loads the members of the last one, and their sessions expire there.
         self._write(self._snapshot({}), lambda _now_us, _error: None)
@@ -250,7 +250,7 @@ class Phases:
     def _begin_generation(self, now_us: int) -> None:
         self.generation += 1
         self.protocol = self.members.choose_protocol()
-        self.state = GroupState.COMPLETING_REBALANCE
+        self.state = ClassicGroupState.COMPLETING_REBALANCE
         self._assigned = False
         for member in self.members:
             self._unsynced.add(member.member_id)
@@ -274,13 +274,16 @@ class Phases:
     def _on_assigned(
         self, generation: int, assignments: Mapping[str, bytes], now_us: int, error: ErrorCode
     ) -> None:
-        if self.state is not GroupState.COMPLETING_REBALANCE or generation != self.generation:
+        if (
+            self.state is not ClassicGroupState.COMPLETING_REBALANCE
+            or generation != self.generation
+        ):
             return  # a rebalance began in between and has answered the members
         if error is not ErrorCode.NONE:
             self._void_assignments(now_us, to_client(error))
-            self.rebalance(now_us, Rebalance(Cause.NOT_WRITTEN))
+            self.rebalance(now_us, Rebalance(RebalanceCause.NOT_WRITTEN))
             return
-        self.state = GroupState.STABLE
+        self.state = ClassicGroupState.STABLE
         self.members.assigned_bytes = sum(map(len, assignments.values()))
         for member in self.members:
             member.assignment = assignments[member.member_id]
@@ -303,7 +306,7 @@ class Phases:
         late = [m for m in self.members if m.member_id in self._unsynced]
         for member in late:
             self.remove(member)
-        cause = Cause.NOT_SYNCED
+        cause = RebalanceCause.NOT_SYNCED
         self.rebalance(now_us, because(cause, late[0]) if late else Rebalance(cause))
 
     # Records, time and the end
@@ -353,7 +356,7 @@ class Phases:
         for member in expired:
             self.remove(member)
         if expired:
-            self.changed(now_us, because(Cause.SESSION_EXPIRED, expired[0]))
+            self.changed(now_us, because(RebalanceCause.SESSION_EXPIRED, expired[0]))
 
     def _deadlines(self) -> Iterator[int]:
         yield from self.pending.values()
@@ -370,8 +373,8 @@ class Phases:
         for member in self.members:
             self.waiting.refuse_join(self.members, member, error, member.member_id)
             self.waiting.refuse_sync(member, error)
-        self.state = GroupState.DEAD
-        self.members = Members()
+        self.state = ClassicGroupState.DEAD
+        self.members = ClassicMembers()
         self.pending.clear()
         self._unsynced.clear()
         self._join_deadline_us = self._sync_deadline_us = self._initial_end_us = None
@@ -387,45 +390,47 @@ class PendingAnswers:
     def __init__(self) -> None:
         self.effects: list[Effect] = []
         """The answers and the group's records, in order."""
-        self._by_ticket: dict[Ticket, Member] = {}
+        self._by_ticket: dict[Ticket, ClassicMember] = {}
 
-    def join(self, members: Members, member: Member, ticket: Ticket) -> None:
+    def join(self, members: ClassicMembers, member: ClassicMember, ticket: Ticket) -> None:
         """The member waits for a generation. Raises ValueError if the ticket is in use."""
         self.refuse_join(members, member, ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)
         self._register(ticket, member)
         members.set_join_ticket(member, ticket)
 
-    def sync(self, member: Member, ticket: Ticket) -> None:
+    def sync(self, member: ClassicMember, ticket: Ticket) -> None:
         """The member waits for its assignment. Raises ValueError if the ticket is in use."""
         self.refuse_sync(member, ErrorCode.REBALANCE_IN_PROGRESS)
         self._register(ticket, member)
         member.sync_ticket = ticket
 
-    def answer_join(self, members: Members, member: Member, answer: JoinAnswer) -> None:
+    def answer_join(
+        self, members: ClassicMembers, member: ClassicMember, answer: JoinAnswer
+    ) -> None:
         """Answer the member's JoinGroup."""
         del self._by_ticket[answer.ticket]
         members.set_join_ticket(member, None)
         self.effects.append(answer)
 
-    def answer_sync(self, member: Member, answer: SyncAnswer) -> None:
+    def answer_sync(self, member: ClassicMember, answer: SyncAnswer) -> None:
         """Answer the member's SyncGroup."""
         del self._by_ticket[answer.ticket]
         member.sync_ticket = None
         self.effects.append(answer)
 
     def refuse_join(
-        self, members: Members, member: Member, error: ErrorCode, member_id: str
+        self, members: ClassicMembers, member: ClassicMember, error: ErrorCode, member_id: str
     ) -> None:
         """Answer the member's JoinGroup with an error, if it waits for one."""
         if member.join_ticket is not None:
             self.answer_join(members, member, JoinAnswer(member.join_ticket, error, member_id))
 
-    def refuse_sync(self, member: Member, error: ErrorCode) -> None:
+    def refuse_sync(self, member: ClassicMember, error: ErrorCode) -> None:
         """Answer the member's SyncGroup with an error, if it waits for one."""
         if member.sync_ticket is not None:
             self.answer_sync(member, SyncAnswer(member.sync_ticket, error))
 
-    def forget(self, members: Members, ticket: Ticket) -> Member | None:
+    def forget(self, members: ClassicMembers, ticket: Ticket) -> ClassicMember | None:
         """Drop the ticket of a closed connection; returns the member that waited, if any."""
         member = self._by_ticket.pop(ticket, None)
         if member is None:
@@ -436,7 +441,7 @@ class PendingAnswers:
             member.sync_ticket = None
         return member
 
-    def _register(self, ticket: Ticket, member: Member) -> None:
+    def _register(self, ticket: Ticket, member: ClassicMember) -> None:
         if ticket in self._by_ticket:
             raise ValueError(f"ticket {ticket!r} is in use: every request needs its own")
         self._by_ticket[ticket] = member
@@ -495,22 +500,25 @@ class PendingRecords:
 
 
 def join_replacing(
-    phases: Phases, now_us: int, ticket: Ticket, request: JoinRequest, old: Member
+    phases: Phases, now_us: int, ticket: Ticket, request: JoinRequest, old: ClassicMember
 ) -> None:
     """The client of `old` joins without a member id. A stable group stays stable if its protocol
     does not change: the answer waits until the new id is committed. While the leader makes
     assignments, they are for the old id, so another rebalance is necessary."""
     led_by = phases.members.leader or ""
-    new = replace(Member.asking(request.new_member_id, request), assignment=old.assignment)
+    new = replace(ClassicMember.asking(request.new_member_id, request), assignment=old.assignment)
     phases.replace(old, new)
     phases.wait_join(now_us, new, ticket)
-    if phases.state is GroupState.STABLE and phases.members.choose_protocol() == phases.protocol:
+    if (
+        phases.state is ClassicGroupState.STABLE
+        and phases.members.choose_protocol() == phases.protocol
+    ):
         replacement = Replacement(
             phases, phases.generation, old, new, led_by, request.can_skip_assignment
         )
         phases.write_members(replacement.written)
     else:
-        phases.changed(now_us, because(Cause.RESTARTED, new, request.reason))
+        phases.changed(now_us, because(RebalanceCause.RESTARTED, new, request.reason))
 
 
 @dataclass(frozen=True, slots=True)
@@ -519,15 +527,17 @@ class Replacement:
 
     phases: Phases
     generation: int
-    old: Member
-    new: Member
+    old: ClassicMember
+    new: ClassicMember
     led_by: str
     can_skip: bool
 
     def written(self, now_us: int, error: ErrorCode) -> None:
         """The record is committed, or refused: then the old id is restored."""
         phases, new = self.phases, self.new
-        overtaken = phases.state is not GroupState.STABLE or phases.generation != self.generation
+        overtaken = (
+            phases.state is not ClassicGroupState.STABLE or phases.generation != self.generation
+        )
         if overtaken or phases.members.get(new.member_id) is not new:
             return  # a rebalance in between answers the new id
         if error is not ErrorCode.NONE:

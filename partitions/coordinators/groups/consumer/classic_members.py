@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable
 from typing import TypeAlias
 
 from partitions.coordinators.groups.assigned.members import (
+    AssignedMember,
     Assignment,
     ClassicProtocols,
-    Member,
     MemberState,
     Subscription,
 )
@@ -36,7 +36,7 @@ from partitions.coordinators.groups.classic.messages import (
     Ticket,
 )
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.rebalances import Cause
+from partitions.coordinators.groups.rebalances import RebalanceCause
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
 from partitions.coordinators.runtime.state import BadRecord
 from partitions.errors import ErrorCode, KafkaError
@@ -74,7 +74,7 @@ def join(
     )
 
 
-def _joining(group: ConsumerGroup, request: JoinRequest) -> Member[Subscription] | None:
+def _joining(group: ConsumerGroup, request: JoinRequest) -> AssignedMember[Subscription] | None:
     """The member that joins again, or is replaced; None if it is new."""
     holder = group.static_member(request.group_instance_id)
     if holder is not None and request.member_id not in ("", holder.member_id):
@@ -160,7 +160,7 @@ def heartbeat(group: ConsumerGroup, now_us: int, request: HeartbeatRequest) -> E
     return ErrorCode.REBALANCE_IN_PROGRESS
 
 
-def _has_to_join(group: ConsumerGroup, member: Member[Subscription]) -> bool:
+def _has_to_join(group: ConsumerGroup, member: AssignedMember[Subscription]) -> bool:
     position = member.position
     if position.state is MemberState.UNRELEASED_PARTITIONS and not group.waits(member):
         return True
@@ -169,7 +169,7 @@ def _has_to_join(group: ConsumerGroup, member: Member[Subscription]) -> bool:
 
 def _sender(
     group: ConsumerGroup, member_id: str, instance_id: str | None, generation: int
-) -> Member[Subscription] | ErrorCode:
+) -> AssignedMember[Subscription] | ErrorCode:
     holder = group.static_member(instance_id)
     if holder is not None and holder.member_id != member_id:
         return ErrorCode.FENCED_INSTANCE_ID
@@ -188,7 +188,7 @@ def leave(group: ConsumerGroup, request: LeaveRequest) -> ErrorCode:
         return ErrorCode.UNKNOWN_MEMBER_ID
     if request.member_id not in ("", member.member_id):
         return ErrorCode.FENCED_INSTANCE_ID
-    group.remove(member, Cause.LEFT, request.reason)
+    group.remove(member, RebalanceCause.LEFT, request.reason)
     return ErrorCode.NONE
 
 

@@ -6,13 +6,13 @@ from collections.abc import Mapping
 
 from partitions.coordinators.groups.assigned.assignors import ASSIGNORS
 from partitions.coordinators.groups.assigned.members import (
+    AssignedMember,
     Assignment,
-    Member,
-    Position,
+    AssignmentPosition,
     Subscription,
 )
-from partitions.coordinators.groups.assigned.records import GroupEpoch, Kind
-from partitions.coordinators.groups.assigned.requests import JOINS, Heartbeat
+from partitions.coordinators.groups.assigned.records import GroupEpoch, KeyKind
+from partitions.coordinators.groups.assigned.requests import JOINS, MemberHeartbeat
 from partitions.coordinators.groups.assigned.subscribers import SubscriberGroup
 from partitions.coordinators.groups.consumer.records import LAYOUT
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
@@ -36,24 +36,24 @@ class ConsumerGroup(SubscriberGroup):
         """A classic group after its last generation."""
         group = cls(group_id, settings)
         group._epoch, group._target_epoch = GroupEpoch(epoch), epoch
-        group._change(Kind.GROUP)
-        group._change(Kind.TARGET_EPOCH)
+        group._change(KeyKind.GROUP)
+        group._change(KeyKind.TARGET_EPOCH)
         for member_id, (subscription, assigned) in members.items():
             member = group._add(member_id)
             group._set_subscription(member, subscription)
             group._targets[member_id] = assigned
-            group._change(Kind.TARGET, member_id)
+            group._change(KeyKind.TARGET, member_id)
             free = assigned - group._taken(member, assigned)
-            group._set_position(now_us, member, Position(epoch, epoch, assigned=free))
+            group._set_position(now_us, member, AssignmentPosition(epoch, epoch, assigned=free))
             group.extend_session(now_us, member)
         return group
 
-    def is_full(self, request: Heartbeat) -> bool:
+    def is_full(self, request: MemberHeartbeat) -> bool:
         """Members send such a request when they join, and after errors."""
         subscribes = request.topics is not None or request.pattern is not None
         return request.epoch == JOINS or (
             request.rebalance_timeout_ms != -1 and subscribes and request.owned is not None
         )
 
-    def claims(self, member: Member[Subscription], partitions: Assignment) -> Assignment:
+    def claims(self, member: AssignedMember[Subscription], partitions: Assignment) -> Assignment:
         return partitions

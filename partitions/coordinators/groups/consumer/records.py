@@ -7,11 +7,15 @@ from __future__ import annotations
 
 from typing import Any
 
-from partitions.coordinators.groups.assigned.members import ClassicProtocols, Position, Subscription
+from partitions.coordinators.groups.assigned.members import (
+    AssignmentPosition,
+    ClassicProtocols,
+    Subscription,
+)
 from partitions.coordinators.groups.assigned.records import (
     GroupEpoch,
-    Kind,
-    Layout,
+    KeyKind,
+    RecordLayout,
     Since,
     assignment_of,
     decode_target,
@@ -69,7 +73,7 @@ def decode_subscription(data: bytes) -> Subscription:
     )
 
 
-def encode_position(value: Position, since: Since) -> bytes:
+def encode_position(value: AssignmentPosition, since: Since) -> bytes:
     record = schema.PositionValue(
         epoch=value.epoch,
         previous_epoch=value.previous_epoch,
@@ -80,19 +84,21 @@ def encode_position(value: Position, since: Since) -> bytes:
     return encode_data(record, 0)
 
 
-def decode_position(data: bytes) -> tuple[Position, Since]:
+def decode_position(data: bytes) -> tuple[AssignmentPosition, Since]:
     value = read_value(schema.PositionValue, data)
     since: dict[tuple[Any, int], int] = {}
     held = assignment_of(value.assigned, since), assignment_of(value.revoked, since)
-    return Position(value.epoch, value.previous_epoch, state_of(value.state), *held), since
+    return AssignmentPosition(
+        value.epoch, value.previous_epoch, state_of(value.state), *held
+    ), since
 
 
-LAYOUT = Layout(
-    Kind.GROUP,
-    Kind.SUBSCRIPTION,
-    Kind.TARGET_EPOCH,
-    Kind.TARGET,
-    Kind.POSITION,
+LAYOUT = RecordLayout(
+    KeyKind.GROUP,
+    KeyKind.SUBSCRIPTION,
+    KeyKind.TARGET_EPOCH,
+    KeyKind.TARGET,
+    KeyKind.POSITION,
     encode_group_epoch,
     decode_group_epoch,
     encode_subscription,

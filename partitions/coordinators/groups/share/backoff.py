@@ -8,7 +8,7 @@ JITTER = 0.2
 """A pause is up to this share longer, so that what failed together does not return together."""
 
 
-class Backoff(NamedTuple):
+class RedeliveryBackoff(NamedTuple):
     """The group's settings `share.redelivery.backoff.*`."""
 
     first_us: int = 0

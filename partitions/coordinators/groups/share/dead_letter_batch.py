@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import takewhile
 from typing import NamedTuple
 
-from partitions.coordinators.groups.share.share_partition import Failed
+from partitions.coordinators.groups.share.share_partition import FailedRecords
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import (
     HEADER_BYTES,
@@ -72,7 +72,7 @@ class DeadLetters(NamedTuple):
 
 
 class _Source(NamedTuple):
-    failed: Failed
+    failed: FailedRecords
     record: Record
     fault: str = ""
     """Why the content is missing."""
@@ -86,7 +86,7 @@ class _NotInMemory(NamedTuple):
 def build_dead_letters(
     group_id: str,
     replica: Replica,
-    failed: list[Failed],
+    failed: list[FailedRecords],
     *,
     copies: bool,
     demands: Demands,
@@ -165,7 +165,7 @@ class _Encoder:
         write_varint(size, len(body))
         return bytes(size + body)
 
-    def _why(self, failed: Failed, fault: str) -> bytes:
+    def _why(self, failed: FailedRecords, fault: str) -> bytes:
         why = _REJECTED if failed.rejected else _EXHAUSTED
         about = {"delivery.count": failed.deliveries, "message": why + fault}
         return _headers(group=self._group_id, **about)
@@ -196,7 +196,7 @@ _NAMES = frozenset(
 # --- the records that failed
 
 
-def _sources(replica: Replica, failed: Iterable[Failed]) -> Iterator[_Source | _NotInMemory]:
+def _sources(replica: Replica, failed: Iterable[FailedRecords]) -> Iterator[_Source | _NotInMemory]:
     """The failed records in order, without those that were deleted. Each batch is read once."""
     left, at = deque(failed), replica.log_start_offset
     while left:
@@ -216,11 +216,11 @@ def _sources(replica: Replica, failed: Iterable[Failed]) -> Iterator[_Source | _
         at = header.next_offset
 
 
-def _up_to(offset: int, failed: Iterable[Failed]) -> list[Failed]:
+def _up_to(offset: int, failed: Iterable[FailedRecords]) -> list[FailedRecords]:
     return list(takewhile(lambda each: each.first <= offset, failed))
 
 
-def _of_batch(header: BatchHeader, batch: Buffer, failed: list[Failed]) -> Iterator[_Source]:
+def _of_batch(header: BatchHeader, batch: Buffer, failed: list[FailedRecords]) -> Iterator[_Source]:
     after = header.base_offset
     try:
         for source in _decoded(header, batch, failed):
@@ -233,7 +233,7 @@ def _of_batch(header: BatchHeader, batch: Buffer, failed: list[Failed]) -> Itera
                 yield _Source(each, Record(offset), _UNREADABLE)
 
 
-def _decoded(header: BatchHeader, batch: Buffer, failed: list[Failed]) -> Iterator[_Source]:
+def _decoded(header: BatchHeader, batch: Buffer, failed: list[FailedRecords]) -> Iterator[_Source]:
     """Only the failed records are decoded. Raises KafkaError or IndexError."""
     if header.records_count > RECORDS_MAX:
         raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE, f"{header.records_count} records")

@@ -42,7 +42,7 @@ REPEAT_US = 60_000_000
 """Interval between two log lines about a group whose dead letters cannot be written."""
 
 
-class Destination(NamedTuple):
+class DeadLetterDestination(NamedTuple):
     """A partition of a dead-letter topic."""
 
     topic: Topic
@@ -56,11 +56,11 @@ OnWritten = Callable[[KafkaError | None], None]
 class DeadLetterTopics(Protocol):
     """Access to the topics, on whichever brokers they are."""
 
-    def find(self, topic: str, source: Replica) -> Destination:
+    def find(self, topic: str, source: Replica) -> DeadLetterDestination:
         """Where the dead letters of a partition go. Raises KafkaError if they cannot be written,
         with a reason that tells an operator what to do."""
 
-    def write(self, destination: Destination, batch: bytes, done: OnWritten) -> None:
+    def write(self, destination: DeadLetterDestination, batch: bytes, done: OnWritten) -> None:
         """Write a batch; `done` is called once, at once or within a bounded time, when it is
         durable, or with the error."""
 

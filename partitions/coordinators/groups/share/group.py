@@ -15,12 +15,12 @@ from partitions.coordinators.groups.assigned.assignors import (
 )
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
+    AssignedMember,
     Assignment,
-    Member,
     Subscription,
     TopicIdPartition,
 )
-from partitions.coordinators.groups.assigned.requests import Heartbeat
+from partitions.coordinators.groups.assigned.requests import MemberHeartbeat
 from partitions.coordinators.groups.assigned.subscribers import SubscriberGroup
 from partitions.coordinators.groups.share.records import LAYOUT
 from raftlog.only_reads import only_reads
@@ -61,11 +61,11 @@ class ShareGroup(SubscriberGroup):
     layout = LAYOUT
     assignors: ClassVar[Mapping[str, Assignor]] = {"simple": assign_simple}
 
-    def is_full(self, request: Heartbeat) -> bool:
+    def is_full(self, request: MemberHeartbeat) -> bool:
         """Its topics are all that a member says."""
         return request.topics is not None
 
-    def claims(self, member: Member[Subscription], partitions: Assignment) -> Assignment:
+    def claims(self, member: AssignedMember[Subscription], partitions: Assignment) -> Assignment:
         """Others may read these partitions, too."""
         return NOTHING
 

@@ -16,15 +16,15 @@ from functools import partial
 from math import inf
 from typing import NamedTuple
 
-from partitions.coordinators.groups.share.reading import ShareReader, Wanted, with_records
+from partitions.coordinators.groups.share.reading import ShareDemand, ShareReader, with_records
 from partitions.coordinators.groups.share.resting import RestingWindows
 from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     Acquired,
     DurableState,
-    Failed,
-    Limits,
+    FailedRecords,
     RecordState,
+    ShareLimits,
     SharePartition,
 )
 from partitions.coordinators.groups.share.state_coordinators import ShareStates
@@ -35,7 +35,7 @@ from partitions.coordinators.runtime.state import Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.replicas.interface import Replica
 from partitions.replicas.offline import read_error
-from partitions.replicas.watchers import Watchers
+from partitions.replicas.watchers import ReplicaWatchers
 from partitions.storage.reading import TimeSearch
 from raftlog.deadlines import Deadlines
 from raftlog.errors import ReadFailed, WouldBlock
@@ -72,7 +72,7 @@ _EXCLUDED = (
 class GroupRules(NamedTuple):
     """The settings of a share group."""
 
-    limits: Limits = Limits()
+    limits: ShareLimits = ShareLimits()
     first_age_ms: float = 0
     """share.auto.offset.reset: a new group begins with the first record that is not older. 0: with
     the next one."""
@@ -108,15 +108,15 @@ class LedSharePartition:
         self._leader = leader
         self._reactor = leader.reactor
         self._snapshot = ShareSnapshot(DurableState(NO_OFFSET))
-        self._watchers = Watchers()
+        self._watchers = ReplicaWatchers()
         self._waiting: list[Done] = []
         """Acknowledgements that no write has yet."""
         self._sent: list[Done] = []
         self._changed = self._writing = False
         self._updates_left = self._updated_ranges = 0
-        self.failed: list[Failed] = []
+        self.failed: list[FailedRecords] = []
         """Records whose dead letters are missing, as of the last write."""
-        self._failed_sent: list[Failed] = []
+        self._failed_sent: list[FailedRecords] = []
         self.rests = False
         """Are there no members?"""
         self._reader = ShareReader(replica)
@@ -199,7 +199,7 @@ class LedSharePartition:
         else:
             begin()
 
-    def _window(self, state: DurableState, limits: Limits) -> SharePartition:
+    def _window(self, state: DurableState, limits: ShareLimits) -> SharePartition:
         """The window that the last member has left, with its pauses, or else a new one."""
         now_us = self._reactor.now_us()
         kept = self._leader.resting.take(self.key, self.epoch, state)
@@ -303,7 +303,7 @@ class LedSharePartition:
         if self.failed:
             self._leader.write_dead_letters(self)
 
-    def archive(self, failed: list[Failed], end: int) -> None:
+    def archive(self, failed: list[FailedRecords], end: int) -> None:
         """The dead letters of these records are durable, as far as they are before `end`."""
         if self.partition is not None:
             self.partition.archive(failed, end)
@@ -349,7 +349,7 @@ class LedSharePartition:
         function that cancels it."""
         return self._watchers.add(callback)
 
-    def deliver(self, member: str, wanted: Wanted) -> Delivery:
+    def deliver(self, member: str, wanted: ShareDemand) -> Delivery:
         """Available records for the member, if there are any."""
         partition = self.partition
         if partition is None:
@@ -363,7 +363,7 @@ class LedSharePartition:
                 self._save(None)  # no acknowledgement follows, and the lag has changed
         return delivery
 
-    def _deliver(self, partition: SharePartition, member: str, wanted: Wanted) -> Delivery:
+    def _deliver(self, partition: SharePartition, member: str, wanted: ShareDemand) -> Delivery:
         rules, replica = self._follow_rules(partition), self.replica
         self.skip_deleted()
         end = replica.last_stable_offset if rules.read_committed else replica.high_watermark

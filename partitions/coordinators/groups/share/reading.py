@@ -11,7 +11,7 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from partitions.coordinators.groups.share.share_partition import Acquired, IfIsolated, Read
+from partitions.coordinators.groups.share.share_partition import Acquired, IfIsolated, ShareRead
 from partitions.errors import KafkaError
 from partitions.records import HEADER_BYTES, BatchHeader, decompress, with_visibility
 from partitions.records.record import invalid, read_varint
@@ -27,7 +27,7 @@ Batch = tuple[BatchHeader, memoryview, bool]
 """See `with_visibility`."""
 
 
-class Wanted(NamedTuple):
+class ShareDemand(NamedTuple):
     """What a member asks for."""
 
     max_bytes: int
@@ -51,7 +51,7 @@ class ShareReader:
         """Of the records in the batch that was decoded last: it may take many deliveries."""
         self._decoded_bytes = 0
 
-    def read(self, offset: int, end: int, wanted: Wanted, committed: bool) -> list[Batch]:
+    def read(self, offset: int, end: int, wanted: ShareDemand, committed: bool) -> list[Batch]:
         """About as much as the member wants: clients that want 500 records allow 50 MiB. Raises
         WouldBlock."""
         size = min(wanted.max_bytes, 2 * wanted.records * self._record_bytes)
@@ -64,7 +64,9 @@ class ShareReader:
             self._record_bytes = 1 + len(data) // count
         return batches
 
-    def locate(self, offset: int, batches: Sequence[Batch], wanted: Wanted, locks: int) -> Read:
+    def locate(
+        self, offset: int, batches: Sequence[Batch], wanted: ShareDemand, locks: int
+    ) -> ShareRead:
         """Where the records are from `offset` on. The result ends before the batches do if there is
         more to decode than the member can get; `locks` is the size of the window."""
         spans: list[tuple[int, int]] = []
@@ -77,7 +79,7 @@ class ShareReader:
             if head.records_count > head.last_offset_delta:
                 left -= last + 1 - first
             elif left <= 0 or self._decoded_bytes >= DECODED_BYTES:
-                return Read(offset, first, spans, gaps)
+                return ShareRead(offset, first, spans, gaps)
             else:
                 offsets = self._offsets_of(head, data)
                 low = bisect_left(offsets, first)
@@ -87,8 +89,8 @@ class ShareReader:
                 left -= high - low
             spans.append((first, last))
             if last < head.last_offset:
-                return Read(offset, last + 1, spans, gaps)
-        return Read(offset, batches[-1][0].next_offset, spans, gaps)
+                return ShareRead(offset, last + 1, spans, gaps)
+        return ShareRead(offset, batches[-1][0].next_offset, spans, gaps)
 
     def _offsets_of(self, head: BatchHeader, batch: memoryview) -> Sequence[int]:
         if head != self._decoded:

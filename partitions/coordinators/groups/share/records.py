@@ -3,11 +3,15 @@ groups, with fewer fields."""
 
 from __future__ import annotations
 
-from partitions.coordinators.groups.assigned.members import MemberState, Position, Subscription
+from partitions.coordinators.groups.assigned.members import (
+    AssignmentPosition,
+    MemberState,
+    Subscription,
+)
 from partitions.coordinators.groups.assigned.records import (
     GroupEpoch,
-    Kind,
-    Layout,
+    KeyKind,
+    RecordLayout,
     Since,
     assignment_of,
     decode_target,
@@ -43,7 +47,7 @@ def decode_subscription(data: bytes) -> Subscription:
     return Subscription(None, value.rack_id, value.client_id, value.client_host, (*value.topics,))
 
 
-def encode_position(value: Position, since: Since) -> bytes:
+def encode_position(value: AssignmentPosition, since: Since) -> bytes:
     """Members of share groups commit no offsets, so `since` does not matter."""
     epoch, previous, state, assigned, _ = value
     record = schema.SharePositionValue(
@@ -52,18 +56,18 @@ def encode_position(value: Position, since: Since) -> bytes:
     return encode_data(record, 0)
 
 
-def decode_position(data: bytes) -> tuple[Position, Since]:
+def decode_position(data: bytes) -> tuple[AssignmentPosition, Since]:
     value = read_value(schema.SharePositionValue, data)
     assigned = assignment_of(value.assigned, {})
-    return Position(value.epoch, value.previous_epoch, MemberState.STABLE, assigned), {}
+    return AssignmentPosition(value.epoch, value.previous_epoch, MemberState.STABLE, assigned), {}
 
 
-LAYOUT = Layout(
-    Kind.SHARE_GROUP,
-    Kind.SHARE_SUBSCRIPTION,
-    Kind.SHARE_TARGET_EPOCH,
-    Kind.SHARE_TARGET,
-    Kind.SHARE_POSITION,
+LAYOUT = RecordLayout(
+    KeyKind.SHARE_GROUP,
+    KeyKind.SHARE_SUBSCRIPTION,
+    KeyKind.SHARE_TARGET_EPOCH,
+    KeyKind.SHARE_TARGET,
+    KeyKind.SHARE_POSITION,
     encode_group_epoch,
     decode_group_epoch,
     encode_subscription,

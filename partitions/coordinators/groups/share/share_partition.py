@@ -36,7 +36,7 @@ from itertools import groupby
 from operator import attrgetter, itemgetter
 from typing import NamedTuple, TypeVar
 
-from partitions.coordinators.groups.share.backoff import Backoff
+from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.traffic import ShareTraffic
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
@@ -79,7 +79,7 @@ class IfIsolated(Enum):
     SKIP = auto()
 
 
-class Limits(NamedTuple):
+class ShareLimits(NamedTuple):
     """The group's settings; names and defaults are Kafka's."""
 
     record_locks: int = 2000
@@ -90,7 +90,7 @@ class Limits(NamedTuple):
     """share.record.lock.duration.ms."""
     dead_letters: bool = False
     """Has the group a topic for records that failed?"""
-    backoff: Backoff = Backoff()
+    backoff: RedeliveryBackoff = RedeliveryBackoff()
 
 
 class StateBatch(NamedTuple):
@@ -135,7 +135,7 @@ class Acknowledgement(NamedTuple):
     types: Sequence[int]
 
 
-class Read(NamedTuple):
+class ShareRead(NamedTuple):
     """What was read from the log."""
 
     offset: int
@@ -165,7 +165,7 @@ class Acquired(NamedTuple):
     """The number of times that they were delivered, with this one."""
 
 
-class Failed(NamedTuple):
+class FailedRecords(NamedTuple):
     """Records whose dead letters are missing."""
 
     first: int
@@ -247,7 +247,7 @@ class SharePartition:
     def __init__(
         self,
         durable: DurableState,
-        limits: Limits,
+        limits: ShareLimits,
         traffic: ShareTraffic | None = None,
         *,
         now_us: int = 0,
@@ -378,7 +378,7 @@ class SharePartition:
         self,
         member: str,
         now_us: int,
-        read: Read,
+        read: ShareRead,
         records_max: int,
         *,
         exactly: bool = False,
@@ -418,7 +418,7 @@ class SharePartition:
         self._change([(first, last, archive) for first, last in missing])
 
     def _choose(
-        self, read: Read, records_max: int, exactly: bool, if_isolated: IfIsolated
+        self, read: ShareRead, records_max: int, exactly: bool, if_isolated: IfIsolated
     ) -> Iterator[Acquired]:
         left, until = records_max, -1
         for each in self._between(read.offset, read.end - 1):
@@ -541,17 +541,17 @@ class SharePartition:
         return _Range(first, last, RecordState.ARCHIVING, deliveries, rejected=rejected)
 
     @property
-    def failed(self) -> list[Failed]:
+    def failed(self) -> list[FailedRecords]:
         """The records whose dead letters are missing, in order."""
         return _failed_of(self._index.archiving)
 
-    def still_failed(self, before: Iterable[Failed]) -> list[Failed]:
+    def still_failed(self, before: Iterable[FailedRecords]) -> list[FailedRecords]:
         """The part of an earlier `failed` whose dead letters are still missing."""
         return [
             found for each in before for found in _failed_of(self._between(each.first, each.last))
         ]
 
-    def archive(self, failed: Iterable[Failed], end: int) -> None:
+    def archive(self, failed: Iterable[FailedRecords], end: int) -> None:
         """The dead letters of these records are durable, as far as they are before `end`."""
         self._change(
             [
@@ -590,7 +590,7 @@ class SharePartition:
         self._change([(each.first, each.last, _ready) for each in over])
         return bool(over)
 
-    def adopt(self, limits: Limits, now_us: int) -> bool:
+    def adopt(self, limits: ShareLimits, now_us: int) -> bool:
         """Go by these settings. If the backoff has changed, no record pauses longer than one that
         fails now. Returns whether a pause may have become shorter."""
         before, self.limits = self.limits, limits
@@ -715,9 +715,9 @@ def _merged(ranges: Iterable[_Records]) -> list[_Records]:
     return found
 
 
-def _failed_of(ranges: Iterable[_Range]) -> list[Failed]:
+def _failed_of(ranges: Iterable[_Range]) -> list[FailedRecords]:
     return [
-        Failed(each.first, each.last, each.deliveries, each.rejected)
+        FailedRecords(each.first, each.last, each.deliveries, each.rejected)
         for each in ranges
         if each.state is RecordState.ARCHIVING
     ]

@@ -18,11 +18,11 @@ from partitions.coordinators.groups.share.state_records import (
     ShareSnapshot,
     UpdateKey,
 )
-from partitions.coordinators.runtime.coordinator import PartitionCoordinator, State
-from partitions.coordinators.runtime.state import Change, Done
+from partitions.coordinators.runtime.coordinator import CoordinatorState, PartitionCoordinator
+from partitions.coordinators.runtime.state import Done, StateChange
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import Replica
-from partitions.storage.histories import History, is_later_history
+from partitions.storage.histories import LogHistory, is_later_history
 from raftlog.only_reads import only_reads
 from raftlog.seams import Reactor
 from raftlog.time_slices import slices
@@ -65,13 +65,13 @@ class ShareStateCoordinator(PartitionCoordinator):
         super().__init__(replica, reactor, state_records, self._apply, later)
         self._start()
 
-    def _apply(self, change: Change) -> None:
+    def _apply(self, change: StateChange) -> None:
         if isinstance(change.key, UpdateKey):
             self._apply_update(ShareKey(*change.key[:3]), change.key.slot, change.value)
             return
         before = self.committed.pop(change.key, None)
         if before is not None:
-            self._live_bytes -= state_records.size_of(Change(change.key, before))
+            self._live_bytes -= state_records.size_of(StateChange(change.key, before))
         of_group = self._of_group.setdefault(change.key.group_id, {})
         if change.value is not None:
             self.committed[change.key] = of_group[change.key] = change.value
@@ -89,13 +89,13 @@ class ShareStateCoordinator(PartitionCoordinator):
                 del self._updates[key]
             return
         slots[slot] = update
-        if self.state is not State.LOADING:
+        if self.state is not CoordinatorState.LOADING:
             self._merge(key, update)
 
     def _merge(self, key: ShareKey, update: ShareSnapshot) -> None:
         known = self.committed.get(key)
         if known is not None and update.snapshot_epoch == known.snapshot_epoch + 1:
-            self._apply(Change(key, known.updated(update)))
+            self._apply(StateChange(key, known.updated(update)))
 
     def _restore(self) -> Iterator[None]:
         """Records are loaded in any order, so updates are merged afterwards."""
@@ -110,13 +110,16 @@ class ShareStateCoordinator(PartitionCoordinator):
         slots = self._updates.get(key, {})
         return UpdateKey(*key, next(slot for slot in count(len(slots)) if slot not in slots))
 
-    def _replacement(self, key: ShareKey, value: ShareSnapshot | None) -> list[Change]:
+    def _replacement(self, key: ShareKey, value: ShareSnapshot | None) -> list[StateChange]:
         """Return a snapshot with the deletion of all updates. Only the first records may be
         committed: then no state lacks its updates, and none gets those of a deleted one."""
         outdated = [UpdateKey(*key, slot) for slot in self._updates.get(key, ())]
         if self._appender.is_pending(newest := self._free_slot(key)):
             outdated.append(newest)
-        snapshot, deletions = [Change(key, value)], [Change(each, None) for each in outdated]
+        snapshot, deletions = (
+            [StateChange(key, value)],
+            [StateChange(each, None) for each in outdated],
+        )
         return deletions + snapshot if self.get(key) is None else snapshot + deletions
 
     @only_reads
@@ -136,13 +139,13 @@ class ShareStateCoordinator(PartitionCoordinator):
         update: ShareSnapshot | None = None,
     ) -> None:
         """With an `update` that leads to the value, only that is appended."""
-        if state_records.size_of(Change(key, value)) > self._replica.max_message_bytes:
+        if state_records.size_of(StateChange(key, value)) > self._replica.max_message_bytes:
             self._reactor.call_soon(lambda: done(ErrorCode.MESSAGE_TOO_LARGE))
             return
         if update is None or key in self._pending:
             changes = self._replacement(key, value)
         else:
-            changes = [Change(self._free_slot(key), update)]
+            changes = [StateChange(self._free_slot(key), update)]
         self._pending[key] = value
 
         def written(error: ErrorCode) -> None:
@@ -181,7 +184,11 @@ class ShareStateCoordinator(PartitionCoordinator):
         self.confirm(confirmed)
 
     def read(
-        self, key: ShareKey, leader_epoch: int, done: OnSnapshot, histories: Sequence[History] = ()
+        self,
+        key: ShareKey,
+        leader_epoch: int,
+        done: OnSnapshot,
+        histories: Sequence[LogHistory] = (),
     ) -> None:
         """The state for the leader in `leader_epoch`, which excludes earlier ones. It is corrected
         in the same write, since the former epoch tells its place in the partition's `histories`."""

@@ -29,7 +29,7 @@ from typing import Any, NamedTuple
 
 from metadata.cluster.feature_levels import SHARE_UPDATES
 from metadata.cluster.image import MetadataImage
-from metadata.rpc import Answer, OnAnswer, Rpc
+from metadata.rpc import OnAnswer, Rpc, RpcAnswer
 from partitions.coordinators.groups.rewinds import HISTORIES, Rewinds
 from partitions.coordinators.groups.share.state_coordinator import OnSnapshot, ShareStateCoordinator
 from partitions.coordinators.groups.share.state_records import (
@@ -49,13 +49,13 @@ from partitions.coordinators.runtime.state import BadRecord, Done
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.replicas.interface import Replica
-from partitions.storage.histories import History, is_later_history
+from partitions.storage.histories import LogHistory, is_later_history
 from raftlog.cbor_schema import (
     Bytes,
+    CborSchema,
     Id,
     Int,
     Items,
-    Kind,
     Maybe,
     OneOf,
     SchemaError,
@@ -87,7 +87,7 @@ class _State:
             raise SchemaError(str(error)) from error
 
 
-_KEY: dict[str, Kind] = {
+_KEY: dict[str, CborSchema] = {
     "group_id": Text(ID_BYTES_MAX),
     "topic_id": Id(16),
     "partition": Int(0, 2**31 - 1),
@@ -95,7 +95,7 @@ _KEY: dict[str, Kind] = {
 _ANSWER = tuple_of(error=OneOf(ErrorCode), state=Maybe(_State()))
 
 
-class Progress(NamedTuple):
+class ShareProgress(NamedTuple):
     """How far a group is in a partition."""
 
     start: int
@@ -107,10 +107,10 @@ class Progress(NamedTuple):
 _LISTED = tuple_of(
     topic_id=Id(16),
     partition=Int(0, 2**31 - 1),
-    progress=Struct(Progress, (("start", Int()), ("done", Int(0)), ("leader_epoch", Int()))),
+    progress=Struct(ShareProgress, (("start", Int()), ("done", Int(0)), ("leader_epoch", Int()))),
 )
 _LIST = tuple_of(error=OneOf(ErrorCode), states=Items(_LISTED, high=LISTED_MAX))
-OnList = Callable[[ErrorCode, dict[ShareKey, Progress]], None]
+OnList = Callable[[ErrorCode, dict[ShareKey, ShareProgress]], None]
 
 
 def name_of(key: ShareKey) -> str:
@@ -175,7 +175,7 @@ def _read_rewound(
     coordinator: ShareStateCoordinator,
     key: ShareKey,
     leader_epoch: int,
-    histories: Sequence[History],
+    histories: Sequence[LogHistory],
     done: OnSnapshot,
 ) -> None:
     coordinator.read(key, leader_epoch, done, histories)
@@ -201,7 +201,7 @@ class ShareStates:
         coordinators.remind = self._remind
 
     def read(
-        self, key: ShareKey, leader_epoch: int, histories: Sequence[History], done: OnSnapshot
+        self, key: ShareKey, leader_epoch: int, histories: Sequence[LogHistory], done: OnSnapshot
     ) -> None:
         """See `ShareStateCoordinator.read`; so for the others. Earlier releases correct nothing."""
         plain = partial(self._ask, "read_share_state", key, [leader_epoch], done)
@@ -238,10 +238,10 @@ class ShareStates:
         if nodes is None:
             done(ErrorCode.COORDINATOR_NOT_AVAILABLE, {})
             return
-        found: dict[ShareKey, Progress] = {}
+        found: dict[ShareKey, ShareProgress] = {}
         errors = []
 
-        def answered(answer: Answer) -> None:
+        def answered(answer: RpcAnswer) -> None:
             unreachable = ErrorCode.COORDINATOR_NOT_AVAILABLE, ()
             error, states = answer.value if answer.error is None else unreachable
             errors.append(error)
@@ -261,7 +261,7 @@ class ShareStates:
         try:
             coordinators = self._coordinators.all()
         except KafkaError as error:
-            on_answer(Answer([int(error.code), []]))
+            on_answer(RpcAnswer([int(error.code), []]))
             return
         found = [
             [key.topic_id, key.partition, [value.state.start, value.done, value.leader_epoch]]
@@ -274,14 +274,14 @@ class ShareStates:
             if error is ErrorCode.NONE and missing:
                 missing.pop()(confirmed)
             else:
-                on_answer(Answer([int(error), [] if error else found[:LISTED_MAX]]))
+                on_answer(RpcAnswer([int(error), [] if error else found[:LISTED_MAX]]))
 
         confirmed()
 
     def delete_all(self, group_id: str, done: Done) -> None:
         """Delete every state of the group."""
 
-        def listed(error: ErrorCode, states: dict[ShareKey, Progress]) -> None:
+        def listed(error: ErrorCode, states: dict[ShareKey, ShareProgress]) -> None:
             if error is not ErrorCode.NONE:
                 done(error)
             else:
@@ -313,7 +313,7 @@ class ShareStates:
 
         def serve(sender: ReplicaId, values: Any, on_answer: OnAnswer) -> None:
             resume(ShareKey(*values))
-            on_answer(Answer())
+            on_answer(RpcAnswer())
 
         self._rpc.serve(REMIND, tuple_of(**_KEY), serve)
 
@@ -334,10 +334,10 @@ class ShareStates:
             unsupported=unsupported,
         )
 
-    def _serve(self, operation: str, act: Callable[..., None], **arguments: Kind) -> None:
+    def _serve(self, operation: str, act: Callable[..., None], **arguments: CborSchema) -> None:
         def serve(sender: ReplicaId, values: Any, on_answer: OnAnswer) -> None:
             def done(error: ErrorCode, value: ShareSnapshot | None = None) -> None:
-                on_answer(Answer([int(error), encode_value(value)]))
+                on_answer(RpcAnswer([int(error), encode_value(value)]))
 
             key = ShareKey(*values[:3])
             try:

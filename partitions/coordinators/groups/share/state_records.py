@@ -17,8 +17,8 @@ from partitions.coordinators.groups.share.share_partition import (
     StateBatch,
 )
 from partitions.coordinators.runtime.record_codec import key_type, read_key, read_value
-from partitions.coordinators.runtime.state import BadRecord, Change
-from partitions.storage.histories import History, surviving_offset
+from partitions.coordinators.runtime.state import BadRecord, StateChange
+from partitions.storage.histories import LogHistory, surviving_offset
 from partitions.wire import encode_data, record_keys
 from partitions.wire import share_state_records as schema
 
@@ -73,7 +73,7 @@ class ShareSnapshot(NamedTuple):
         """Return the whole state after an update."""
         return update._replace(state=self.state.updated(update.state))
 
-    def surviving(self, histories: Sequence[History]) -> ShareSnapshot:
+    def surviving(self, histories: Sequence[LogHistory]) -> ShareSnapshot:
         """Return the state without the offsets that a rewind of the partition has given up."""
         start, batches = self.state
         end = max([start, *[each.last + 1 for each in batches[-1:]]])
@@ -85,7 +85,7 @@ class ShareSnapshot(NamedTuple):
         return self._replace(state=DurableState(min(start, cut), tuple(kept)), done=done)
 
 
-def size_of(change: Change) -> int:
+def size_of(change: StateChange) -> int:
     """Upper limit of a record's size in a batch."""
     batches = 0 if change.value is None else len(change.value.state.batches)
     return _OVERHEAD_BYTES + 4 * len(change.key.group_id) + _BATCH_BYTES * batches
@@ -120,7 +120,7 @@ def encode_value(value: ShareSnapshot | None) -> bytes | None:
     return encode_data(record, 0)
 
 
-def decode(key: bytes | None, value: bytes | None) -> Change | None:
+def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
     """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
     if key is None:
         raise BadRecord("a record has no key")
@@ -131,7 +131,7 @@ def decode(key: bytes | None, value: bytes | None) -> Change | None:
         return None
     else:
         found = _place(key)
-    return Change(found, None if value is None else decode_value(value))
+    return StateChange(found, None if value is None else decode_value(value))
 
 
 def _place(key: bytes) -> ShareKey:

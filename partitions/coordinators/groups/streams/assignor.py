@@ -12,13 +12,13 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from heapq import heapify, heappop, heappush, heapreplace
 from typing import NamedTuple, TypeAlias
 
-from partitions.coordinators.groups.streams.tasks import Role, Task, Tasks, Work
+from partitions.coordinators.groups.streams.tasks import SubtopologyRole, Task, TaskRole, Tasks
 
 TaskId: TypeAlias = tuple[str, int]
 """Subtopology and partition."""
 
 
-class Worker(NamedTuple):
+class StreamsWorker(NamedTuple):
     """A member as seen by the assignor."""
 
     member_id: str
@@ -28,7 +28,10 @@ class Worker(NamedTuple):
 
 
 def assign_sticky(
-    workers: Sequence[Worker], sizes: Mapping[str, int], stateful: Collection[str], standbys: int
+    workers: Sequence[StreamsWorker],
+    sizes: Mapping[str, int],
+    stateful: Collection[str],
+    standbys: int,
 ) -> dict[str, Tasks]:
     """Tasks by member id. `sizes`: the number of tasks by subtopology; `standbys`: copies of each
     task of a `stateful` one."""
@@ -59,22 +62,22 @@ class _Fair:
 
 
 class _Sharing:
-    def __init__(self, workers: Sequence[Worker]) -> None:
+    def __init__(self, workers: Sequence[StreamsWorker]) -> None:
         self.tasks: dict[str, set[Task]] = {worker.member_id: set() for worker in workers}
         self._process_of = {worker.member_id: worker.process_id for worker in workers}
         self._members: dict[str, list[tuple[int, str]]] = defaultdict(list)
         """The members of each process as a heap, by a number of tasks that they had."""
         self._task_ids: dict[str, set[TaskId]] = {worker.process_id: set() for worker in workers}
         """What each process has."""
-        self._before: dict[Role, dict[TaskId, list[str]]] = {
-            role: defaultdict(list) for role in Role
+        self._before: dict[TaskRole, dict[TaskId, list[str]]] = {
+            role: defaultdict(list) for role in TaskRole
         }
         for worker in workers:
             self._members[worker.process_id].append((0, worker.member_id))
             for (role, name), number in worker.tasks:
                 self._before[role][name, number].append(worker.member_id)
 
-    def _give(self, member_id: str, work: Work, task_id: TaskId, fair: _Fair) -> None:
+    def _give(self, member_id: str, work: SubtopologyRole, task_id: TaskId, fair: _Fair) -> None:
         tasks = self.tasks[member_id]
         tasks.add((work, task_id[1]))
         self._task_ids[self._process_of[member_id]].add(task_id)
@@ -84,16 +87,20 @@ class _Sharing:
         """The former owner is better than any member with a copy: it has all of the state."""
         fair = _Fair(sum(sizes.values()), len(self.tasks))
         left = {name: list(range(size)) for name, size in sorted(sizes.items())}
-        for role in Role:
+        for role in TaskRole:
             before = self._before[role]
             for name, numbers in left.items():
-                work = Work(Role.ACTIVE, name)
+                work = SubtopologyRole(TaskRole.ACTIVE, name)
                 left[name] = [n for n in numbers if not self._keep(work, (name, n), before, fair)]
         for name, numbers in left.items():
-            self._spread(Work(Role.ACTIVE, name), numbers, 1, fair)
+            self._spread(SubtopologyRole(TaskRole.ACTIVE, name), numbers, 1, fair)
 
     def _keep(
-        self, work: Work, task_id: TaskId, before: Mapping[TaskId, Iterable[str]], fair: _Fair
+        self,
+        work: SubtopologyRole,
+        task_id: TaskId,
+        before: Mapping[TaskId, Iterable[str]],
+        fair: _Fair,
     ) -> bool:
         """Give it to a member that had it before, if one can take it."""
         if task_id not in before:
@@ -113,7 +120,7 @@ class _Sharing:
         total = sum(map(len, self.tasks.values())) + copies * sum(sizes.values())
         fair = _Fair(total, len(self.tasks))
         for name, size in sorted(sizes.items()):
-            work, left = Work(Role.STANDBY, name), defaultdict[int, list[int]](list)
+            work, left = SubtopologyRole(TaskRole.STANDBY, name), defaultdict[int, list[int]](list)
             for number in range(size):
                 needed, task_id = copies, (name, number)
                 for before in self._before.values():
@@ -131,7 +138,9 @@ class _Sharing:
             heapreplace(heap, (len(self.tasks[member_id]), member_id))
         return heap[0][1]
 
-    def _spread(self, work: Work, numbers: Iterable[int], copies: int, fair: _Fair) -> None:
+    def _spread(
+        self, work: SubtopologyRole, numbers: Iterable[int], copies: int, fair: _Fair
+    ) -> None:
         """Give copies of each to the processes with the least load."""
         if not copies:
             return

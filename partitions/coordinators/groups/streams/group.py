@@ -14,30 +14,30 @@ from partitions.coordinators.groups.assigned.assignors import Assignments
 from partitions.coordinators.groups.assigned.group import WAITING_MS, AssignedGroup
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
+    AssignedMember,
     Assignment,
-    Member,
+    AssignmentPosition,
     MemberState,
-    Position,
     Subscription,
 )
-from partitions.coordinators.groups.assigned.records import Kind
+from partitions.coordinators.groups.assigned.records import KeyKind
 from partitions.coordinators.groups.assigned.requests import JOINS, Topics
-from partitions.coordinators.groups.rebalances import Cause
+from partitions.coordinators.groups.rebalances import RebalanceCause
 from partitions.coordinators.groups.settings import Sharing, StreamsGroupSettings
 from partitions.coordinators.groups.streams import records
-from partitions.coordinators.groups.streams.assignor import Worker, assign_sticky
-from partitions.coordinators.groups.streams.internal_topics import Plan, check, plan
+from partitions.coordinators.groups.streams.assignor import StreamsWorker, assign_sticky
+from partitions.coordinators.groups.streams.internal_topics import InternalTopicsPlan, check, plan
 from partitions.coordinators.groups.streams.records import Assessed
 from partitions.coordinators.groups.streams.requests import (
     Endpoint,
     Instance,
     Located,
-    Status,
     StatusCode,
     StreamsAnswer,
     StreamsHeartbeat,
+    StreamsStatus,
 )
-from partitions.coordinators.groups.streams.tasks import Role, Task, Work, claims
+from partitions.coordinators.groups.streams.tasks import SubtopologyRole, Task, TaskRole, claims
 from partitions.coordinators.groups.streams.topology import Topology
 from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
@@ -51,13 +51,13 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
     layout = records.LAYOUT
     blank = Instance()
-    outer_records = (Kind.STREAMS_TOPOLOGY,)
+    outer_records = (KeyKind.STREAMS_TOPOLOGY,)
     settings: StreamsGroupSettings
 
     def __init__(self, group_id: str, settings: StreamsGroupSettings) -> None:
         super().__init__(group_id, settings)
         self.topology = Topology()
-        self._plan = Plan()
+        self._plan = InternalTopicsPlan()
         self._planned: tuple[Topology, int] | None = None
         """The topology and the topics that the plan is for."""
         self._assessed = Assessed()
@@ -80,7 +80,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             raise KafkaError(ErrorCode.INVALID_REQUEST, "process_id: only changes when it joins")
         self._take_topology(member, request.topology)
         if moves and member is not None:  # its state is elsewhere
-            self.remove(member, Cause.RESTARTED)
+            self.remove(member, RebalanceCause.RESTARTED)
             member = None
         self._delay(now_us)
         before = NOTHING if member is None else member.position.assigned
@@ -91,7 +91,9 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._stopped_by = self._stopped_by or member.member_id
         return self._answer(now_us, member, request, before)
 
-    def _check_said(self, member: Member[Instance] | None, request: StreamsHeartbeat) -> None:
+    def _check_said(
+        self, member: AssignedMember[Instance] | None, request: StreamsHeartbeat
+    ) -> None:
         """Clients only say what has changed. One that was told to give up a task before it had it
         says nothing, and others would have to wait until it is removed. So it has to join again:
         then it says that it has no tasks. The same goes for what only a former coordinator knew."""
@@ -104,7 +106,11 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, text)
 
     def _answer(
-        self, now_us: int, member: Member[Instance], request: StreamsHeartbeat, before: Assignment
+        self,
+        now_us: int,
+        member: AssignedMember[Instance],
+        request: StreamsHeartbeat,
+        before: Assignment,
     ) -> StreamsAnswer:
         """It has the member's tasks if they were others `before`, or if the member says what it
         has: it may not have got the last answer."""
@@ -125,7 +131,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             missing=self._plan.missing,
         )
 
-    def _take_topology(self, member: Member[Instance] | None, new: Topology | None) -> None:
+    def _take_topology(self, member: AssignedMember[Instance] | None, new: Topology | None) -> None:
         """The first member says what the application is. KafkaError if this one knows another."""
         if new is None or new == self.topology:
             return
@@ -133,7 +139,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             check(new)
             self._set_topology(new)
             self._resubscribed = True
-            self._change(Kind.STREAMS_TOPOLOGY)
+            self._change(KeyKind.STREAMS_TOPOLOGY)
         elif new.epoch >= self.topology.epoch:
             text = "topology: the group's other members have another one, and have to stop first"
             raise KafkaError(ErrorCode.INVALID_REQUEST, text)
@@ -152,7 +158,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._target_epoch = FIRST_EPOCH
             self._change(self.layout.target_epoch)
 
-    def _interval_ms(self, now_us: int, position: Position) -> int:
+    def _interval_ms(self, now_us: int, position: AssignmentPosition) -> int:
         """Members come back soon if they wait for tasks. Clients wait for missing source topics for
         two intervals, so this one stays as it is."""
         interval_ms = self.settings.times(self.group_id).heartbeat_interval_ms
@@ -162,19 +168,19 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             interval_ms = min(interval_ms, -(-(self._delay_end_us - now_us) // 1000))
         return interval_ms
 
-    def _statuses(self, member: Member[Instance]) -> Iterator[Status]:
+    def _statuses(self, member: AssignedMember[Instance]) -> Iterator[StreamsStatus]:
         instance = member.subscription
         if instance.topology_epoch < self.topology.epoch:
             text = f"the group's topology has epoch {self.topology.epoch}"
-            yield Status(StatusCode.STALE_TOPOLOGY, f"{text}, not {instance.topology_epoch}")
+            yield StreamsStatus(StatusCode.STALE_TOPOLOGY, f"{text}, not {instance.topology_epoch}")
         if self._delay_end_us is not None:
             text = "more members may join before tasks are assigned"
-            yield Status(StatusCode.ASSIGNMENT_DELAYED, text)
+            yield StreamsStatus(StatusCode.ASSIGNMENT_DELAYED, text)
         if self._plan.problem is not None:
             yield self._plan.problem
         if self._stopped_by:
             text = f"member {self._stopped_by} has failed, and asks all others to stop"
-            yield Status(StatusCode.SHUTDOWN_APPLICATION, text)
+            yield StreamsStatus(StatusCode.SHUTDOWN_APPLICATION, text)
 
     def leave(self, now_us: int, request: StreamsHeartbeat) -> StreamsAnswer:
         member_id = self._leave(now_us, request)
@@ -206,7 +212,11 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._planned = self.topology, topics_hash
         assessed = Assessed(-1 if self._plan.problem else self.topology.epoch, configs)
         if changed or (topics_hash, assessed) != (self._epoch.topics_hash, self._assessed):
-            cause = Cause.TOPICS if configs == self._assessed.configs else Cause.SETTINGS
+            cause = (
+                RebalanceCause.TOPICS
+                if configs == self._assessed.configs
+                else RebalanceCause.SETTINGS
+            )
             self._assessed = assessed
             self._begin_epoch(topics_hash, cause)
 
@@ -214,7 +224,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         if self._delay_end_us is not None:
             return None
         workers = [
-            Worker(member_id, member.subscription.process_id, self.target(member))
+            StreamsWorker(member_id, member.subscription.process_id, self.target(member))
             for member_id, member in self.members.items()
         ]
         stateful = {part.name for part in self.topology.subtopologies if part.changelogs}
@@ -223,18 +233,18 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
     # --- who has what
 
-    def claims(self, member: Member[Instance], partitions: Assignment) -> Set[object]:
+    def claims(self, member: AssignedMember[Instance], partitions: Assignment) -> Set[object]:
         return claims(member.subscription.process_id, partitions)
 
-    def on_position(self, member: Member[Instance], new: Position) -> None:
+    def on_position(self, member: AssignedMember[Instance], new: AssignmentPosition) -> None:
         if member.subscription.endpoint and new.assigned != member.position.assigned:
             self._endpoints.changed()
 
-    def on_subscription(self, member: Member[Instance], new: Instance) -> None:
+    def on_subscription(self, member: AssignedMember[Instance], new: Instance) -> None:
         if new.endpoint != member.subscription.endpoint:
             self._endpoints.changed()
 
-    def on_removed(self, member: Member[Instance]) -> None:
+    def on_removed(self, member: AssignedMember[Instance]) -> None:
         self._said.pop(member.member_id, None)
         if member.subscription.endpoint:
             self._endpoints.changed()
@@ -243,7 +253,10 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
     def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> Iterable[Task]:
         part_of = {name: part.name for part in self.topology.subtopologies for name in part.sources}
-        return [(Work(Role.ACTIVE, part_of.get(name, "")), number) for name, number in partitions]
+        return [
+            (SubtopologyRole(TaskRole.ACTIVE, part_of.get(name, "")), number)
+            for name, number in partitions
+        ]
 
     # --- the group
 
@@ -264,15 +277,15 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
     def named_topics(self) -> frozenset[str]:
         return self.topology.topics
 
-    def encode_record(self, kind: Kind) -> bytes:
-        if kind is Kind.STREAMS_TOPOLOGY:
+    def encode_record(self, kind: KeyKind) -> bytes:
+        if kind is KeyKind.STREAMS_TOPOLOGY:
             return records.encode_topology(self.topology)
         return records.encode_group(self._epoch, self._assessed)
 
-    def on_record(self, kind: Kind, value: bytes) -> None:
-        if kind is Kind.STREAMS_TOPOLOGY:
+    def on_record(self, kind: KeyKind, value: bytes) -> None:
+        if kind is KeyKind.STREAMS_TOPOLOGY:
             self._set_topology(records.decode_topology(value))
-        elif kind is Kind.STREAMS_GROUP:
+        elif kind is KeyKind.STREAMS_GROUP:
             self._assessed = records.decode_group(value)[1]
 
     def on_erased(self) -> None:
@@ -293,7 +306,7 @@ class Endpoints:
         self._located = None
 
     def located(
-        self, members: Iterable[Member[Instance]], topology: Topology, sizes: dict[str, int]
+        self, members: Iterable[AssignedMember[Instance]], topology: Topology, sizes: dict[str, int]
     ) -> tuple[Located, ...]:
         """Each endpoint once, also if several members are there. `sizes`: the number of partitions
         of each topic."""
@@ -312,7 +325,7 @@ class Endpoints:
                 one = found.setdefault(endpoint, Located(endpoint, {}, {}))
                 assigned = groupby(sorted(member.position.assigned), lambda task: task[0])
                 for (role, subtopology), tasks in assigned:
-                    partitions = one.active if role is Role.ACTIVE else one.standby
+                    partitions = one.active if role is TaskRole.ACTIVE else one.standby
                     numbers = [number for _, number in tasks]
                     for size, topic in sources.get(subtopology, ()):
                         known = numbers[: bisect_left(numbers, size)]

@@ -11,7 +11,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-from partitions.coordinators.groups.streams.requests import Status, StatusCode
+from partitions.coordinators.groups.streams.requests import StatusCode, StreamsStatus
 from partitions.coordinators.groups.streams.topology import InternalTopic, Subtopology, Topology
 from partitions.errors import ErrorCode, KafkaError
 
@@ -22,14 +22,14 @@ SHOWN: Final = 5
 """Topics that a status names."""
 
 
-class Plan(NamedTuple):
+class InternalTopicsPlan(NamedTuple):
     """What a topology needs, as long as its topics do not change."""
 
     tasks: Mapping[str, int] = {}
     """Number of tasks by subtopology."""
     missing: tuple[InternalTopic, ...] = ()
     """Topics to create."""
-    problem: Status | None = None
+    problem: StreamsStatus | None = None
     """Why there can be no tasks."""
 
 
@@ -38,16 +38,16 @@ class _Unusable(Exception):
 
     def __init__(self, code: StatusCode, detail: str) -> None:
         super().__init__(detail)
-        self.status = Status(code, detail)
+        self.status = StreamsStatus(code, detail)
 
 
-def plan(topology: Topology, sizes: Mapping[str, int]) -> Plan:
+def plan(topology: Topology, sizes: Mapping[str, int]) -> InternalTopicsPlan:
     """`sizes`: the number of partitions of each existing topic. Raises KafkaError if the topology
     makes no sense with whatever topics."""
     try:
         return _plan(topology, sizes)
     except _Unusable as found:
-        return Plan(problem=found.status)
+        return InternalTopicsPlan(problem=found.status)
 
 
 def check(topology: Topology) -> None:
@@ -76,7 +76,7 @@ def invalid(text: str) -> KafkaError:
     return KafkaError(ErrorCode.STREAMS_INVALID_TOPOLOGY, f"topology: {text}")
 
 
-def _plan(topology: Topology, existing: Mapping[str, int]) -> Plan:
+def _plan(topology: Topology, existing: Mapping[str, int]) -> InternalTopicsPlan:
     parts = topology.subtopologies
     absent = {name for part in parts for name in part.source_topics if name not in existing}
     if absent:
@@ -101,11 +101,11 @@ def _plan(topology: Topology, existing: Mapping[str, int]) -> Plan:
             text = f"internal topic {name} has {existing[name]} partitions, and needs {needed}"
             raise _Unusable(StatusCode.INCORRECTLY_PARTITIONED_TOPICS, text)
     if not missing:
-        return Plan(tasks)
+        return InternalTopicsPlan(tasks)
     text = f"missing internal topics: {_some(missing)}"
-    return Plan(
+    return InternalTopicsPlan(
         missing=tuple([missing[name] for name in sorted(missing)]),
-        problem=Status(StatusCode.MISSING_INTERNAL_TOPICS, text),
+        problem=StreamsStatus(StatusCode.MISSING_INTERNAL_TOPICS, text),
     )
 
 

@@ -9,16 +9,16 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from partitions.coordinators.groups.assigned.members import Position
+from partitions.coordinators.groups.assigned.members import AssignmentPosition
 from partitions.coordinators.groups.assigned.records import (
     GroupEpoch,
-    Kind,
-    Layout,
+    KeyKind,
+    RecordLayout,
     Since,
     state_of,
 )
 from partitions.coordinators.groups.streams.requests import Instance
-from partitions.coordinators.groups.streams.tasks import Role, Task, Tasks, Work
+from partitions.coordinators.groups.streams.tasks import SubtopologyRole, Task, TaskRole, Tasks
 from partitions.coordinators.groups.streams.topology import (
     Copartitioned,
     InternalTopic,
@@ -110,7 +110,7 @@ def decode_tasks(data: bytes) -> Tasks:
     return _tasks({}, value.active, value.standby, value.warmup)
 
 
-def encode_position(value: Position, since: Since) -> bytes:
+def encode_position(value: AssignmentPosition, since: Since) -> bytes:
     epoch, previous, state, assigned, revoked = value
     record = schema.PositionValue(epoch=epoch, previous_epoch=previous, state=state + _STATE_BASE)
     record.active, record.standby, record.warmup = _by_role(assigned, since)
@@ -118,25 +118,25 @@ def encode_position(value: Position, since: Since) -> bytes:
     return encode_data(record, 0)
 
 
-def decode_position(data: bytes) -> tuple[Position, Since]:
+def decode_position(data: bytes) -> tuple[AssignmentPosition, Since]:
     value = read_value(schema.PositionValue, data)
     since: dict[Task, int] = {}
     assigned = _tasks(since, value.active, value.standby, value.warmup)
     revoked = _tasks(since, value.revoked_active, value.revoked_standby, value.revoked_warmup)
     state = state_of(value.state - _STATE_BASE)
-    return Position(value.epoch, value.previous_epoch, state, assigned, revoked), since
+    return AssignmentPosition(value.epoch, value.previous_epoch, state, assigned, revoked), since
 
 
 def _by_role(value: Tasks, since: Since) -> list[list[schema.TaskIds]]:
     """For each role, subtopologies with their partitions. Only active tasks have epochs."""
-    works: dict[Work, list[int]] = defaultdict(list)
+    works: dict[SubtopologyRole, list[int]] = defaultdict(list)
     for work, partition in sorted(value):
         works[work].append(partition)
-    found: list[list[schema.TaskIds]] = [[] for _ in Role]
+    found: list[list[schema.TaskIds]] = [[] for _ in TaskRole]
     for work, partitions in works.items():
         role, subtopology = work
         ids = schema.TaskIds(subtopology=subtopology, partitions=partitions)
-        if since and role is Role.ACTIVE:
+        if since and role is TaskRole.ACTIVE:
             ids.epochs = [since[work, each] for each in partitions]
         found[role].append(ids)
     return found
@@ -145,9 +145,9 @@ def _by_role(value: Tasks, since: Since) -> list[list[schema.TaskIds]]:
 def _tasks(since: dict[Task, int], *by_role: Sequence[schema.TaskIds]) -> Tasks:
     """The reverse. `since` gets the epochs of those tasks that have one."""
     found: list[Task] = []
-    for role, subtopologies in zip(Role, by_role, strict=True):
+    for role, subtopologies in zip(TaskRole, by_role, strict=True):
         for ids in subtopologies:
-            work = Work(role, ids.subtopology)
+            work = SubtopologyRole(role, ids.subtopology)
             tasks = [(work, number) for number in ids.partitions]
             found += tasks
             since.update(zip(tasks, ids.epochs or (), strict=False))
@@ -201,12 +201,12 @@ def decode_topology(data: bytes) -> Topology:
     return Topology(value.epoch, tuple(parts))
 
 
-LAYOUT = Layout(
-    Kind.STREAMS_GROUP,
-    Kind.STREAMS_MEMBER,
-    Kind.STREAMS_TARGET_EPOCH,
-    Kind.STREAMS_TARGET,
-    Kind.STREAMS_POSITION,
+LAYOUT = RecordLayout(
+    KeyKind.STREAMS_GROUP,
+    KeyKind.STREAMS_MEMBER,
+    KeyKind.STREAMS_TARGET_EPOCH,
+    KeyKind.STREAMS_TARGET,
+    KeyKind.STREAMS_POSITION,
     lambda value: encode_group(value, Assessed()),
     lambda data: decode_group(data)[0],
     encode_instance,
@@ -216,4 +216,4 @@ LAYOUT = Layout(
     encode_tasks,
     decode_tasks,
 )
-STREAMS_KINDS = frozenset([*LAYOUT[:5], Kind.STREAMS_TOPOLOGY])
+STREAMS_KINDS = frozenset([*LAYOUT[:5], KeyKind.STREAMS_TOPOLOGY])

@@ -7,7 +7,7 @@ from enum import IntEnum
 from typing import NamedTuple
 
 from partitions.coordinators.groups.assigned.members import Subscription
-from partitions.coordinators.groups.assigned.requests import Heartbeat, HeartbeatAnswer
+from partitions.coordinators.groups.assigned.requests import HeartbeatAnswer, MemberHeartbeat
 from partitions.coordinators.groups.streams.topology import InternalTopic, Topology
 from raftlog.only_reads import only_reads
 
@@ -23,7 +23,7 @@ class StatusCode(IntEnum):
     ASSIGNMENT_DELAYED = 5
 
 
-class Status(NamedTuple):
+class StreamsStatus(NamedTuple):
     code: StatusCode
     detail: str
 
@@ -53,7 +53,7 @@ class Instance(Subscription):
 
 
 @dataclass(frozen=True, slots=True)
-class StreamsHeartbeat(Heartbeat):
+class StreamsHeartbeat(MemberHeartbeat):
     """A StreamsGroupHeartbeat. `owned` are tasks. None: not changed since the last one."""
 
     topology: Topology | None = None
@@ -102,7 +102,7 @@ class Located(NamedTuple):
 class StreamsAnswer(HeartbeatAnswer):
     """The answer to a StreamsGroupHeartbeat."""
 
-    statuses: tuple[Status, ...] = ()
+    statuses: tuple[StreamsStatus, ...] = ()
     endpoints_epoch: int = 0
     endpoints: tuple[Located, ...] | None = None
     """Who has which state; None if it has not changed."""

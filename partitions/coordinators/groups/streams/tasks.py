@@ -12,7 +12,7 @@ from enum import IntEnum
 from typing import NamedTuple, TypeAlias
 
 
-class Role(IntEnum):
+class TaskRole(IntEnum):
     """What a member does with a task."""
 
     ACTIVE = 0
@@ -22,19 +22,19 @@ class Role(IntEnum):
     """It gets a copy of the state, in order to become active later."""
 
 
-class Work(NamedTuple):
+class SubtopologyRole(NamedTuple):
     """A role in a subtopology."""
 
-    role: Role
+    role: TaskRole
     subtopology: str
 
 
-Task: TypeAlias = tuple[Work, int]
+Task: TypeAlias = tuple[SubtopologyRole, int]
 """With the number of the partition."""
 Tasks: TypeAlias = frozenset[Task]
 
 
-def by_subtopology(tasks: Tasks, role: Role) -> dict[str, list[int]]:
+def by_subtopology(tasks: Tasks, role: TaskRole) -> dict[str, list[int]]:
     """The sorted partitions of the tasks in this role."""
     found: dict[str, list[int]] = {}
     for work, number in sorted(tasks):
@@ -48,6 +48,6 @@ def claims(process_id: str, tasks: Iterable[Task]) -> frozenset[object]:
     found: set[object] = set()
     for (role, subtopology), partition in tasks:
         found.add((process_id, subtopology, partition))
-        if role is Role.ACTIVE:
+        if role is TaskRole.ACTIVE:
             found.add((subtopology, partition))
     return frozenset(found)

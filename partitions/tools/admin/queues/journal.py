@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Final, TypeVar
 
 from partitions import wire
-from partitions.client import Client, ClientError, Coordinator, TopicPartition, offsets
+from partitions.client import Client, ClientError, CoordinatorDestination, TopicPartition, offsets
 from partitions.errors import ErrorCode
 from partitions.records.dead_letters import REPLAY_GROUP
 from partitions.tools.admin.queues.unsent import (
@@ -47,7 +47,9 @@ def _denied(topic: str) -> Denied:
     )
 
 
-async def _texts(client: Client, group: str) -> dict[TopicPartition, offsets.Committed] | None:
+async def _texts(
+    client: Client, group: str
+) -> dict[TopicPartition, offsets.CommittedPosition] | None:
     """Return the offsets of a group that have entries, or None if the user may not describe it."""
     try:
         committed = await offsets.committed(client, group)
@@ -98,13 +100,13 @@ async def unsent_dead_letters(
     return {at: Unsent(firsts[at], ends[at], entries.get(at, ())) for at in partitions}
 
 
-class Journal:
+class ReplayJournal:
     """Writes the entries about one topic of dead letters."""
 
     def __init__(self, client: Client, topic: str) -> None:
         self._client = client
         self._topic, self._group = topic, REPLAY_GROUP + topic
-        self._member = offsets.Committer()
+        self._member = offsets.CommittingMember()
 
     async def open(self) -> None:
         """Exclude all earlier replays."""
@@ -118,7 +120,7 @@ class Journal:
             protocols=[wire.join_group.JoinGroupRequestProtocol(name=_NAME, metadata=b"")],
         )
         joined = await self._ask(self._group, joining, range(5, 10))
-        self._member = offsets.Committer(joined.member_id, joined.generation_id, _NAME)
+        self._member = offsets.CommittingMember(joined.member_id, joined.generation_id, _NAME)
         syncing = wire.sync_group.SyncGroupRequest(
             group_id=self._group,
             generation_id=joined.generation_id,
@@ -147,7 +149,7 @@ class Journal:
         self, partition: TopicPartition, offset: int, text: str, page: str = ""
     ) -> None:
         group = f"{self._group}:{page}" if page else self._group
-        member = offsets.Committer() if page else self._member
+        member = offsets.CommittingMember() if page else self._member
         request = offsets.commit_request(group, {partition: offset}, member)
         request.topics[0].partitions[0].committed_metadata = text
         await self._ask(group, request, range(7, 10))
@@ -159,12 +161,14 @@ class Journal:
         )
         with suppress(ClientError):
             request = wire.leave_group.LeaveGroupRequest(group_id=self._group, members=[member])
-            await self._client.send(Coordinator(self._group), request, version=range(3, 6))
+            await self._client.send(
+                CoordinatorDestination(self._group), request, version=range(3, 6)
+            )
 
     async def _ask(self, group: str, request: wire.Request[R], versions: range) -> R:
         try:
             return await self._client.request(
-                Coordinator(group), request, version=versions, wait_s=5, idempotent=True
+                CoordinatorDestination(group), request, version=versions, wait_s=5, idempotent=True
             )
         except ClientError as error:
             if error.code is ErrorCode.GROUP_AUTHORIZATION_FAILED:

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from metadata.settings import ConfigSource
 from partitions.client import Client, ClientError, configs, results
 from partitions.client.groups import progress
-from partitions.client.groups.descriptions import Kind, describe, list_groups
+from partitions.client.groups.descriptions import GroupProtocol, describe, list_groups
 from partitions.errors import ErrorCode
 from partitions.tools.admin.topic_partitions import creation_advice, why_unlisted
 from partitions.tools.errors import Invalid, NotFound
@@ -22,7 +22,7 @@ _SETTINGS_AT_ONCE: Final = 500
 _GROUPS_AT_ONCE: Final = 20
 
 
-class Queue(NamedTuple):
+class ShareQueue(NamedTuple):
     """A topic, as one share group works on it."""
 
     name: str
@@ -39,7 +39,7 @@ async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[st
     hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED, ErrorCode.INVALID_REQUEST)
     for some in slices(sorted(groups), _SETTINGS_AT_ONCE):
         said = await configs.describe(
-            client, configs.ResourceType.GROUP, some, [DEAD_LETTER_SETTING], accept=hidden
+            client, configs.ConfigOwnerType.GROUP, some, [DEAD_LETTER_SETTING], accept=hidden
         )
         for group, own in said.items():
             if DEAD_LETTER_SETTING in own and (topic := own[DEAD_LETTER_SETTING].value):
@@ -49,7 +49,7 @@ async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[st
 
 async def _setting_sources(client: Client, group: str) -> set[int]:
     hidden = (ErrorCode.GROUP_AUTHORIZATION_FAILED,)
-    said = await configs.describe(client, configs.ResourceType.GROUP, [group], accept=hidden)
+    said = await configs.describe(client, configs.ConfigOwnerType.GROUP, [group], accept=hidden)
     return {entry.config_source for entry in said.get(group, {}).values()}
 
 
@@ -61,8 +61,8 @@ async def hides_settings(client: Client, group: str) -> bool:
 async def topics_read_by(client: Client, group: str) -> set[str]:
     """A group that has read nothing yet, or is hidden, is meant for the topic of its name."""
     try:
-        partitions = list(await progress.positions(client, group, Kind.SHARE))
-        described = await describe(client, group, [Kind.SHARE])
+        partitions = list(await progress.positions(client, group, GroupProtocol.SHARE))
+        described = await describe(client, group, [GroupProtocol.SHARE])
     except ClientError as error:
         if error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED:
             raise
@@ -72,9 +72,11 @@ async def topics_read_by(client: Client, group: str) -> set[str]:
     return {partition.topic for partition in partitions} or {group}
 
 
-async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:
+async def all_queues(client: Client, topics: Collection[str]) -> list[ShareQueue]:
     """Return the queues among these existing topics, in order."""
-    shared = {each.group for each in (await list_groups(client))[0] if each.type == Kind.SHARE}
+    shared = {
+        each.group for each in (await list_groups(client))[0] if each.type == GroupProtocol.SHARE
+    }
     by_group = await dead_letter_topics(client, {*shared, *topics})
     read = {group: {group} for group in by_group}
     for some in slices(sorted(shared & by_group.keys()), _GROUPS_AT_ONCE):
@@ -82,7 +84,7 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:
     pairs = sorted((topic, group) for group in read for topic in read[group] if topic in topics)
     readers = Counter(topic for topic, _ in pairs)
     return [
-        Queue(
+        ShareQueue(
             topic if topic == group or readers[topic] == 1 else f"{topic}:{group}",
             topic,
             group,
@@ -92,7 +94,7 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[Queue]:
     ]
 
 
-async def find_queue(client: Client, name: str) -> Queue:
+async def find_queue(client: Client, name: str) -> ShareQueue:
     """A group of the topic's name comes first, if it has settings. A topic that no group with dead
     letters reads gets the names of `quorate queue create`."""
     topic, _, group = name.partition(":")
@@ -111,7 +113,9 @@ async def find_queue(client: Client, name: str) -> Queue:
         dead_letter_topic = PREFIX + topic
     if dead_letter_topic is None:
         raise NotFound(f"no such queue: {name}", "`quorate queue list` lists the queues")
-    return Queue(name, topic, chosen, dead_letter_topic if dead_letter_topic in topics else None)
+    return ShareQueue(
+        name, topic, chosen, dead_letter_topic if dead_letter_topic in topics else None
+    )
 
 
 async def require_queue(client: Client, *names: str) -> set[str]:

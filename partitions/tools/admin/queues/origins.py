@@ -16,7 +16,7 @@ from partitions.records import Record, iter_records, with_visibility
 from partitions.tools.admin.connecting import told
 from partitions.tools.admin.queues import dead_letters
 from partitions.tools.admin.queues.lookup import (
-    Queue,
+    ShareQueue,
     all_queues,
     dead_letter_topics,
     hides_settings,
@@ -77,7 +77,7 @@ class Origins:
         self._page: tuple[TopicPartition, Page] | None = None
         self._unreadable: dict[TopicPartition, str] = {}
 
-    async def look_up(self, queue: Queue) -> None:
+    async def look_up(self, queue: ShareQueue) -> None:
         """Ask what the groups read. The queue's own counts also if no broker lists it now."""
         client, group = self._client, queue.group
         self._partitions = {

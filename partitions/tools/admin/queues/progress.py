@@ -10,12 +10,12 @@ from typing import NamedTuple
 from partitions.client import Client, ClientError, TopicPartition, results
 from partitions.client.errors import unless_lacking
 from partitions.client.groups import progress, share_partitions
-from partitions.client.groups.descriptions import Kind
+from partitions.client.groups.descriptions import GroupProtocol
 from partitions.client.offsets import EARLIEST, LATEST
 from partitions.client.records import fetch
 from partitions.errors import KafkaError
 from partitions.records import BatchHeader, iter_records, with_visibility
-from partitions.tools.admin.queues.lookup import Queue
+from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.topic_partitions import PartitionSelection, existing, positions
 from raftlog.time_slices import slices
 
@@ -38,11 +38,11 @@ class Offsets(NamedTuple):
     """The log's start is so far beyond the group's position."""
 
 
-async def offsets(client: Client, queue: Queue) -> dict[TopicPartition, Offsets]:
+async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Offsets]:
     """A group that has read nothing begins with the first offset."""
     partitions = await existing(client, [PartitionSelection(queue.topic, ())])
     firsts = (await positions(client, dict.fromkeys(partitions, EARLIEST))).required()
-    known = await progress.positions(client, queue.group, Kind.SHARE)
+    known = await progress.positions(client, queue.group, GroupProtocol.SHARE)
     # Asked for last: what is sent meanwhile is open.
     ends = (await positions(client, dict.fromkeys(partitions, LATEST))).required()
     found = {}

@@ -21,8 +21,12 @@ from partitions.client.routing import ANY
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch
 from partitions.tools.admin.connecting import told
-from partitions.tools.admin.queues.journal import Journal, journal_permission, unsent_dead_letters
-from partitions.tools.admin.queues.lookup import Queue
+from partitions.tools.admin.queues.journal import (
+    ReplayJournal,
+    journal_permission,
+    unsent_dead_letters,
+)
+from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.queues.origins import Origins, OutOfReach, Return, Stays, read_page
 from partitions.tools.admin.queues.unsent import POSTPONED_MAX, Intent, Unsent
 from partitions.tools.admin.subjects import final_topic
@@ -50,7 +54,7 @@ class Stayed(NamedTuple):
 
 
 @dataclass
-class Outcome:
+class ReplayOutcome:
     """What a replay has done so far."""
 
     destinations: Counter[str] = field(default_factory=Counter)
@@ -82,7 +86,7 @@ class Outcome:
             )
 
 
-def require_dead_letter_topic(queue: Queue) -> str:
+def require_dead_letter_topic(queue: ShareQueue) -> str:
     """Return the queue's topic of dead letters, or fail."""
     if queue.dead_letter_topic is None:
         raise NotFound(f"{queue.name} has no topic for dead letters, or it is hidden from you")
@@ -95,25 +99,25 @@ class Replay:
     def __init__(
         self,
         client: Client,
-        queue: Queue,
+        queue: ShareQueue,
         *,
         dry_run: bool = False,
-        goes_on: Callable[[Outcome], bool] = lambda outcome: True,
+        goes_on: Callable[[ReplayOutcome], bool] = lambda outcome: True,
     ) -> None:
         """`goes_on` is asked after each fetch of dead letters."""
         self._client = client
         self._queue, self._topic = queue, require_dead_letter_topic(queue)
         self._dry_run = dry_run
         self._goes_on = goes_on
-        self._journal: Journal | None = None
+        self._journal: ReplayJournal | None = None
         self._origins = Origins(client, self._topic)
         self._producer_id: int | None = None
         self._sequences = Counter[TopicPartition]()
         self._closed: dict[TopicPartition, ClientError] = {}
         """These destinations have refused a batch whatever its records were."""
-        self.outcome = Outcome()
+        self.outcome = ReplayOutcome()
 
-    async def run(self) -> Outcome:
+    async def run(self) -> ReplayOutcome:
         """Dead letters that arrive meanwhile are left for the next replay."""
         if (target := await final_topic(self._client, self._topic)) != self._topic:
             raise Failed(
@@ -137,7 +141,7 @@ class Replay:
         return self.outcome
 
     async def _open_journal(self) -> None:
-        self._journal = Journal(self._client, self._topic)
+        self._journal = ReplayJournal(self._client, self._topic)
         try:
             await self._journal.open()
         except Denied:

@@ -36,11 +36,11 @@ def of_workers(queue: str) -> dict[str, str]:
 
 def all_pauses_ms(settings: Mapping[str, str]) -> int:
     """Return the longest time for which a group's backoff can pause one message in all."""
-    from partitions.coordinators.groups.share.backoff import Backoff
+    from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 
     first, most, factor, deliveries = (
         float(settings.get(OPTIONS[name], 0))
         for name in ("backoff", "backoff_max", "backoff_factor", "deliveries")
     )
-    backoff = Backoff(int(first) * 1000, int(most) * 1000, factor)
+    backoff = RedeliveryBackoff(int(first) * 1000, int(most) * 1000, factor)
     return sum(backoff.pause_us(count, 1.0) for count in range(1, int(deliveries))) // 1000

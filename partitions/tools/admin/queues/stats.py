@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from typing import TypedDict
 
 from partitions.client import Client
-from partitions.client.groups.descriptions import Kind, describe
+from partitions.client.groups.descriptions import GroupProtocol, describe
 from partitions.tools.admin import configs, delays
 from partitions.tools.admin.groups import BACKOFF, LOCKED, record_counts
 from partitions.tools.admin.queues.journal import unsent_dead_letters
-from partitions.tools.admin.queues.lookup import Queue
+from partitions.tools.admin.queues.lookup import ShareQueue
 from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offsets
 
 
@@ -43,13 +43,13 @@ class QueueStats(TypedDict):
 
 async def settings_of(client: Client, name: str) -> dict[str, configs.SettingRow]:
     """The settings of a queue's workers, by name."""
-    rows = await configs.describe(client, configs.Owner(configs.GROUP, name))
+    rows = await configs.describe(client, configs.ConfigOwner(configs.GROUP, name))
     return {row["name"]: row for row in rows}
 
 
 async def stats(
     client: Client,
-    queue: Queue,
+    queue: ShareQueue,
     *,
     delay_topics: Sequence[delays.DelayTopic] = (),
     with_locks: bool = True,
@@ -61,7 +61,7 @@ async def stats(
     place of the usual."""
     partitions = await offsets(client, queue)
     said = await backlogs(client, queue.group, partitions)
-    group = await describe(client, queue.group, [Kind.SHARE])
+    group = await describe(client, queue.group, [GroupProtocol.SHARE])
     workers = 0 if group is None else len(group.members)
     settings = {
         name: row["value"] for name, row in (await settings_of(client, queue.group)).items()

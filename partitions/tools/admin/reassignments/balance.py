@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, TypedDict
 
 from metadata.cluster.decisions.balance import (
+    BalancedBroker,
+    BalancedQuantity,
     Load,
-    Member,
     Nodes,
-    Share,
     TopicAndPartition,
     balance,
     evacuate,
@@ -21,7 +21,7 @@ from partitions.tools.admin.broker_views import ASK_S, DRAINING, own_settings
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import ask_each
 from partitions.tools.admin.reassignments import moving
-from partitions.tools.admin.reassignments.moving import Layout
+from partitions.tools.admin.reassignments.moving import ClusterLayout
 from partitions.tools.errors import Failed
 from partitions.tools.notices import note
 from partitions.tools.target import step_s
@@ -33,7 +33,7 @@ _FREE_MIN, _WAL_SEGMENT = "log.dirs.free.bytes.min", "wal.part.bytes"
 class Situation(NamedTuple):
     """The brokers, and their partitions with sizes and traffic."""
 
-    members: tuple[Member, ...]
+    members: tuple[BalancedBroker, ...]
     partitions: Mapping[TopicAndPartition, Load]
 
 
@@ -47,7 +47,7 @@ class Seen(NamedTuple):
 
 
 def situation(
-    there: Layout, seen: Mapping[int, Seen], before: Mapping[int, Seen], sample_s: float
+    there: ClusterLayout, seen: Mapping[int, Seen], before: Mapping[int, Seen], sample_s: float
 ) -> Situation:
     """What the brokers' answers mean, by node; `before` are those of `sample_s` earlier."""
     live = {node for node, each in there.nodes.items() if each.is_live and node in seen}
@@ -67,10 +67,12 @@ def situation(
     )
 
 
-def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[TopicAndPartition, Nodes]:
+def without(
+    broker: int, there: ClusterLayout, seen: Mapping[int, Seen]
+) -> dict[TopicAndPartition, Nodes]:
     """New nodes for the partitions of a broker. Fails if one has no other place."""
     members = [
-        each._replace(share=Share.NOTHING) if each.node == broker else each
+        each._replace(share=BalancedQuantity.NOTHING) if each.node == broker else each
         for each in _members(there, seen)
     ]
     sizes = _sizes(seen)
@@ -91,7 +93,7 @@ def without(broker: int, there: Layout, seen: Mapping[int, Seen]) -> dict[TopicA
 
 
 async def require_space(
-    client: Client, plan: Mapping[TopicAndPartition, Sequence[int]], there: Layout
+    client: Client, plan: Mapping[TopicAndPartition, Sequence[int]], there: ClusterLayout
 ) -> None:
     """Fail if an operator's plan gives a broker more than its disk can take."""
     seen = await ask_all(client)
@@ -108,7 +110,7 @@ async def require_space(
             )
 
 
-def _available_bytes(there: Layout, seen: Mapping[int, Seen]) -> dict[int, int]:
+def _available_bytes(there: ClusterLayout, seen: Mapping[int, Seen]) -> dict[int, int]:
     """What the known disks can take when the present moves have ended."""
     available = {
         node: each.available_bytes
@@ -122,13 +124,17 @@ def _available_bytes(there: Layout, seen: Mapping[int, Seen]) -> dict[int, int]:
     return available
 
 
-def _members(there: Layout, seen: Mapping[int, Seen]) -> Iterator[Member]:
+def _members(there: ClusterLayout, seen: Mapping[int, Seen]) -> Iterator[BalancedBroker]:
     """Brokers that are down, drained or full keep what they have."""
     available = _available_bytes(there, seen)
     for node, each in there.nodes.items():
         is_fair = each.is_live and node in seen and not seen[node].is_draining
-        share = Share.FAIR if is_fair and available.get(node, 0) >= 0 else Share.PRESENT
-        yield Member(node, each.host, each.rack, share, available.get(node))
+        share = (
+            BalancedQuantity.FAIR
+            if is_fair and available.get(node, 0) >= 0
+            else BalancedQuantity.PRESENT
+        )
+        yield BalancedBroker(node, each.host, each.rack, share, available.get(node))
 
 
 async def ask_all(client: Client) -> dict[int, Seen]:
@@ -166,7 +172,7 @@ class BrokerChange(TypedDict):
     after: dict[str, int]
 
 
-class PartitionChange(TypedDict):
+class PlannedMoveRow(TypedDict):
     """A partition's replicas, before and after a plan is carried out."""
 
     topic: str
@@ -182,7 +188,7 @@ class BalanceSummary(TypedDict):
     replicas_to_copy: int
     bytes_to_copy: int
     brokers: list[BrokerChange]
-    partitions: list[PartitionChange]
+    partitions: list[PlannedMoveRow]
 
 
 class Plan(NamedTuple):

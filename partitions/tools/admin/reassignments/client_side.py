@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from metadata.cluster.decisions import Location, choose_voter
+from metadata.cluster.decisions import BrokerLocation, choose_voter
 from metadata.cluster.decisions.balance import Nodes, TopicAndPartition
 from partitions.client import Address, Client
 from partitions.client.errors import unless_lacking
@@ -98,14 +98,14 @@ async def _renew(
 
 
 async def _hand_over_vote(
-    client: Client, broker: int, there: moving.Layout, candidates: Collection[int]
+    client: Client, broker: int, there: moving.ClusterLayout, candidates: Collection[int]
 ) -> None:
     """Of an even number of votes, one is only taken. So a repeated command gives no second one."""
     present = quorum.voters(await quorum.describe(client))
     if broker not in present:
         return
     live = {
-        node: Location(each.host, each.rack)
+        node: BrokerLocation(each.host, each.rack)
         for node, each in there.nodes.items()
         if each.is_live and node != broker
     }

@@ -6,10 +6,10 @@ from __future__ import annotations
 from metadata.cluster.decisions.balance import TopicAndPartition
 from metadata.input.partition_names import some_of
 from metadata.input.text import hint
-from partitions.tools.admin.reassignments.moving import Layout
+from partitions.tools.admin.reassignments.moving import ClusterLayout
 
 
-def stranded(broker: int, there: Layout) -> list[TopicAndPartition]:
+def stranded(broker: int, there: ClusterLayout) -> list[TopicAndPartition]:
     """Find the partitions that only this broker has, if it is down. One that is moving away from it
     has not arrived anywhere."""
     if broker not in there.nodes or there.nodes[broker].is_live:
@@ -19,7 +19,7 @@ def stranded(broker: int, there: Layout) -> list[TopicAndPartition]:
     )
 
 
-def advice(broker: int, there: Layout) -> str:
+def advice(broker: int, there: ClusterLayout) -> str:
     """Say how to go on; empty if the broker strands nothing."""
     partitions = stranded(broker, there)
     if not partitions:
@@ -36,7 +36,7 @@ def advice(broker: int, there: Layout) -> str:
     return text + next(filter(None, (first_step(partition, there) for partition in partitions)), "")
 
 
-def first_step(partition: TopicAndPartition, there: Layout) -> str:
+def first_step(partition: TopicAndPartition, there: ClusterLayout) -> str:
     """Return a clause about what `--recreate-lost` needs first, if the partition is moving."""
     if not there.arriving.get(partition):
         return ""

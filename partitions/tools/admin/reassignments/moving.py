@@ -17,7 +17,7 @@ from partitions.tools.admin.cluster_description import brokers, describe, metada
 from partitions.tools.admin.configs import no_broker
 from partitions.tools.admin.connecting import doing
 from partitions.tools.admin.reassignments.progress import ProgressNotes, pace, sample
-from partitions.tools.errors import Failed, Unavailable
+from partitions.tools.errors import ClusterUnavailable, Failed
 
 LOOK_S = 0.5
 REPLICAS = "replicas"
@@ -27,7 +27,7 @@ RATE_S = 1.0
 PER_REQUEST_MAX = 1_000
 
 
-class Node(NamedTuple):
+class PlacementBroker(NamedTuple):
     """What matters of a registered broker for the choice of new replicas."""
 
     host: str
@@ -35,10 +35,10 @@ class Node(NamedTuple):
     is_live: bool
 
 
-class Layout(NamedTuple):
+class ClusterLayout(NamedTuple):
     """Where the partitions are."""
 
-    nodes: Mapping[int, Node]
+    nodes: Mapping[int, PlacementBroker]
     replicas: Mapping[TopicAndPartition, tuple[int, ...]]
     """Nodes of each partition, the preferred leader first."""
     leaving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
@@ -77,7 +77,7 @@ async def pending_operations(client: Client) -> Sequence[wire.list_wishes.Pendin
     return await unless_lacking(listed_operations(client)) or ()
 
 
-async def layout(client: Client) -> Layout:
+async def layout(client: Client) -> ClusterLayout:
     """All brokers, and all partitions with the brokers that they have or will have."""
     nodes = (await describe(client)).brokers
     moving = await topics.reassignments(client)
@@ -96,8 +96,11 @@ async def layout(client: Client) -> Layout:
         ):
             leaving[partition] = frozenset(replicas[partition]).difference(operation.brokers)
             replicas[partition] = operation.brokers
-    return Layout(
-        {each.broker_id: Node(each.host, each.rack, not each.is_fenced) for each in nodes},
+    return ClusterLayout(
+        {
+            each.broker_id: PlacementBroker(each.host, each.rack, not each.is_fenced)
+            for each in nodes
+        },
         {
             partition: tuple([node for node in nodes if node not in leaving.get(partition, ())])
             for partition, nodes in replicas.items()
@@ -107,7 +110,7 @@ async def layout(client: Client) -> Layout:
     )
 
 
-async def layout_with(client: Client, broker: int) -> Layout:
+async def layout_with(client: Client, broker: int) -> ClusterLayout:
     """The same; fails if the broker is not registered, or topics are hidden from the user."""
     found = await layout(client)
     if broker not in found.nodes:
@@ -116,7 +119,9 @@ async def layout_with(client: Client, broker: int) -> Layout:
     return found
 
 
-def replacing(broker: int, successor: int, there: Layout) -> dict[TopicAndPartition, list[int]]:
+def replacing(
+    broker: int, successor: int, there: ClusterLayout
+) -> dict[TopicAndPartition, list[int]]:
     """The partitions of a lost broker, with `successor` in its place. Fails if the one is
     alive, or the other is not."""
     if there.nodes[broker].is_live:
@@ -125,7 +130,7 @@ def replacing(broker: int, successor: int, there: Layout) -> dict[TopicAndPartit
             "seconds; otherwise use `quorate broker decommission`"
         )
     if successor not in there.nodes or not there.nodes[successor].is_live:
-        raise Unavailable(
+        raise ClusterUnavailable(
             f"broker {successor} is not running, or has only just started: `quorate cluster "
             "status` shows when it is there"
         )

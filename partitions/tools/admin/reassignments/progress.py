@@ -25,7 +25,7 @@ Sizes = Mapping[int, Mapping[TopicAndPartition, int]]
 """Bytes of each partition, by broker."""
 
 
-class Sample(NamedTuple):
+class MoveSample(NamedTuple):
     """The state of some partitions at one time."""
 
     at_s: float
@@ -50,7 +50,7 @@ def compare(
     adding: Mapping[TopicAndPartition, Iterable[int]],
     leaders: Mapping[TopicAndPartition, int],
     sizes: Sizes,
-) -> Sample:
+) -> MoveSample:
     """What the new replicas have and lack."""
     left, copied = {}, {}
     for partition, nodes in adding.items():
@@ -59,10 +59,12 @@ def compare(
             have = [sizes.get(node, {}).get(partition, 0) for node in nodes]
             left[partition] = sum(max(0, whole - size) for size in have)
             copied[partition] = sum(have)
-    return Sample(at_s, left, copied)
+    return MoveSample(at_s, left, copied)
 
 
-def pace(before: Sample | None, now: Sample, partitions: Iterable[TopicAndPartition]) -> Pace:
+def pace(
+    before: MoveSample | None, now: MoveSample, partitions: Iterable[TopicAndPartition]
+) -> Pace:
     """The pace of these partitions between two samples. A partition that is missing in `now` has
     arrived."""
     partitions = list(partitions)
@@ -89,7 +91,7 @@ async def leaders(client: Client) -> dict[TopicAndPartition, int]:
     }
 
 
-async def sample(client: Client, adding: Mapping[TopicAndPartition, Iterable[int]]) -> Sample:
+async def sample(client: Client, adding: Mapping[TopicAndPartition, Iterable[int]]) -> MoveSample:
     """Ask the brokers. Those that do not answer have nothing."""
     addresses, led = await brokers(client), await leaders(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), log_dirs.ask)
@@ -113,7 +115,7 @@ class ProgressNotes:
     def __init__(self, client: Client, partitions: set[TopicAndPartition]) -> None:
         self._client = client
         self._topic_partitions = partitions
-        self._last: Sample | None = None
+        self._last: MoveSample | None = None
         self._told = (-1, "")
 
     async def tell(

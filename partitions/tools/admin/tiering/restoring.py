@@ -20,7 +20,7 @@ from metadata.settings.tiering import (
 )
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Client, ClientError, TopicPartition, configs, topics
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.copy.cluster.settings import follows_source
 from partitions.errors import ErrorCode
 from partitions.tools.admin.connecting import doing
@@ -48,7 +48,7 @@ def offsets_of(source: StoredTopic) -> Offsets:
 async def begun(client: Client, name: str) -> tuple[str, Offsets] | None:
     """The folder and the offsets, if this is a restored topic."""
     keys = [RESTORE_FROM, RESTORE_OFFSETS]
-    found = await configs.describe(client, ResourceType.TOPIC, [name], keys, accept=ALL_ERRORS)
+    found = await configs.describe(client, ConfigOwnerType.TOPIC, [name], keys, accept=ALL_ERRORS)
     values = {key: entry.value for key, entry in found.get(name, {}).items() if entry.value}
     if len(values) < len(keys):
         return None
@@ -98,7 +98,7 @@ async def _replicas(client: Client) -> int:
     that. -1 leaves it to the cluster."""
     brokers, key = await client.brokers(), "default.replication.factor"
     node = min(brokers)
-    kind, wanted = ResourceType.BROKER, min(REPLICAS, len(brokers))
+    kind, wanted = ConfigOwnerType.BROKER, min(REPLICAS, len(brokers))
     said = await configs.describe(client, kind, [str(node)], [key], brokers[node], ALL_ERRORS)
     default = next((int(own[key].value or 1) for own in said.values() if key in own), 1)
     return wanted if wanted > default else -1

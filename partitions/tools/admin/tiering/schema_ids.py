@@ -16,9 +16,9 @@ from partitions.client import Client, ClientError, TopicPartition, records
 from partitions.errors import ErrorCode, KafkaError
 from partitions.records import build_batch, iter_records, split_batches
 from partitions.registry import names, review, topic
-from partitions.registry.codes import Refusal
+from partitions.registry.codes import RegistryRefusal
 from partitions.registry.records import NUMBER_MAX, id_marker
-from partitions.registry.state import State
+from partitions.registry.state import RegistryState
 from partitions.tools.errors import Failed
 from partitions.tools.notices import note
 
@@ -44,7 +44,7 @@ async def reserve(client: Client, name: str, source: str, ends: Sequence[tuple[i
         highest = state.contexts[names.DEFAULT].max_id
         if not ids <= state.schemas.keys() and highest < max(ids) + MARGIN:
             await _mark(client, max(ids) + MARGIN)
-    except (ClientError, Refusal) as error:
+    except (ClientError, RegistryRefusal) as error:
         raise Failed(
             f"the records are restored, but their schema ids could not be reserved in "
             f"{topic.DEFAULT}: {error}. Repeat the command before anybody registers a schema"
@@ -101,7 +101,7 @@ async def _mark(client: Client, max_id: int) -> None:
     await records.produce(client, TopicPartition(topic.DEFAULT, 0), batch, idempotent=True)
 
 
-def _is_of_others(state: State, schema_id: int, topics: set[str]) -> bool:
+def _is_of_others(state: RegistryState, schema_id: int, topics: set[str]) -> bool:
     """Subjects that are named after record types say nothing about topics."""
     uses = state.schemas[schema_id].uses if schema_id in state.schemas else []
     parts = [subject.rpartition("-") for subject, _ in uses]

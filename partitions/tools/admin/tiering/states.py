@@ -7,14 +7,14 @@ from typing import cast
 
 from metadata.settings.tiering import ENABLE
 from partitions.client import ALL_ERRORS, Client, ClientError, TopicPartition, configs, tiering
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.errors import ErrorCode
 from partitions.tools.admin.topics import PartitionRow, TierState, partition_rows
 
 
 async def tiered(client: Client, names: Sequence[str]) -> set[str]:
     """Those of these topics that are tiered, as far as the user may see their settings."""
-    kind = ResourceType.TOPIC
+    kind = ConfigOwnerType.TOPIC
     try:
         found = await configs.describe(client, kind, names, [ENABLE], accept=ALL_ERRORS)
     except ClientError as error:

@@ -26,9 +26,9 @@ from partitions.tools.tables.formats.arrow_types import (
 from partitions.tools.tables.formats.conversion import converted, json_text, observed
 from partitions.tools.tables.formats.decoding import MISFITS, FieldCount
 from partitions.tools.tables.formats.merging import completed
-from partitions.tools.tables.formats.resolution import Field, Shape
+from partitions.tools.tables.formats.resolution import Shape, VersionField
 from partitions.tools.tables.formats.selection import Selection, is_selected
-from partitions.tools.tables.formats.steps import SAME, Step
+from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 COLUMNS_FROM: Final = 32
 """Fewer records are decoded sooner one by one."""
@@ -83,7 +83,7 @@ class AvroDecoder:
         values: pa.BinaryArray,
         wanted: pa.DataType,
         selection: Selection = None,
-        step: Step = SAME,
+        step: ConversionStep = SAME,
     ) -> pa.Array:
         return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
 
@@ -129,24 +129,24 @@ class _Shapes:
         if one.kind == "map":
             return Shape("map", pa.map_(pa.string(), inner[0].type), item=inner[0])
         if one.kind == "union":
-            fields = tuple(Field(each.label, each) for each in inner if each.kind != "null")
+            fields = tuple(VersionField(each.label, each) for each in inner if each.kind != "null")
             return (
                 fields[0].shape if one.is_optional else Shape("union", _struct(fields), (), fields)
             )
         default = one.source.get("default") if one.kind == "enum" else None
         return Shape(one.kind, _scalar(one), names, (), None, tuple(one.symbols), default)
 
-    def _field(self, one: avro_types.Field, outer: tuple[Type, ...]) -> Field:
+    def _field(self, one: avro_types.AvroField, outer: tuple[Type, ...]) -> VersionField:
         shape, default = self.of(one.type, outer), None
         with suppress(OverLimit, *MISFITS):  # Registries keep schemas with invalid defaults.
             if "default" in one.source:
                 datum = self._defaults.datum(one.type, one.source["default"])
                 value = _of_default(one.type, datum, outer)
                 default = pa.array([value], with_leaves(shape.type, bare)).view(shape.type)
-        return Field(one.name, shape, tuple(one.aliases), default=default)
+        return VersionField(one.name, shape, tuple(one.aliases), default=default)
 
 
-def _struct(fields: tuple[Field, ...]) -> pa.DataType:
+def _struct(fields: tuple[VersionField, ...]) -> pa.DataType:
     return pa.struct({each.name: each.shape.type for each in fields})
 
 
@@ -188,7 +188,7 @@ def _of_bytes(one: Type, data: bytes) -> object:
     return avro_data.bytes_text(one, data) if one.decimal or avro_data.is_uuid(one) else data
 
 
-class _RecordDecoder(avro_data.Decoder):
+class _RecordDecoder(avro_data.AvroDataDecoder):
     """Gives the values that Arrow takes, where its base class gives those of JSON."""
 
     _outer: tuple[Type, ...] = ()

@@ -10,7 +10,7 @@ import pyarrow as pa
 from partitions.registry.formats import InvalidData
 from partitions.tools.tables.formats.resolution import Shape
 from partitions.tools.tables.formats.selection import Selection
-from partitions.tools.tables.formats.steps import SAME, Step
+from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 NESTED_FIELDS_MAX: Final = 50_000
 MISFITS: Final = (
@@ -20,7 +20,7 @@ MISFITS: Final = (
 """What decoders and conversions raise about a value."""
 
 
-class Decoder(Protocol):
+class SchemaDecoder(Protocol):
     """Reads the values of one schema. Both methods raise one of MISFITS if one is damaged."""
 
     @property
@@ -35,7 +35,7 @@ class Decoder(Protocol):
         values: pa.BinaryArray,
         wanted: pa.DataType,
         selection: Selection = None,
-        step: Step = SAME,
+        step: ConversionStep = SAME,
     ) -> pa.Array:
         """One element for each value, which the step has changed, of the settled wanted type.
 

@@ -7,7 +7,7 @@ from typing import Final
 
 import pyarrow as pa
 
-from partitions.registry.formats.json_nodes import Node
+from partitions.registry.formats.json_nodes import JsonSchemaNode
 from partitions.tools.tables.formats.arrow_types import (
     DEPTH_MAX,
     DIGITS_MAX,
@@ -33,17 +33,19 @@ _TIMES: Final = {
 }
 
 
-def declared_type(root: Node) -> pa.DataType:
+def declared_type(root: JsonSchemaNode) -> pa.DataType:
     """Demands that are not types, such as `required` and `minimum`, play no part."""
     return _type(root, (), FieldCount())
 
 
-def _type(node: Node, outer: tuple[Node, ...], count: FieldCount) -> pa.DataType:
+def _type(
+    node: JsonSchemaNode, outer: tuple[JsonSchemaNode, ...], count: FieldCount
+) -> pa.DataType:
     count.add()
     if node in outer or len(outer) >= 2 * DEPTH_MAX:
         return JSON_TEXT
 
-    def inner(child: Node) -> pa.DataType:
+    def inner(child: JsonSchemaNode) -> pa.DataType:
         return _type(child, (*outer, node), count)
 
     if node.kind in ("ref", "allOf"):
@@ -60,7 +62,7 @@ def _type(node: Node, outer: tuple[Node, ...], count: FieldCount) -> pa.DataType
     return item if pa.types.is_null(item) else pa.map_(pa.string(), item)
 
 
-def _scalar(node: Node) -> pa.DataType:
+def _scalar(node: JsonSchemaNode) -> pa.DataType:
     if node.kind not in _PLAIN:
         return pa.null()
     name = node.get("format" if node.kind == "string" else "title", str) or ""

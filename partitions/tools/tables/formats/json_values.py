@@ -48,7 +48,7 @@ from partitions.tools.tables.formats.json_types import (
 from partitions.tools.tables.formats.numbers import EXACT_MAX, is_number
 from partitions.tools.tables.formats.resolution import Shape
 from partitions.tools.tables.formats.selection import Selection, is_selected, within
-from partitions.tools.tables.formats.steps import SAME, Step
+from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 _NATIVE: Final = (*SCALARS.values(), pa.int32(), pa.int64())
 _REALS: Final = {16: Struct("<e"), 32: Struct("<f"), 64: Struct("<d")}
@@ -73,7 +73,7 @@ class JsonDecoder:
         values: pa.BinaryArray,
         wanted: pa.DataType,
         selection: Selection = None,
-        step: Step = SAME,
+        step: ConversionStep = SAME,
     ) -> pa.Array:
         read = _as_declared(wanted, self._declared)
         written = with_leaves(read, _as_written)

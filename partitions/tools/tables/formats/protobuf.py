@@ -42,10 +42,9 @@ from partitions.tools.tables.formats.arrow_types import (
 from partitions.tools.tables.formats.conversion import converted, json_text, observed
 from partitions.tools.tables.formats.decoding import MISFITS, FieldCount
 from partitions.tools.tables.formats.merging import completed
-from partitions.tools.tables.formats.resolution import VARINT, Shape
-from partitions.tools.tables.formats.resolution import Field as ShapeField
+from partitions.tools.tables.formats.resolution import VARINT, Shape, VersionField
 from partitions.tools.tables.formats.selection import Selection, is_selected
-from partitions.tools.tables.formats.steps import SAME, Step
+from partitions.tools.tables.formats.steps import SAME, ConversionStep
 
 Finish = Callable[[pa.Array], pa.Array]
 """Turns a column of the plain copy into the one that the decoder gives."""
@@ -97,7 +96,7 @@ class ProtobufDecoder:
         values: pa.BinaryArray,
         wanted: pa.DataType,
         selection: Selection = None,
-        step: Step = SAME,
+        step: ConversionStep = SAME,
     ) -> pa.Array:
         return converted(step.apply(self._array(values, step.inputs())), wanted, selection)
 
@@ -192,7 +191,9 @@ class _PlainCopy:
             shape = Shape(descriptor.full_name, as_one(pa.nulls(0, kind)).type)
         return shape, finish
 
-    def _field(self, field: Any, copy: Field, outer: tuple[Any, ...]) -> tuple[ShapeField, Finish]:
+    def _field(
+        self, field: Any, copy: Field, outer: tuple[Any, ...]
+    ) -> tuple[VersionField, Finish]:
         self._count.add()
         copy.name, copy.number, copy.type = field.name, field.number, field.type
         copy.json_name = str(field.number)  # Those that are derived from the names can collide.
@@ -215,7 +216,7 @@ class _PlainCopy:
             default = _empty(shape.type)
         elif not (field.message_type or field.containing_oneof or is_optional):
             default = pa.array([field.default_value], shape.type)
-        return ShapeField(field.name, shape, number=field.number, default=default), finish
+        return VersionField(field.name, shape, number=field.number, default=default), finish
 
 
 def _collection(item: Shape, is_map: bool) -> Shape:

@@ -25,13 +25,13 @@ from partitions.tools.tables.formats.steps import (
     AsField,
     AsList,
     Branches,
+    ConversionStep,
     Fields,
     Fill,
     Ignore,
-    Items,
+    ItemsStep,
     KeepInteger,
     Retype,
-    Step,
     Symbols,
     chain,
 )
@@ -57,7 +57,7 @@ class Shape:
     """The type in which the decoder gives its values."""
     names: tuple[str, ...] = ()
     """Its full name, and then its aliases."""
-    fields: tuple[Field, ...] = ()
+    fields: tuple[VersionField, ...] = ()
     """The fields of a record, or the branches of a union other than null."""
     item: Shape | None = None
     symbols: tuple[str, ...] = ()
@@ -70,16 +70,16 @@ class Shape:
         return self.names[0] if self.names else self.kind
 
     @cached_property
-    def by_name(self) -> dict[str, Field]:
+    def by_name(self) -> dict[str, VersionField]:
         return {each.name: each for each in self.fields}
 
     @cached_property
-    def by_number(self) -> dict[int | None, Field]:
+    def by_number(self) -> dict[int | None, VersionField]:
         return {each.number: each for each in self.fields}
 
 
 @dataclass(frozen=True, eq=False)
-class Field:
+class VersionField:
     """A field of a record or a message. Only those of Protobuf have a number."""
 
     name: str
@@ -90,7 +90,7 @@ class Field:
     """Its one element is the value that a reader gives if a record lacks the field."""
 
 
-class Part(NamedTuple):
+class VersionPart(NamedTuple):
     """One version at one place. Only versions of the same `family` read each other."""
 
     shape: Shape
@@ -98,7 +98,7 @@ class Part(NamedTuple):
     is_written: bool
 
 
-def resolve(parts: Sequence[Part]) -> list[Step]:
+def resolve(parts: Sequence[VersionPart]) -> list[ConversionStep]:
     """A step for each part. The written ones come first, and of each kind the newest."""
     if parts and not parts[0].is_written:
         parts = [each._replace(is_written=True) for each in parts]
@@ -107,7 +107,7 @@ def resolve(parts: Sequence[Part]) -> list[Step]:
     groups = defaultdict(list)
     for index, part in enumerate(parts):
         groups[part.shape.kind if part.shape.kind in (*_NESTED, "union") else "leaf"].append(index)
-    steps: list[Step] = [Ignore()] * len(parts)
+    steps: list[ConversionStep] = [Ignore()] * len(parts)
     for kind, indexes in groups.items():
         if (some := [parts[index] for index in indexes])[0].is_written:
             way = _records if kind == "record" else _leaves if kind == "leaf" else _collections
@@ -128,12 +128,12 @@ def connected(groups: Iterable[Iterable[Hashable]]) -> dict[Hashable, int]:
 # --- records
 
 
-def _records(parts: Sequence[Part]) -> list[Step]:
+def _records(parts: Sequence[VersionPart]) -> list[ConversionStep]:
     families = defaultdict(list)
     for index, part in enumerate(parts):
         families[part.family].append(index)
-    sources: dict[str, dict[int, Field]] = defaultdict(dict)
-    readers: dict[tuple[str, int], tuple[int, Field]] = {}
+    sources: dict[str, dict[int, VersionField]] = defaultdict(dict)
+    readers: dict[tuple[str, int], tuple[int, VersionField]] = {}
     for indexes in families.values():
         for name, fields in _Versions([parts[index] for index in indexes]).columns().items():
             found = {n: each for n, each in zip(indexes, fields, strict=True) if each}
@@ -154,13 +154,15 @@ def _records(parts: Sequence[Part]) -> list[Step]:
     return [_in_order(step, part.shape) for step, part in zip(steps, parts, strict=True)]
 
 
-def _in_order(step: Fields, record: Shape) -> Step:
+def _in_order(step: Fields, record: Shape) -> ConversionStep:
     """A version's own names come first, as it lists them."""
     own = {name: step.sources[name] for name in record.by_name if name in step.sources}
     return replace(step, sources=own | step.sources)
 
 
-def _fields(sources: Sequence[tuple[Part, Field, Field]]) -> list[Step]:
+def _fields(
+    sources: Sequence[tuple[VersionPart, VersionField, VersionField]],
+) -> list[ConversionStep]:
     """The steps for the fields of one column. Each comes with the field that reads it."""
     parts, before = [], []
     for part, own, reader in sources:
@@ -175,7 +177,7 @@ def _fields(sources: Sequence[tuple[Part, Field, Field]]) -> list[Step]:
     return list(map(chain, before, resolve(parts)))
 
 
-def _when_absent(own: Field, reader: Field) -> pa.Scalar | None:
+def _when_absent(own: VersionField, reader: VersionField) -> pa.Scalar | None:
     """A message of Protobuf can lack any field, and the reader says what that means."""
     if own.shape.kind in _NESTED:
         return None
@@ -188,15 +190,15 @@ def _when_absent(own: Field, reader: Field) -> pa.Scalar | None:
 class _Versions:
     """The versions of one record, in the order of `resolve`."""
 
-    def __init__(self, parts: Sequence[Part]) -> None:
+    def __init__(self, parts: Sequence[VersionPart]) -> None:
         self._parts = parts
         self._places = {each.shape: position for position, each in enumerate(parts)}
         self._lineages = _lineages(parts)
         self._written_lineages = _lineages([each for each in parts if each.is_written])
 
-    def columns(self) -> dict[str, list[Field | None]]:
+    def columns(self) -> dict[str, list[VersionField | None]]:
         """For each name that a field has had, the field of each version that has its values."""
-        named: dict[str, tuple[Part, Field]] = {}
+        named: dict[str, tuple[VersionPart, VersionField]] = {}
         for part in self._parts:
             for each in part.shape.fields:
                 name = each.name
@@ -209,7 +211,9 @@ class _Versions:
             for name, (reader, each) in named.items()
         }
 
-    def _source(self, reader: Part, wanted: Field, part: Part) -> Field | None:
+    def _source(
+        self, reader: VersionPart, wanted: VersionField, part: VersionPart
+    ) -> VersionField | None:
         writer = part.shape
         if wanted.number is not None:
             own = writer.by_number.get(wanted.number)
@@ -237,27 +241,27 @@ class _Versions:
         return related[0] if len(related) == 1 else None
 
 
-def _lineages(parts: Sequence[Part]) -> dict[Hashable, int]:
+def _lineages(parts: Sequence[VersionPart]) -> dict[Hashable, int]:
     """The names that aliases link have the same number."""
     return connected((x.name, *x.aliases) for part in parts for x in part.shape.fields if x.aliases)
 
 
-def _encoding(one: Field) -> str:
+def _encoding(one: VersionField) -> str:
     shape = one.shape
     return shape.item.kind if shape.item and shape.kind == "array" else shape.kind
 
 
-def _collections(parts: Sequence[Part]) -> list[Step]:
+def _collections(parts: Sequence[VersionPart]) -> list[ConversionStep]:
     items = [each._replace(shape=each.shape.item or each.shape) for each in parts]
-    return [SAME if step == SAME else Items(step) for step in resolve(items)]
+    return [SAME if step == SAME else ItemsStep(step) for step in resolve(items)]
 
 
 # --- unions
 
 
-def _unions(parts: Sequence[Part]) -> list[Step]:
+def _unions(parts: Sequence[VersionPart]) -> list[ConversionStep]:
     """The result has the newest version's branches, and those of older ones that it cannot read."""
-    targets: dict[str, Part] = {}
+    targets: dict[str, VersionPart] = {}
     members: dict[str, list[tuple[int, Shape]]] = defaultdict(list)
     for index, part in enumerate(parts):
         newer = {label: x.shape for label, x in targets.items() if x.family == part.family}
@@ -266,13 +270,13 @@ def _unions(parts: Sequence[Part]) -> list[Step]:
             if part.is_written or label in targets:
                 targets.setdefault(label, part._replace(shape=branch))
                 members[label].append((index, branch))
-    sources: list[dict[str, list[tuple[str, Step]]]] = [{} for _ in parts]
+    sources: list[dict[str, list[tuple[str, ConversionStep]]]] = [{} for _ in parts]
     for label, some in members.items():
         inner = resolve([parts[index]._replace(shape=branch) for index, branch in some])
         for (index, branch), step in zip(some, inner, strict=True):
             sources[index].setdefault(label, []).append((branch.label, step))
     is_single = len(targets) == 1 and parts[0].shape.kind != "union"
-    steps: list[Step] = []
+    steps: list[ConversionStep] = []
     for part, own in zip(parts, sources, strict=True):
         if part.shape.kind == "union":
             steps.append(Branches({label: tuple(some) for label, some in own.items()}, is_single))
@@ -311,12 +315,12 @@ def short_name(name: str) -> str:
 # --- other types
 
 
-def _leaves(parts: Sequence[Part]) -> list[Step]:
+def _leaves(parts: Sequence[VersionPart]) -> list[ConversionStep]:
     readers = {each.family: each.shape for each in reversed(parts)}
     return [_leaf(each.shape, readers[each.family]) for each in parts]
 
 
-def _leaf(own: Shape, reader: Shape) -> Step:
+def _leaf(own: Shape, reader: Shape) -> ConversionStep:
     is_promoted = reader.kind in (own.kind, *_PROMOTIONS.get(own.kind, ()))
     if not is_promoted:
         return Symbols(own.numbered_symbols) if own.numbered_symbols else SAME

@@ -27,7 +27,7 @@ from partitions.tools.tables.formats.selection import Selection, is_selected
 
 
 @dataclass(frozen=True)
-class Step:
+class ConversionStep:
     """This base class changes nothing."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -38,7 +38,7 @@ class Step:
         """One result for each value."""
         return array
 
-    def only(self, selection: Selection) -> Step:
+    def only(self, selection: Selection) -> ConversionStep:
         """A step whose results need to have only the selected fields."""
         return self
 
@@ -47,11 +47,11 @@ class Step:
         return None
 
 
-SAME: Final = Step()
+SAME: Final = ConversionStep()
 
 
 @dataclass(frozen=True)
-class Ignore(Step):
+class Ignore(ConversionStep):
     """It stands for a part of an unwritten version that contradicts the written ones."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -59,11 +59,11 @@ class Ignore(Step):
 
 
 @dataclass(frozen=True)
-class Chain(Step):
+class Chain(ConversionStep):
     """Takes one step after another."""
 
-    first: Step
-    second: Step
+    first: ConversionStep
+    second: ConversionStep
 
     def type(self, kind: pa.DataType) -> pa.DataType:
         return self.second.type(self.first.type(kind))
@@ -72,16 +72,16 @@ class Chain(Step):
         return self.second.apply(self.first.apply(array))
 
 
-def chain(first: Step, second: Step) -> Step:
+def chain(first: ConversionStep, second: ConversionStep) -> ConversionStep:
     """Both steps, in a form that equals every other way to write them."""
     return second if first == SAME else first if second == SAME else Chain(first, second)
 
 
 @dataclass(frozen=True)
-class Fields(Step):
+class Fields(ConversionStep):
     """Makes a record of the fields of another, and of defaults."""
 
-    sources: dict[str, tuple[str, Step]]
+    sources: dict[str, tuple[str, ConversionStep]]
     """For each field of the result, it has the field to read, and what is done to that."""
     defaults: dict[str, pa.Array]
 
@@ -95,7 +95,7 @@ class Fields(Step):
         found |= {name: each.take(zeros) for name, each in self.defaults.items()}
         return struct_of(found, array.is_null())
 
-    def only(self, selection: Selection) -> Step:
+    def only(self, selection: Selection) -> ConversionStep:
         return Fields(
             {name: each for name, each in self.sources.items() if is_selected(selection, name)},
             {name: each for name, each in self.defaults.items() if is_selected(selection, name)},
@@ -106,7 +106,7 @@ class Fields(Step):
 
 
 @dataclass(frozen=True)
-class AsField(Step):
+class AsField(ConversionStep):
     """Puts each value into a record, which is null if the value is."""
 
     name: str
@@ -119,10 +119,10 @@ class AsField(Step):
 
 
 @dataclass(frozen=True)
-class Branches(Step):
+class Branches(ConversionStep):
     """Turns a union into another one, or with `is_single` into the value of its only branch."""
 
-    sources: dict[str, tuple[tuple[str, Step], ...]]
+    sources: dict[str, tuple[tuple[str, ConversionStep], ...]]
     """For each branch of the result, it has those that are read as it."""
     is_single: bool
 
@@ -151,10 +151,10 @@ def _either(one: pa.Array, other: pa.Array) -> pa.Array:
 
 
 @dataclass(frozen=True)
-class Items(Step):
+class ItemsStep(ConversionStep):
     """Changes the items of a list, or the values of a map."""
 
-    step: Step
+    step: ConversionStep
 
     def type(self, kind: pa.DataType) -> pa.DataType:
         return with_item(kind, self.step.type(item_of(kind)))
@@ -168,7 +168,7 @@ class Items(Step):
 
 
 @dataclass(frozen=True)
-class AsList(Step):
+class AsList(ConversionStep):
     """Makes a list of each value, which is empty for null."""
 
     def type(self, kind: pa.DataType) -> pa.DataType:
@@ -180,7 +180,7 @@ class AsList(Step):
 
 
 @dataclass(frozen=True)
-class Fill(Step):
+class Fill(ConversionStep):
     """Gives a default where a value is absent."""
 
     default: pa.Scalar
@@ -190,7 +190,7 @@ class Fill(Step):
 
 
 @dataclass(frozen=True)
-class Retype(Step):
+class Retype(ConversionStep):
     """Reads the same number or bytes as another type, or fails if that would change them."""
 
     kind: pa.DataType
@@ -204,15 +204,15 @@ class Retype(Step):
 
 
 @dataclass(frozen=True)
-class KeepInteger(Step):
+class KeepInteger(ConversionStep):
     """Changes nothing, where Protobuf would wrap integers that its newest type cannot hold."""
 
 
-def kept_integers(step: Step, path: Path = ()) -> Iterator[Path]:
+def kept_integers(step: ConversionStep, path: Path = ()) -> Iterator[Path]:
     """The places in the step's results that KeepInteger gives."""
     if isinstance(step, KeepInteger):
         yield path
-    elif isinstance(step, Items):
+    elif isinstance(step, ItemsStep):
         yield from kept_integers(step.step, path)
     elif isinstance(step, Chain):
         yield from kept_integers(step.first, path)
@@ -223,7 +223,7 @@ def kept_integers(step: Step, path: Path = ()) -> Iterator[Path]:
 
 
 @dataclass(frozen=True)
-class Symbols(Step):
+class Symbols(ConversionStep):
     """Replaces an enum's numbers or symbols. A number without a name is given in digits."""
 
     names: dict[int, str] | dict[str, str]

@@ -16,10 +16,16 @@ import trio
 
 from cli.servers.console.app import Console
 from cli.servers.console.metrics import Metrics, parsed
-from cli.servers.console.routes import Routes
+from cli.servers.console.routes import ConsoleRoutes
 from cli.servers.console.site import Site
 from cli.servers.console.views import table
-from metadata.cluster.acls import WILDCARD, Operation, PatternType, Permission, ResourceType
+from metadata.cluster.acls import (
+    WILDCARD,
+    AclOperation,
+    AclPermission,
+    AclResourceType,
+    PatternType,
+)
 from metadata.cluster.records import Acl
 from partitions.client import Address, Client, TopicPartition, records
 from partitions.ops.collector import scrape
@@ -88,7 +94,7 @@ class Tab:
 
 @asynccontextmanager
 async def opened(
-    cluster: SimCluster, *, read_only: bool = False, subjects: Sequence[Routes] = table.ALL
+    cluster: SimCluster, *, read_only: bool = False, subjects: Sequence[ConsoleRoutes] = table.ALL
 ) -> AsyncIterator[Tab]:
     """Its pages wait for everything, so that tests do not depend on the speed of the machine."""
 
@@ -113,11 +119,11 @@ async def produce(client: Client, topic: str, count: int, partition: int = 0) ->
 
 
 async def allow(
-    client: Client, user: str, operation: Operation, kind: ResourceType, name: str
+    client: Client, user: str, operation: AclOperation, kind: AclResourceType, name: str
 ) -> None:
     """Add an ACL."""
     about = (int(kind), name, int(PatternType.LITERAL), f"User:{user}", WILDCARD)
-    await acls.add(client, [Acl(*about, int(operation), int(Permission.ALLOW))])
+    await acls.add(client, [Acl(*about, int(operation), int(AclPermission.ALLOW))])
 
 
 class Dev(NamedTuple):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from cli.commands.queue.main import _create as create_queue
 from cli.servers.console.records.sending import send
 from partitions import wire
-from partitions.client import Client, Coordinator, KeyType, TopicPartition, records
+from partitions.client import Client, CoordinatorDestination, KeyType, TopicPartition, records
 from partitions.client.groups.share_consumer import REJECT, ShareConsumer
 from partitions.records import Record, build_batch
 from tests.cli.simulated_groups import encode_assignment
@@ -35,18 +35,20 @@ async def join(client: Client, group: str, assigned: dict[str, list[int]], insta
         protocols=[wire.join_group.JoinGroupRequestProtocol(name="range", metadata=metadata)],
     )
     version = 5 if instance else 3
-    joined = await client.request(Coordinator(group), request, version=version, idempotent=True)
+    joined = await client.request(
+        CoordinatorDestination(group), request, version=version, idempotent=True
+    )
     own = wire.sync_group.SyncGroupRequestAssignment(
         member_id=joined.member_id, assignment=encode_assignment(assigned)
     )
     names = {"member_id": joined.member_id, "generation_id": joined.generation_id}
     sync = wire.sync_group.SyncGroupRequest(group_id=group, **names, assignments=[own])
-    await client.request(Coordinator(group), sync, version=2, idempotent=True)
+    await client.request(CoordinatorDestination(group), sync, version=2, idempotent=True)
 
 
 async def begin_transaction(client: Client, name: str, topic: str, value: bytes = b"open") -> None:
     """It has one record in partition 0."""
-    to = Coordinator(name, KeyType.TRANSACTION)
+    to = CoordinatorDestination(name, KeyType.TRANSACTION)
     request = wire.init_producer_id.InitProducerIdRequest(
         transactional_id=name, transaction_timeout=600_000
     )

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from partitions.client import Client, Retry, topics
+from partitions.client import Client, RetryPolicy, topics
 from partitions.client.security import Security
 from partitions.client.sockets import Sockets, run
 from partitions.tools.client_settings.client_files import read_client_file
@@ -29,7 +29,7 @@ LEADER = """return document.querySelector('[data-key="failover-0"]')?.dataset.le
 def client_of(dev, user: str = "") -> closing[Client]:
     security = parse(settings_of(dev, user), PATIENCE_S) if user else Security()
     addresses = [broker.kafka for broker in dev.cluster.brokers.values()]
-    return closing(Client(Sockets("test", security), addresses, retry=Retry(PATIENCE_S)))
+    return closing(Client(Sockets("test", security), addresses, retry=RetryPolicy(PATIENCE_S)))
 
 
 def settings_of(dev, user: str) -> dict[str, str]:

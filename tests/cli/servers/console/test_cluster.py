@@ -7,7 +7,7 @@ import trio
 
 from cli.servers.console.cache import FRESH_S
 from cli.servers.console.metrics import WATCHED_S
-from metadata.cluster.acls import Operation, ResourceType
+from metadata.cluster.acls import AclOperation, AclResourceType
 from partitions.client import TopicPartition, offsets, topics
 from tests.cli.servers.console.kit import allow, produce
 
@@ -94,8 +94,8 @@ async def test_users_see_the_metrics_of_their_own_topics_and_groups(secure) -> N
         await produce(client, name, 1)
     for group in ("hers", "theirs"):
         await offsets.commit(client, group, {TopicPartition(t, 0): 1 for t in ("mine", "other")})
-    await allow(client, "alice", Operation.DESCRIBE, ResourceType.TOPIC, "mine")
-    await allow(client, "alice", Operation.DESCRIBE, ResourceType.GROUP, "hers")
+    await allow(client, "alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "mine")
+    await allow(client, "alice", AclOperation.DESCRIBE, AclResourceType.GROUP, "hers")
     for name, tab in tabs.items():
         await tab.log_in(name)
     await tabs["admin"].get("/")
@@ -118,8 +118,8 @@ async def test_users_see_the_metrics_of_their_own_topics_and_groups(secure) -> N
         assert "other" not in (await tabs[name].get("/consensus?internal=1")).text
         assert "your own topics" in (await tabs[name].get("/")).text
 
-    await allow(client, "nobody", Operation.DESCRIBE, ResourceType.CLUSTER, "kafka-cluster")
-    await allow(client, "nobody", Operation.DESCRIBE, ResourceType.TOPIC, "*")
+    await allow(client, "nobody", AclOperation.DESCRIBE, AclResourceType.CLUSTER, "kafka-cluster")
+    await allow(client, "nobody", AclOperation.DESCRIBE, AclResourceType.TOPIC, "*")
     assert latest(await tabs["nobody"].data("/"), "Lag")["all groups"] == 0, "listed, not described"
 
 

@@ -10,7 +10,7 @@ import trustme
 
 from cli.commands.dev import _services, welcome
 from cli.dev import plan as plans
-from cli.dev.options import Options
+from cli.dev.options import DevOptions
 from cli.dev.supervisor import Supervisor
 from cli.exits import ExitCode
 from partitions.tools import extras
@@ -22,10 +22,10 @@ def test_without_the_extra_both_commands_say_what_is_missing(quorate, tmp_path, 
     monkeypatch.setitem(extras.CONSOLE, "no_such_module", "its-package")
     plan, result = plans.create(tmp_path, 1, 0), quorate("console")
     assert (result.code, "pip install its-package" in result.err) == (ExitCode.PRECONDITION, True)
-    supervisor = Supervisor(plan, Options(), print)
+    supervisor = Supervisor(plan, DevOptions(), print)
     assert "pip install its-package" in welcome(plan, supervisor).splitlines()[1]
     assert supervisor.document()["console"] is None
-    with _services(plan, Options()) as (services, _):
+    with _services(plan, DevOptions()) as (services, _):
         assert services == []
 
 

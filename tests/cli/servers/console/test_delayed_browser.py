@@ -16,7 +16,7 @@ DELAY_TOPIC, VALIDATION = "delay.mails", "confluent.value.schema.validation"
 
 
 def alter(client, topic, settings):
-    run(configs.alter(client, configs.ResourceType.TOPIC, {topic: settings}))
+    run(configs.alter(client, configs.ConfigOwnerType.TOPIC, {topic: settings}))
 
 
 def refuse_three_of_four(client):

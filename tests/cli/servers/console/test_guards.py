@@ -10,7 +10,7 @@ import pytest
 from starlette.responses import Response
 
 from cli.servers.console import sessions
-from cli.servers.console.routes import Done, Routes, url
+from cli.servers.console.routes import ConsoleRoutes, Done, url
 from cli.servers.console.views import table
 from cli.servers.web.logins import CHECKED_S
 from partitions.client import topics
@@ -19,7 +19,7 @@ from tests.cli.servers.console.kit import opened
 from tests.cli.servers.web.kit import PASSWORDS, SECURE, started
 
 MARKUP = "<img src=x onerror=alert(1)>\"'"
-routes = Routes()
+routes = ConsoleRoutes()
 destroyed: list[str] = []
 
 

@@ -14,15 +14,22 @@ import pytest
 from cli.records.parsing import _record
 from cli.servers.console import paging
 from cli.servers.console.records import decoding
-from cli.servers.console.records.chunks import Field
-from cli.servers.console.records.scan import Scan
+from cli.servers.console.records.chunks import RecordField
+from cli.servers.console.records.scan import RecordScan
 from cli.servers.console.records.sending import murmur2
 from cli.servers.console.routes import url
 from cli.servers.console.views import lags
 from cli.servers.console.views.table import ALL
-from metadata.cluster.acls import Operation, ResourceType
+from metadata.cluster.acls import AclOperation, AclResourceType
 from partitions import wire
-from partitions.client import Client, ClientError, Coordinator, TopicPartition, offsets, topics
+from partitions.client import (
+    Client,
+    ClientError,
+    CoordinatorDestination,
+    TopicPartition,
+    offsets,
+    topics,
+)
 from partitions.errors import ErrorCode
 from partitions.records import Record
 from partitions.testing.network import SimConnection
@@ -183,14 +190,14 @@ async def test_a_download_that_loses_the_brokers_is_broken_off(tab, monkeypatch)
     for partition in "01":
         await done(tab, RECORDS, partition=partition, value="v")
     assert (await tab.get("/topics/t/download")).is_whole
-    forward = Scan._forward
+    forward = RecordScan._forward
 
     async def only_the_first(scan, number, *rest):
         if number:
             raise ClientError("no broker responds")
         return await forward(scan, number, *rest)
 
-    monkeypatch.setattr(Scan, "_forward", only_the_first)
+    monkeypatch.setattr(RecordScan, "_forward", only_the_first)
     reply = await tab.get("/topics/t/download")
     assert (reply.json()["partition"], reply.is_whole) == (0, False)
 
@@ -317,11 +324,11 @@ async def test_a_transaction_is_listed_and_aborted(tab):
     ids=range(6),
 )
 def test_views(data, view, kind, text):
-    assert decoding.plain(Field(data, len(data)), view)[:2] == (kind, text)
+    assert decoding.plain(RecordField(data, len(data)), view)[:2] == (kind, text)
 
 
 def test_a_cut_through_a_character_leaves_text():
-    assert decoding.plain(Field("éé".encode()[:3], 4)) == ("text", "é", 4, True, None)
+    assert decoding.plain(RecordField("éé".encode()[:3], 4)) == ("text", "é", 4, True, None)
 
 
 # --- groups and queues
@@ -359,7 +366,7 @@ async def test_partitions_without_a_commit_have_lag_and_are_reset_with_all(tab):
         )
         if not epoch:
             request.subscribed_topic_names, request.topic_partitions = ["t"], []
-        await tab.client.request(Coordinator("g"), request, idempotent=True)
+        await tab.client.request(CoordinatorDestination("g"), request, idempotent=True)
     await offsets.commit(tab.client, "g", {TopicPartition("t", 0): 4})
     assert await offsets_and_lags() == [(4, 1), (None, 5)]
     assert "no commit" in (await tab.get("/groups/g")).text
@@ -550,7 +557,7 @@ async def test_everything_is_done_as_the_user(secure):
     for name in ("t", "secret"):
         await topics.create(secure.client, name, 1, 1)
         await write(secure.client, name, b"private")
-    await allow(secure.client, "alice", Operation.DESCRIBE, ResourceType.TOPIC, "t")
+    await allow(secure.client, "alice", AclOperation.DESCRIBE, AclResourceType.TOPIC, "t")
     admin = secure.another()
     await admin.log_in("admin")
     await secure.log_in("alice")

@@ -6,10 +6,10 @@ import pytest
 
 from cli.servers.console import history, plots
 from cli.servers.console.elections import APART_MS, Elections, Lead
-from cli.servers.console.history import History
+from cli.servers.console.history import MetricHistory
 from cli.servers.console.plots import Plot
 from partitions.tools import words
-from raftlog.metrics.parsing import Sample
+from raftlog.metrics.parsing import MetricSample
 
 BYTES_IN = "quorate_batch_bytes_in_total"
 
@@ -19,32 +19,38 @@ def everything(owner: str, topic: str) -> bool:
 
 
 def test_rates_outlast_restarts_and_gaps() -> None:
-    past = History()
+    past = MetricHistory()
     for n, counts in enumerate(
         [{1: 0, 2: 500}, {1: 100, 2: 600}, {1: 10}, {}, {1: 20}, {1: 40, 2: 9}]
     ):
-        past.add(n * 10_000, {b: [Sample(BYTES_IN, {}, count)] for b, count in counts.items()})
+        past.add(
+            n * 10_000, {b: [MetricSample(BYTES_IN, {}, count)] for b, count in counts.items()}
+        )
     assert past.total(history.IN, everything) == [None, 20, 0, None, None, 2]
 
 
 def test_quantiles_are_of_the_requests_between_two_scrapes() -> None:
-    past, name = History(), "quorate_request_duration_seconds_bucket"
+    past, name = MetricHistory(), "quorate_request_duration_seconds_bucket"
     for n, counts in enumerate([(0, 0, 1000, 1000), (0, 100, 1100, 1100), (0, 100, 1100, 1101)]):
         buckets = zip(("0.001", "0.002", "0.004", "+Inf"), counts, strict=True)
-        past.add(n + 1, {1: [Sample(name, {"api": "Produce", "le": le}, c) for le, c in buckets]})
+        past.add(
+            n + 1, {1: [MetricSample(name, {"api": "Produce", "le": le}, c) for le, c in buckets]}
+        )
     assert past.total(history.MEDIAN, everything)[1:] == [pytest.approx(0.0015), 0.004]
 
 
 def test_lag_is_known_where_the_coordinator_has_no_replica() -> None:
-    past, place = History(), {"topic": "t", "partition": "0"}
-    committed = Sample("quorate_group_committed_offset", {"group": "g", **place}, 3)
-    past.add(1, {1: [committed], 2: [Sample("kafka_topic_partition_current_offset", place, 10)]})
+    past, place = MetricHistory(), {"topic": "t", "partition": "0"}
+    committed = MetricSample("quorate_group_committed_offset", {"group": "g", **place}, 3)
+    past.add(
+        1, {1: [committed], 2: [MetricSample("kafka_topic_partition_current_offset", place, 10)]}
+    )
     assert past.total(history.LAG, everything) == [7]
 
 
 def test_only_an_hour_is_kept() -> None:
-    past = History()
-    past.add(0, {1: [Sample("quorate_partitions_size_bytes", {}, 5)]})
+    past = MetricHistory()
+    past.add(0, {1: [MetricSample("quorate_partitions_size_bytes", {}, 5)]})
     past.add(history.KEPT_MS, {1: []})
     assert past.total(history.DISK, everything) == [5, 0]
     past.add(history.KEPT_MS + 1, {1: []})

@@ -7,11 +7,11 @@ from collections import Counter
 
 import pytest
 
-from cli.records.filters import Filter, InvalidPattern
+from cli.records.filters import InvalidPattern, RecordFilter
 from cli.servers.console.records import chunks, cursors, scan
-from cli.servers.console.records.chunks import Wanted
+from cli.servers.console.records.chunks import SearchCriteria
 from cli.servers.console.records.cursors import Cursor
-from cli.servers.console.records.scan import Scan, Span
+from cli.servers.console.records.scan import RecordScan, ScanSpan
 from cli.servers.console.records.sending import murmur2
 from partitions import wire
 from partitions.client import ClientError
@@ -61,8 +61,8 @@ class Logs:
 
     def scan(self, wanted, spans=None):
         ends = self.ends if wanted.hidden else self.stable
-        spans = {n: Span(0, end) for n, end in ends.items()} if spans is None else spans
-        return Scan(self.fetch, wanted, spans, self.stable)
+        spans = {n: ScanSpan(0, end) for n, end in ends.items()} if spans is None else spans
+        return RecordScan(self.fetch, wanted, spans, self.stable)
 
     async def pages(self, wanted, limit, seconds=1e9):
         """Each step begins anew, from its cursor."""
@@ -105,7 +105,7 @@ def small_fetches(monkeypatch):
 @pytest.mark.parametrize("text", ["", "needle"])
 async def test_pages_have_all_records_in_the_order_of_time(small_fetches, backward, text):
     logs, written = random_logs(1, in_order=True)
-    pages = await logs.pages(Wanted(Filter(text), backward=backward), 7)
+    pages = await logs.pages(SearchCriteria(RecordFilter(text), backward=backward), 7)
     wanted = [(n, x.offset) for n, x in written if not text or b"Needle" in x.value]
     found = [(each.partition, each.offset) for page in pages for each in page]
     assert found == (wanted[::-1] if backward else wanted)
@@ -116,7 +116,7 @@ async def test_pages_have_all_records_in_the_order_of_time(small_fetches, backwa
 @pytest.mark.parametrize("seconds", [0, 1e9])
 async def test_no_timestamps_or_hurry_lose_or_repeat_a_record(small_fetches, backward, seconds):
     logs, written = random_logs(2, in_order=False)
-    pages = await logs.pages(Wanted(Filter(), backward=backward), 5, seconds)
+    pages = await logs.pages(SearchCriteria(RecordFilter(), backward=backward), 5, seconds)
     for number in logs.batches:
         found = [each.offset for page in pages for each in page if each.partition == number]
         assert found == sorted((x.offset for n, x in written if n == number), reverse=backward)
@@ -126,7 +126,7 @@ async def test_a_huge_gap_takes_few_fetches(small_fetches):
     logs = Logs()
     for offset in [*range(100), 2**50]:
         logs.add(0, [Record(offset, 1, None, bytes(100))])
-    found = await logs.scan(Wanted(Filter(), backward=True)).step(3, 1e9, {})
+    found = await logs.scan(SearchCriteria(RecordFilter(), backward=True)).step(3, 1e9, {})
     assert [each.offset for each in found] == [2**50, 99, 98]
     assert logs.fetches[0] < 200
 
@@ -136,7 +136,7 @@ async def test_partitions_whose_times_cannot_be_on_the_page_are_not_fetched():
     for number in range(100):
         logs.add(number, [Record(0, 1 + number, None, b"v")])
     times = {number: 1 + number for number in range(100)}
-    found = await logs.scan(Wanted(Filter(), backward=True)).step(3, 1e9, times)
+    found = await logs.scan(SearchCriteria(RecordFilter(), backward=True)).step(3, 1e9, times)
     assert [each.partition for each in found] == [99, 98, 97] == list(logs.fetches)
 
 
@@ -155,7 +155,7 @@ async def test_hidden_records_come_on_request_and_say_why(backward):
     logs.aborted = [wire.fetch.AbortedTransaction(producer_id=7, first_offset=0)]
 
     async def states(hidden):
-        (page,) = await logs.pages(Wanted(Filter(), hidden, backward=backward), 10)
+        (page,) = await logs.pages(SearchCriteria(RecordFilter(), hidden, backward=backward), 10)
         return sorted((each.offset, each.state) for each in page)
 
     assert await states(False) == [(2, None)]
@@ -169,18 +169,18 @@ async def test_damage_is_skipped_and_named_and_a_failed_partition_keeps_its_plac
         logs.add(number, [Record(offset, 1, None, b"v")], codec=Codec.GZIP)
     logs.batches[0][0] = logs.batches[0][0][:-3] + b"bad"
     logs.down.add(1)
-    own = logs.scan(Wanted(Filter()))
+    own = logs.scan(SearchCriteria(RecordFilter()))
     assert [(x.partition, x.offset) for x in await own.step(10, 1e9, {})] == [(0, 1)]
     assert "offset 0 cannot be read" in own.skipped[0]
     assert list(own.failures) == [1] and own.spans[1].size == 1
     with pytest.raises(ClientError, match="offset 0 cannot be read"):
-        await logs.scan(Wanted(Filter())).next_records()
+        await logs.scan(SearchCriteria(RecordFilter())).next_records()
 
 
 async def test_a_list_keeps_only_the_beginning_of_a_large_record():
     logs = Logs()
     logs.add(0, [Record(0, 1, bytes(10**5), bytes(10**6) + b"end", (("h", bytes(999)),) * 99)])
-    (found,) = await logs.scan(Wanted(Filter("end"))).step(1, 1e9, {})
+    (found,) = await logs.scan(SearchCriteria(RecordFilter("end"))).step(1, 1e9, {})
     assert (len(found.value.data), found.value.size) == (chunks.VALUE_BYTES, 10**6 + 3)
     assert len(found.key.data) == chunks.KEY_BYTES
     assert (len(found.headers), found.header_count) == (chunks.HEADERS_MAX, 99)
@@ -209,18 +209,18 @@ async def test_filters(given, matches):
     logs = Logs()
     value = b"\xff" + "ärger [1] ".encode() + b"a" * 5000 + b"!"
     logs.add(0, [Record(0, 1, b"key", value, (("trace", b"a=b"), ("null", None)))], codec=Codec.LZ4)
-    assert len(await logs.scan(Wanted(Filter(**given))).step(1, 1e9, {})) == matches
+    assert len(await logs.scan(SearchCriteria(RecordFilter(**given))).step(1, 1e9, {})) == matches
 
 
 @pytest.mark.parametrize("pattern", ["(", r"(a)\1", "(a{1000}){1000}", ".{1000}", "a" * 1001])
 def test_wrong_and_huge_patterns_are_refused(pattern):
     with pytest.raises(InvalidPattern):
-        Filter(pattern, regex=True)
+        RecordFilter(pattern, regex=True)
 
 
 def test_long_cursors_are_kept_for_a_while():
     rng, kept = random.Random(1), {}
-    spans = {n: Span(0, rng.randrange(10**9)) for n in range(500)}
+    spans = {n: ScanSpan(0, rng.randrange(10**9)) for n in range(500)}
     names = [cursors.encode(Cursor(total, spans), kept) for total in range(cursors.KEPT_MAX + 1)]
     assert len(names[0]) < 50 and cursors.decode(names[0], kept) is None
     assert cursors.decode(names[1], kept) == Cursor(1, spans)

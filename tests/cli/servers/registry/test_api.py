@@ -42,7 +42,7 @@ def referring(subject: str, version: int = 1) -> dict[str, Any]:
 class Rest:
     """`await rest("GET /subjects")` is the result, or the code of the error."""
 
-    def __init__(self, api: app.Api, cluster: SimCluster, user: str | None = None) -> None:
+    def __init__(self, api: app.RegistryApi, cluster: SimCluster, user: str | None = None) -> None:
         self.api, self.cluster = api, cluster
         self.headers = {"Content-Type": app.MEDIA_TYPE}
         if user is not None:
@@ -70,7 +70,7 @@ async def rest(request: pytest.FixtureRequest, quiet: None) -> AsyncIterator[Res
     cluster = started(ALONE | getattr(request, "param", {}), nodes=1)
     logins = logins_of(cluster)
     with closing(await serving.opened(logins, "_schemas")) as registry:
-        yield Rest(app.Api(registry, logins), cluster)
+        yield Rest(app.RegistryApi(registry, logins), cluster)
 
 
 async def test_schemas_are_registered_and_found(rest: Rest) -> None:

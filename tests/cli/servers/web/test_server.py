@@ -12,7 +12,7 @@ import trio
 import trustme
 
 from cli.servers.web import server
-from cli.servers.web.listener import Listener
+from cli.servers.web.listener import WebListener
 from cli.servers.web.running import listening
 from partitions.tools import extras
 from partitions.tools.errors import Failed
@@ -35,7 +35,7 @@ async def echo(scope, receive, send) -> None:
 @asynccontextmanager
 async def serving(app=echo, **options):
     """A function that opens a connection."""
-    with listening(Listener(ANY_PORT, **options), has_authentication=False) as port:
+    with listening(WebListener(ANY_PORT, **options), has_authentication=False) as port:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(lambda: server.serve(app, port, body_bytes_max=10))
             yield partial(trio.open_tcp_stream, *port.address)
@@ -160,7 +160,7 @@ async def test_tls(tmp_path) -> None:
     ],
 )
 def test_other_machines_need_protection(options, has_authentication: bool, said: str) -> None:
-    listener = Listener(Address("0.0.0.0", 0), **options)
+    listener = WebListener(Address("0.0.0.0", 0), **options)
     with (
         pytest.raises(Failed, match=said),
         listening(listener, has_authentication=has_authentication),

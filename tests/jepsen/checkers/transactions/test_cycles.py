@@ -11,7 +11,7 @@ from jepsen.checkers.transactions.dependencies import (
     WW,
     Edge,
     Edges,
-    Transactions,
+    HistoryTransactions,
     of_versions,
 )
 from tests.jepsen.checkers.transactions.store import written
@@ -19,7 +19,7 @@ from tests.jepsen.checkers.transactions.store import written
 
 def test_a_log_with_offsets_has_cycles_as_well() -> None:
     """Each transaction sends one record and polls the other's. The sender of c is unknown."""
-    txns = Transactions(written("ax1 | ax2"))
+    txns = HistoryTransactions(written("ax1 | ax2"))
     list(txns.read())
 
     def edges() -> Edges:

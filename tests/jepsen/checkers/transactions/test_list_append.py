@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from jepsen.checkers.transactions.list_append import judge
-from jepsen.histories.operation import OK, Call, Op, calls
+from jepsen.histories.operation import OK, HistoryCall, Op, calls
 from tests.jepsen.checkers.transactions.store import Store, written
 
 
@@ -183,7 +183,7 @@ def _serial(history: list[Op], *, times: bool) -> bool:
     )
 
 
-def _replays(order: Iterable[Call]) -> bool:
+def _replays(order: Iterable[HistoryCall]) -> bool:
     lists: dict[str, list[int]] = {"x": [], "y": []}
     for _, end in order:
         for f, key, value in end.value if end else ():

@@ -11,10 +11,10 @@ from hypothesis import strategies as st
 
 from metadata.cluster.decisions.balance import (
     TOLERANCE,
+    BalancedBroker,
+    BalancedQuantity,
     Load,
-    Member,
     Nodes,
-    Share,
     TopicAndPartition,
     balance,
     evacuate,
@@ -25,16 +25,26 @@ Layout = dict[TopicAndPartition, Load]
 racks = st.sampled_from([None, "a", "b", "c"])
 never = st.just(False)
 machines = st.sampled_from(["m1", "m2", "m3", "m4", "m5"])
-shares = st.sampled_from([Share.FAIR, Share.FAIR, Share.FAIR, Share.PRESENT, Share.NOTHING])
+shares = st.sampled_from(
+    [
+        BalancedQuantity.FAIR,
+        BalancedQuantity.FAIR,
+        BalancedQuantity.FAIR,
+        BalancedQuantity.PRESENT,
+        BalancedQuantity.NOTHING,
+    ]
+)
 
 
-def brokers(number: int, rack: Callable[[int], str | None] = lambda node: None) -> list[Member]:
-    return [Member(node, f"m{node}", rack(node)) for node in range(1, number + 1)]
+def brokers(
+    number: int, rack: Callable[[int], str | None] = lambda node: None
+) -> list[BalancedBroker]:
+    return [BalancedBroker(node, f"m{node}", rack(node)) for node in range(1, number + 1)]
 
 
 @st.composite
 def layouts(
-    draw: st.DrawFn, members: Sequence[Member], fixed: st.SearchStrategy[bool] = never
+    draw: st.DrawFn, members: Sequence[BalancedBroker], fixed: st.SearchStrategy[bool] = never
 ) -> Layout:
     nodes = [member.node for member in members]
     factor = draw(st.integers(1, min(4, len(nodes))))
@@ -59,30 +69,32 @@ def leaders(layout: Layout) -> Counter[int]:
     return Counter(load.replicas[0] for load in layout.values())
 
 
-def spread(counts: Counter[int], members: Sequence[Member]) -> int:
+def spread(counts: Counter[int], members: Sequence[BalancedBroker]) -> int:
     numbers = [counts[member.node] for member in members]
     return max(numbers) - min(numbers)
 
 
 @given(st.lists(st.tuples(machines, racks, shares), min_size=1, max_size=7), st.data())
 def test_what_is_true_of_every_plan(
-    kinds: list[tuple[str, str | None, Share]], data: st.DataObject
+    kinds: list[tuple[str, str | None, BalancedQuantity]], data: st.DataObject
 ) -> None:
-    members = [Member(node, *kind) for node, kind in enumerate(kinds)]
+    members = [BalancedBroker(node, *kind) for node, kind in enumerate(kinds)]
     layout = data.draw(layouts(members, st.sampled_from([False, False, True])))
     plan = balance(members, layout)
     found = after(layout, plan)
     assert not any(layout[place].is_fixed for place in plan)
-    fair = [member.node for member in members if member.share is Share.FAIR]
+    fair = [member.node for member in members if member.share is BalancedQuantity.FAIR]
     for place, load in found.items():
         former = layout[place].replicas
         assert len(set(load.replicas)) == len(former)
         assert set(load.replicas) - set(former) <= set(fair)
         for member in members:
-            if member.share is Share.PRESENT:
+            if member.share is BalancedQuantity.PRESENT:
                 assert (member.node in load.replicas) == (member.node in former)
             elif (
-                member.node in load.replicas and not load.is_fixed and member.share is Share.NOTHING
+                member.node in load.replicas
+                and not load.is_fixed
+                and member.share is BalancedQuantity.NOTHING
             ):
                 assert set(fair) <= set(load.replicas), "it could have moved"
         if not load.is_fixed:
@@ -95,17 +107,19 @@ def test_racks_that_become_free_are_used() -> None:
     """A replica that moves to another rack, for the sake of numbers, makes space for one of a rack
     with two."""
     kinds = [("m1", None), ("m1", "b"), ("m2", "a"), ("m2", "b"), ("m3", "a")]
-    members = [Member(at, *kind) for at, kind in enumerate([*kinds, ("m1", None), ("m4", None)])]
+    members = [
+        BalancedBroker(at, *kind) for at, kind in enumerate([*kinds, ("m1", None), ("m4", None)])
+    ]
     layout = {(f"t{at}", 0): Load((0, 1, 2, 3), is_fixed=at == 2) for at in range(3)}
     for place, load in after(layout, balance(members, layout)).items():
         if not layout[place].is_fixed:
             check_spread(load.replicas, members)
 
 
-def check_spread(nodes: Nodes, members: Sequence[Member]) -> None:
+def check_spread(nodes: Nodes, members: Sequence[BalancedBroker]) -> None:
     """No replica could move to a machine with fewer of the partition's, or else to such a rack."""
     places = {each.node: (each.machine, rack_label(each.machine, each.rack)) for each in members}
-    fair = [member.node for member in members if member.share is Share.FAIR]
+    fair = [member.node for member in members if member.share is BalancedQuantity.FAIR]
     for source in set(nodes).intersection(fair):
         others = [places[node] for node in nodes if node != source]
         crowds = {
@@ -188,7 +202,7 @@ def test_partitions_of_a_topic_are_spread() -> None:
 @pytest.mark.parametrize("rack", [None, "a"])
 def test_brokers_on_one_machine_share_no_partition(rack: str | None) -> None:
     """Two machines with two brokers each."""
-    members = [Member(node, f"m{node % 2}", rack) for node in range(1, 5)]
+    members = [BalancedBroker(node, f"m{node % 2}", rack) for node in range(1, 5)]
     layout = {("t", at): Load((1, 3) if at % 2 else (2, 4)) for at in range(8)}
     found = after(layout, balance(members, layout))
     assert all({node % 2 for node in load.replicas} == {0, 1} for load in found.values())
@@ -196,7 +210,7 @@ def test_brokers_on_one_machine_share_no_partition(rack: str | None) -> None:
 
 
 def test_evacuation_only_moves_what_it_must() -> None:
-    members = [*brokers(4)[:3], Member(4, "m4", None, Share.NOTHING)]
+    members = [*brokers(4)[:3], BalancedBroker(4, "m4", None, BalancedQuantity.NOTHING)]
     layout = {
         ("t", 0): Load((4, 1)),
         ("t", 1): Load((1, 4)),

@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 from metadata.cluster import records as r
 from metadata.cluster.decisions import (
     BLOCK_SIZE,
+    BrokerHeartbeat,
     BrokerRegistration,
-    Heartbeat,
+    BrokerSessions,
     Pipeline,
     ProducerIdBlock,
-    Sessions,
     allot_producer_ids,
     brokers,
     create_cluster,
@@ -41,7 +41,7 @@ def registration(node: int = 0, **changes: Any) -> BrokerRegistration:
         node=node,
         directory=uuid(1000 + node),
         incarnation=uuid(2000 + node),
-        listeners=(r.Listener("PLAINTEXT", f"host{node}", 9092, "PLAINTEXT"),),
+        listeners=(r.AdvertisedListener("PLAINTEXT", f"host{node}", 9092, "PLAINTEXT"),),
         peer_host=f"host{node}",
         peer_port=9093,
         rack=None,
@@ -54,7 +54,7 @@ class Controller:
 
     def __init__(self, image: MetadataImage) -> None:
         self.pipeline = Pipeline(image)
-        self.sessions = Sessions(TIMEOUT)
+        self.sessions = BrokerSessions(TIMEOUT)
         self.now = 0
 
     def register(self, request: BrokerRegistration) -> int:
@@ -63,7 +63,7 @@ class Controller:
         return self.pipeline.proposed(decision).epoch
 
     def beat(self, node: int, epoch: int, **changes: Any) -> bool:
-        request = Heartbeat(node, epoch, caught_up=True)._replace(**changes)
+        request = BrokerHeartbeat(node, epoch, caught_up=True)._replace(**changes)
         decision = heartbeat(self.pipeline.image, request, self.sessions, self.now)
         return not self.pipeline.proposed(decision).fenced
 
@@ -185,8 +185,14 @@ def test_a_restarted_process_with_its_directory_joins_at_once(controller: Contro
         ({"cluster_id": "other"}, ErrorCode.INCONSISTENT_CLUSTER_ID),
         ({"listeners": ()}, ErrorCode.INVALID_REGISTRATION),
         ({"listeners": registration().listeners * 2}, ErrorCode.INVALID_REGISTRATION),
-        ({"listeners": (r.Listener("A", "0.0.0.0", 1, "P"),)}, ErrorCode.INVALID_REGISTRATION),
-        ({"listeners": (r.Listener("A", "host", 0, "P"),)}, ErrorCode.INVALID_REGISTRATION),
+        (
+            {"listeners": (r.AdvertisedListener("A", "0.0.0.0", 1, "P"),)},
+            ErrorCode.INVALID_REGISTRATION,
+        ),
+        (
+            {"listeners": (r.AdvertisedListener("A", "host", 0, "P"),)},
+            ErrorCode.INVALID_REGISTRATION,
+        ),
         ({"peer_host": "::"}, ErrorCode.INVALID_REGISTRATION),
         ({"peer_host": "a..b"}, ErrorCode.INVALID_REGISTRATION),
         ({"peer_host": "a%b"}, ErrorCode.INVALID_REGISTRATION),
@@ -201,7 +207,7 @@ def test_a_restarted_process_with_its_directory_joins_at_once(controller: Contro
         ({"rack": "\ud800"}, ErrorCode.INVALID_REGISTRATION),
         ({"listeners": list(registration().listeners)}, ErrorCode.INVALID_REGISTRATION),
         (
-            {"listeners": tuple(r.Listener(f"L{n}", "host", 1, "P") for n in range(17))},
+            {"listeners": tuple(r.AdvertisedListener(f"L{n}", "host", 1, "P") for n in range(17))},
             ErrorCode.INVALID_REGISTRATION,
         ),
         ({"directory": uuid(1001)}, ErrorCode.INVALID_REGISTRATION),
@@ -218,7 +224,7 @@ def test_registrations_that_are_wrong_are_refused(
 
 def test_a_new_leader_gives_everybody_a_full_session() -> None:
     image = after(cluster([None] * 3), [r.BrokerFenced(2, 2)])
-    sessions = Sessions(TIMEOUT)
+    sessions = BrokerSessions(TIMEOUT)
     sessions.start(image, 50)
     assert sessions.deadline == 50 + TIMEOUT
     assert sessions.live(0, 49 + TIMEOUT)
@@ -229,7 +235,7 @@ def test_a_new_leader_gives_everybody_a_full_session() -> None:
 
 @given(st.lists(st.tuples(st.integers(0, 4), st.integers(0, 30)), max_size=40))
 def test_sessions_agree_with_a_dictionary(beats: list[tuple[int, int]]) -> None:
-    sessions, oracle, now = Sessions(20), dict[int, int](), 0
+    sessions, oracle, now = BrokerSessions(20), dict[int, int](), 0
     for node, pause in beats:
         now += pause
         sessions.touch(node, now)

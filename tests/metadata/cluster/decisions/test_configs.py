@@ -26,9 +26,9 @@ from tests.metadata.cluster.samples import after, cluster, uuid
 
 SET, DELETE = ConfigOperation.SET, ConfigOperation.DELETE
 APPEND, SUBTRACT = ConfigOperation.APPEND, ConfigOperation.SUBTRACT
-TOPIC = r.ConfigResource(r.ResourceType.TOPIC, "t")
-BROKER = r.ConfigResource(r.ResourceType.BROKER, "0")
-ALL = r.ConfigResource(r.ResourceType.BROKER, "")
+TOPIC = r.ConfigResource(r.ConfigResourceType.TOPIC, "t")
+BROKER = r.ConfigResource(r.ConfigResourceType.BROKER, "0")
+ALL = r.ConfigResource(r.ConfigResourceType.BROKER, "")
 
 
 def with_topic(name: str = "t") -> MetadataImage:
@@ -117,7 +117,7 @@ def test_settings_that_contradict_each_other_are_refused() -> None:
 
 
 def test_a_setting_that_this_release_does_not_know_can_be_deleted() -> None:
-    stored = r.ConfigSet(r.ResourceType.TOPIC, "t", "of.another.release", "x")
+    stored = r.ConfigSet(r.ConfigResourceType.TOPIC, "t", "of.another.release", "x")
     image = after(with_topic(), [stored])
     gone = change(image, TOPIC, ConfigChange(DELETE, "of.another.release"))
     assert gone.config(TOPIC) == {}
@@ -128,8 +128,8 @@ def test_a_setting_that_this_release_does_not_know_can_be_deleted() -> None:
 @pytest.mark.parametrize("topic", sorted(INTERNAL_TOPICS))
 @pytest.mark.parametrize("name", INTERNAL.fixed_settings)
 def test_what_keeps_an_internal_topics_records_stays(topic: str, name: str) -> None:
-    resource = r.ConfigResource(r.ResourceType.TOPIC, topic)
-    set_by_brokers = r.ConfigSet(r.ResourceType.TOPIC, topic, name, "kept")
+    resource = r.ConfigResource(r.ConfigResourceType.TOPIC, topic)
+    set_by_brokers = r.ConfigSet(r.ConfigResourceType.TOPIC, topic, name, "kept")
     image = after(with_topic(topic), [set_by_brokers])
     for changes, replace in (
         ([ConfigChange(DELETE, name)], False),
@@ -149,7 +149,7 @@ def test_a_broker_and_all_brokers_have_settings_of_their_own() -> None:
 
 
 def test_groups_have_settings_of_their_own() -> None:
-    group = r.ConfigResource(r.ResourceType.GROUP, "workers")
+    group = r.ConfigResource(r.ConfigResourceType.GROUP, "workers")
     earliest = ConfigChange(SET, "share.auto.offset.reset", "earliest")
     with pytest.raises(MetadataError, match="need feature level 3"):
         alter_configs(with_topic(), group, [earliest])
@@ -178,7 +178,7 @@ def test_groups_have_settings_of_their_own() -> None:
 def test_the_number_of_groups_with_settings_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(configs, "GROUPS_MAX", 2)
     image = after(with_topic(), raise_feature_level(with_topic(), 3).records)
-    a, b, c = [r.ConfigResource(r.ResourceType.GROUP, name) for name in "abc"]
+    a, b, c = [r.ConfigResource(r.ConfigResourceType.GROUP, name) for name in "abc"]
     setting = "consumer.session.timeout.ms"
     for group, value in ((a, "50000"), (a, "50001"), (b, "50000")):
         image = change(image, group, ConfigChange(SET, setting, value))

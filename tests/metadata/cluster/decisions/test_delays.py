@@ -17,7 +17,12 @@ from metadata.cluster.decisions import (
 )
 from metadata.cluster.errors import MetadataError
 from metadata.cluster.image import EMPTY_IMAGE
-from metadata.cluster.records import BrokerUnfenced, ClusterCreated, ConfigResource, ResourceType
+from metadata.cluster.records import (
+    BrokerUnfenced,
+    ClusterCreated,
+    ConfigResource,
+    ConfigResourceType,
+)
 from metadata.settings import BrokerLayers, topic_config
 from metadata.settings.delays import DELAY_TARGET, DELAY_TARGET_ID
 from tests.metadata.cluster.samples import after, registered
@@ -34,7 +39,7 @@ def altered(image, name, configs, **options):
         ConfigChange(ConfigOperation.DELETE if value is None else ConfigOperation.SET, key, value)
         for key, value in configs.items()
     ]
-    resource = ConfigResource(ResourceType.TOPIC, name)
+    resource = ConfigResource(ConfigResourceType.TOPIC, name)
     return after(image, alter_configs(image, resource, changes, **options).records)
 
 

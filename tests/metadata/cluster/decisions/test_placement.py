@@ -7,26 +7,28 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from metadata.cluster.decisions import Candidate, place
+from metadata.cluster.decisions import PlacementCandidate, place
 from metadata.cluster.decisions.placement import Replicas
 from metadata.cluster.errors import ErrorCode, MetadataError
 from raftlog.types import ReplicaId
 from tests.metadata.cluster.samples import replica
 
 
-def candidates(racks: Sequence[str | None]) -> list[Candidate]:
-    return [Candidate(replica(node), f"host{node}", rack) for node, rack in enumerate(racks)]
+def candidates(racks: Sequence[str | None]) -> list[PlacementCandidate]:
+    return [
+        PlacementCandidate(replica(node), f"host{node}", rack) for node, rack in enumerate(racks)
+    ]
 
 
-def workers(machines: Sequence[tuple[str | None, int]]) -> list[Candidate]:
+def workers(machines: Sequence[tuple[str | None, int]]) -> list[PlacementCandidate]:
     """Machines with their rack, and how many brokers each has."""
     places = [
         (f"host{at}", rack) for at, (rack, count) in enumerate(machines) for _ in range(count)
     ]
-    return [Candidate(replica(node), *place) for node, place in enumerate(places)]
+    return [PlacementCandidate(replica(node), *place) for node, place in enumerate(places)]
 
 
-def spread(counts: Counter[ReplicaId], members: list[Candidate]) -> int:
+def spread(counts: Counter[ReplicaId], members: list[PlacementCandidate]) -> int:
     numbers = [counts[member.replica] for member in members]
     return max(numbers) - min(numbers)
 
@@ -88,7 +90,7 @@ def test_unequal_racks_are_all_used_and_leaders_even(
     assert spread(leaders(layout), members) <= 1
 
 
-def check_racks(layout: list[Replicas], members: list[Candidate], factor: int) -> None:
+def check_racks(layout: list[Replicas], members: list[PlacementCandidate], factor: int) -> None:
     rack = {m.replica: m.rack or f"own {m.replica.node}" for m in members}
     possible = min(factor, len(set(rack.values())))
     assert all(len({rack[one] for one in replicas}) == possible for replicas in layout)

@@ -24,8 +24,8 @@ from metadata.settings.tiering import ENABLE, MOVED_FROM, RESTORE_FROM, RESTORE_
 from metadata.settings.tiering.url import parse_url
 from tests.metadata.cluster.samples import after, cluster, uuid
 
-TOPIC = r.ConfigResource(r.ResourceType.TOPIC, "t")
-ALL = r.ConfigResource(r.ResourceType.BROKER, "")
+TOPIC = r.ConfigResource(r.ConfigResourceType.TOPIC, "t")
+ALL = r.ConfigResource(r.ConfigResourceType.BROKER, "")
 IN_FILE = BrokerLayers(static={URL: "s3://bucket/"})
 ON = {ENABLE: "true"}
 RESTORED = {**ON, RESTORE_FROM: "old/" + "0" * 32, RESTORE_OFFSETS: "3-7"}
@@ -104,7 +104,7 @@ def test_the_url_stays_under_the_data_unless_that_was_moved() -> None:
     with pytest.raises(MetadataError, match="has the data of t"):
         alter_configs(image, ALL, [], replace=True)
     with pytest.raises(MetadataError, match="set it for all brokers"):
-        changed(image, r.ConfigResource(r.ResourceType.BROKER, "0"), {URL: "s3://new"})
+        changed(image, r.ConfigResource(r.ConfigResourceType.BROKER, "0"), {URL: "s3://new"})
     moved = changed(image, ALL, {URL: "s3://new", MOVED_FROM: "s3://bucket"})
     assert moved.config(ALL)[URL] == "s3://new"
     with pytest.raises(MetadataError, match=r"has the data of t \(deleted\)"):

@@ -110,7 +110,7 @@ def test_a_topic_is_created_whenever_a_live_majority_can_be_spread(brokers, data
     for node, (host, is_down, drains) in enumerate(brokers):
         records.append(replace(registered(node, node), peer_host=host))
         records += [] if is_down else [r.BrokerUnfenced(node, node)]
-        drain = r.ConfigSet(r.ResourceType.BROKER, str(node), "broker.drain.enable", "true")
+        drain = r.ConfigSet(r.ConfigResourceType.BROKER, str(node), "broker.drain.enable", "true")
         records += [drain] if drains else []
     image, factor = after(EMPTY_IMAGE, records), data.draw(st.integers(1, len(brokers)))
     machines = min(factor, len({host for host, _, _ in brokers}))
@@ -170,7 +170,7 @@ def test_replicas_are_not_placed_on_one_machine_because_the_other_is_down() -> N
 
 def test_replicas_are_not_placed_on_one_machine_because_the_other_drains() -> None:
     drains = [
-        r.ConfigSet(r.ResourceType.BROKER, str(node), "broker.drain.enable", "true")
+        r.ConfigSet(r.ConfigResourceType.BROKER, str(node), "broker.drain.enable", "true")
         for node in (2, 3)
     ]
     image = after(on_machines(), drains)
@@ -363,8 +363,8 @@ def test_reassigning_repairs_a_node_that_lost_its_directory() -> None:
     assert record.replicas[0] == (0, uuid(77))
 
 
-TOPIC = r.ConfigResource(r.ResourceType.TOPIC, "t")
-ALL = r.ConfigResource(r.ResourceType.BROKER, "")
+TOPIC = r.ConfigResource(r.ConfigResourceType.TOPIC, "t")
+ALL = r.ConfigResource(r.ConfigResourceType.BROKER, "")
 
 
 def test_configs_are_set_deleted_and_replaced() -> None:

@@ -22,11 +22,13 @@ def text(number, characters):
 
 
 def setting(number, characters=codec.CONFIG_VALUE_CHARACTERS_MAX):
-    return r.ConfigSet(r.ResourceType.GROUP, text(number, 249), WIDE * 249, WIDE * characters)
+    return r.ConfigSet(r.ConfigResourceType.GROUP, text(number, 249), WIDE * 249, WIDE * characters)
 
 
 def broker(number):
-    listeners = (r.Listener(WIDE * 64, WIDE * 255, 9092, WIDE * 32),) * codec.LISTENERS_MAX
+    listeners = (
+        r.AdvertisedListener(WIDE * 64, WIDE * 255, 9092, WIDE * 32),
+    ) * codec.LISTENERS_MAX
     features = (r.FeatureRange(WIDE * 64, 1, 1),) * 64
     addresses = listeners, WIDE * 255, 1, WIDE * 255
     return r.BrokerRegistered(number, uuid(1), uuid(2), *addresses, features, number + 1)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metadata.cluster.decisions import (
-    Location,
+    BrokerLocation,
     add_voter,
     choose_voter,
     record_voters,
@@ -72,7 +72,8 @@ def test_the_only_voter_and_others_without_a_vote_lose_none() -> None:
 
 def test_a_vote_goes_to_a_machine_without_one_and_only_to_candidates() -> None:
     live = {
-        node: Location(machine, None) for node, machine in ((1, "a"), (2, "b"), (4, "b"), (5, "c"))
+        node: BrokerLocation(machine, None)
+        for node, machine in ((1, "a"), (2, "b"), (4, "b"), (5, "c"))
     }
     assert choose_voter({1, 2, 3}, live, [4, 5]) == 5, "2 votes on the machine of 4"
     assert choose_voter({1, 2, 3}, live, [4]) == 4, "5 is drained"

@@ -94,7 +94,7 @@ def test_a_topic_that_comes_and_goes_in_one_entry_is_no_change() -> None:
     records: list[r.Record] = [
         r.TopicCreated(uuid(1), "t"),
         r.PartitionAssigned(uuid(1), 0, 1, (replica(0),), 0),
-        r.ConfigSet(r.ResourceType.TOPIC, "t", "retention.ms", "1"),
+        r.ConfigSet(r.ConfigResourceType.TOPIC, "t", "retention.ms", "1"),
         r.TopicDeleted(uuid(1)),
     ]
     image, delta = apply_records(cluster([None]), records, LogPosition(2, 1, 2))
@@ -110,7 +110,7 @@ def test_a_topic_recreated_under_its_name_is_both_deleted_and_created() -> None:
         cluster([None]),
         [
             r.TopicCreated(uuid(1), "t"),
-            r.ConfigSet(r.ResourceType.TOPIC, "t", "retention.ms", "1"),
+            r.ConfigSet(r.ConfigResourceType.TOPIC, "t", "retention.ms", "1"),
         ],
     )
     new, delta = apply_records(
@@ -118,7 +118,7 @@ def test_a_topic_recreated_under_its_name_is_both_deleted_and_created() -> None:
     )
     assert [t.topic_id for t in delta.topics_deleted] == [uuid(1)]
     assert [t.topic_id for t in delta.topics_created] == [uuid(2)]
-    assert delta.configs_changed == (r.ConfigResource(r.ResourceType.TOPIC, "t"),)
+    assert delta.configs_changed == (r.ConfigResource(r.ConfigResourceType.TOPIC, "t"),)
     assert new.topic_config("t") == {}
 
 
@@ -151,7 +151,7 @@ CONTRADICTIONS: list[r.Record] = [
     r.PartitionAssigned(uuid(1), 0, 5, (replica(1),), 2),
     r.PartitionAssigned(uuid(1), 1, 6, (), 0),
     r.PartitionAssigned(uuid(1), 1, 6, (replica(0), replica(0)), 0),
-    r.ConfigSet(r.ResourceType.TOPIC, "u", "retention.ms", "1"),
+    r.ConfigSet(r.ConfigResourceType.TOPIC, "u", "retention.ms", "1"),
     r.ProducerIdsAllotted(0, 999, 1000),
     r.CountersSet(5, 1000, 2),
     r.CountersSet(6, 999, 2),

@@ -19,7 +19,7 @@ from metadata.cluster.image import (
     state_hash,
 )
 from metadata.cluster.image.snapshot import MAGIC, snapshot_parts
-from metadata.cluster.machine import MetadataMachine
+from metadata.cluster.machine import MetadataStateMachine
 from raftlog.types import LogPosition
 from tests.metadata.cluster.histories import History, view_of
 from tests.metadata.cluster.samples import after, cluster, uuid
@@ -54,7 +54,7 @@ def test_different_states_have_different_hashes(seed: int) -> None:
 def test_the_order_of_history_does_not_show() -> None:
     one: list[r.Record] = [r.TopicCreated(uuid(1), "a"), r.TopicCreated(uuid(2), "b")]
     two: list[r.Record] = [
-        r.ConfigSet(r.ResourceType.BROKER, "", key, "1") for key in ("log.roll.ms", "a.b")
+        r.ConfigSet(r.ConfigResourceType.BROKER, "", key, "1") for key in ("log.roll.ms", "a.b")
     ]
     forth = after(cluster([None]), [*one, *two])
     back = after(cluster([None]), [*reversed(two), *reversed(one)])
@@ -70,7 +70,7 @@ def test_a_large_image_is_cut_into_frames() -> None:
     image = cluster([None])
     for first in range(0, 240, 60):
         configs: list[r.Record] = [
-            r.ConfigSet(r.ResourceType.BROKER, "", f"k{n}", "9" * 32_000)
+            r.ConfigSet(r.ConfigResourceType.BROKER, "", f"k{n}", "9" * 32_000)
             for n in range(first, first + 60)
         ]
         topics: list[r.Record] = [
@@ -116,7 +116,7 @@ def test_trailing_bytes_and_strange_versions_are_refused() -> None:
 
 
 def test_the_machine_applies_entries_in_order_and_restores_snapshots() -> None:
-    machine = MetadataMachine()
+    machine = MetadataStateMachine()
     seen: list[ImageDelta] = []
     machine.watch(lambda image, delta: seen.append(delta))
     delta = machine.apply(encode_entry([r.ClusterCreated("c", 1)]), LogPosition(2, 3, 11))
@@ -129,7 +129,7 @@ def test_the_machine_applies_entries_in_order_and_restores_snapshots() -> None:
         machine.apply(b"nonsense", LogPosition(3, 3, 12))
     assert machine.image.position.index == 2
 
-    other = MetadataMachine()
+    other = MetadataStateMachine()
     other.restore(machine.snapshot())
     assert other.image == machine.image
     machine.apply(encode_entry([r.FeatureLevelSet(2)]), LogPosition(4, 3, 12))
@@ -150,7 +150,7 @@ def test_a_snapshot_may_stand_for_a_later_position_than_the_images() -> None:
 
 def test_a_topic_that_was_tiered_is_remembered_until_its_objects_are_gone() -> None:
     def tiered(value: str) -> r.ConfigSet:
-        return r.ConfigSet(r.ResourceType.TOPIC, "t", "remote.storage.enable", value)
+        return r.ConfigSet(r.ConfigResourceType.TOPIC, "t", "remote.storage.enable", value)
 
     image = after(cluster([None]), [r.TopicCreated(uuid(5), "t"), tiered("false")])
     assert not image.remote_topics

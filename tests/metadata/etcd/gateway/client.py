@@ -8,12 +8,12 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from metadata.etcd import messages
-from metadata.etcd.call import Call, Method
-from metadata.etcd.gateway.connection import GatewayConnection, Page, routes_of
+from metadata.etcd.call import EtcdCall, Method
+from metadata.etcd.gateway.connection import GatewayConnection, HttpPage, routes_of
 from raftlog.types import Buffer
 
 VERSION = b'{"etcdserver":"3.5.1","etcdcluster":"3.5.0"}'
-PAGES = {"/version": lambda: Page("application/json", 200, VERSION)}
+PAGES = {"/version": lambda: HttpPage("application/json", 200, VERSION)}
 METHODS = {
     "/v3/kv/range": "Range",
     "/v3/kv/put": "Put",
@@ -35,7 +35,7 @@ class Started(NamedTuple):
     """A request that reached a service."""
 
     path: str
-    call: Call
+    call: EtcdCall
     request: Any
 
 
@@ -66,7 +66,7 @@ class GatewayClient:
             routes_of(methods), PAGES, self._write, self.soon.append, self._close
         )
 
-    def _serve(self, path: str, call: Call, request: Any) -> None:
+    def _serve(self, path: str, call: EtcdCall, request: Any) -> None:
         self.started.append(Started(path, call, request))
         self.serve(self.started[-1])
 

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from metadata.etcd.call import OK, UNAVAILABLE, Status
+from metadata.etcd.call import OK, UNAVAILABLE, GrpcStatus
 from metadata.etcd.gateway.connection import (
     AHEAD_BYTES_MAX,
     BODY_BYTES_MAX,
@@ -216,7 +216,7 @@ def test_a_stream_knows_what_the_client_has_not_read() -> None:
 
 
 def test_an_error_before_the_first_response() -> None:
-    client = GatewayClient(lambda started: started.call.end(Status(UNAVAILABLE, 'no "leader"')))
+    client = GatewayClient(lambda started: started.call.end(GrpcStatus(UNAVAILABLE, 'no "leader"')))
     text = rb'{"error":"no \"leader\"","code":14,"message":"no \"leader\""}'
     for request in (RANGE, WATCH):
         assert client.send(request) == answer("503 Service Unavailable", text)
@@ -227,7 +227,7 @@ def test_an_error_in_a_stream() -> None:
     client.send(WATCH)
     client.started[0].call.send(WatchResponse())
     client.received()
-    client.started[0].call.end(Status(UNAVAILABLE, "gone"))
+    client.started[0].call.end(GrpcStatus(UNAVAILABLE, "gone"))
     error = b'"grpc_code":14,"http_code":503,"message":"gone","http_status":"Service Unavailable"'
     assert client.received() == chunk(b'{"error":{%b}}' % error) + chunk(b"")
 

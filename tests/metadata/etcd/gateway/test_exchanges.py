@@ -14,7 +14,7 @@ from typing import NamedTuple
 import pytest
 
 from metadata.etcd import messages
-from metadata.etcd.call import Status
+from metadata.etcd.call import GrpcStatus
 from metadata.etcd.gateway.json_messages import read
 from tests.metadata.etcd.gateway.client import METHODS, GatewayClient, Started, chunk
 
@@ -71,7 +71,7 @@ class Exchange(NamedTuple):
         if self.status != "200":
             error = re.fullmatch(r'{"error":"(.*)","code":(\d+),"message":"\1"}', self.answer[0])
             assert error
-            call.end(Status(int(error[2]), error[1]))
+            call.end(GrpcStatus(int(error[2]), error[1]))
             return
         for line in self.answer:
             text = line.removeprefix('{"result":')[:-1] if self.is_stream else line

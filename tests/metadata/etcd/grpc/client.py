@@ -10,7 +10,7 @@ from urllib.parse import unquote
 from hpack import Decoder, Encoder
 
 from metadata.etcd import messages
-from metadata.etcd.call import Call, Method
+from metadata.etcd.call import EtcdCall, Method
 from metadata.etcd.grpc import GrpcConnection
 from metadata.etcd.grpc.frames import (
     DATA,
@@ -61,7 +61,7 @@ class Started(NamedTuple):
     """A request that reached a service."""
 
     path: str
-    call: Call
+    call: EtcdCall
     request: Any
 
 
@@ -126,7 +126,7 @@ class GrpcClient:
         request = getattr(messages, path.rpartition("/")[2] + "Request")
         return Method(path, (), request, partial(self._serve, path), *STREAMS[path])
 
-    def _serve(self, path: str, call: Call, request: Any) -> None:
+    def _serve(self, path: str, call: EtcdCall, request: Any) -> None:
         self.started.append(Started(path, call, request))
         self.serve(self.started[-1])
 

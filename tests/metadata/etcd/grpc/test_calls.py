@@ -11,7 +11,7 @@ from metadata.etcd.call import (
     REQUEST_BYTES_MAX,
     RESOURCE_EXHAUSTED,
     UNIMPLEMENTED,
-    Status,
+    GrpcStatus,
 )
 from metadata.etcd.grpc import calls
 from metadata.etcd.grpc.frames import DATA, END_STREAM, HEADERS, RST_STREAM, frame
@@ -81,7 +81,7 @@ def test_an_error_of_the_service(responses: int) -> None:
     call = client.started[0].call
     for _ in range(responses):
         call.send(RESPONSE)
-    call.end(Status(9, "100% größer\n"))
+    call.end(GrpcStatus(9, "100% größer\n"))
     call.send(RESPONSE)
     call.end()
     client.run()
@@ -90,7 +90,7 @@ def test_an_error_of_the_service(responses: int) -> None:
 
 
 def test_a_long_text_is_cut() -> None:
-    client = GrpcClient(lambda started: started.call.end(Status(9, "ä" * 100_000)))
+    client = GrpcClient(lambda started: started.call.end(GrpcStatus(9, "ä" * 100_000)))
     client.send(START + whole_call(1, REQUEST))
     assert client.answer(1).text == "ä" * 1024
 

@@ -28,7 +28,7 @@ from metadata.etcd.grpc.frames import (
     SETTINGS,
     WINDOW_MAX,
     WINDOW_UPDATE,
-    ErrorCode,
+    Http2ErrorCode,
     frame,
     settings,
     window_update,
@@ -50,14 +50,14 @@ from tests.metadata.etcd.grpc.client import (
 
 REQUEST = PutRequest(key=b"a", value=b"1")
 PROTOCOL, SIZE, FLOW = (
-    ErrorCode.PROTOCOL_ERROR,
-    ErrorCode.FRAME_SIZE_ERROR,
-    ErrorCode.FLOW_CONTROL_ERROR,
+    Http2ErrorCode.PROTOCOL_ERROR,
+    Http2ErrorCode.FRAME_SIZE_ERROR,
+    Http2ErrorCode.FLOW_CONTROL_ERROR,
 )
 CLOSED, COMPRESSION, CALM = (
-    ErrorCode.STREAM_CLOSED,
-    ErrorCode.COMPRESSION_ERROR,
-    ErrorCode.ENHANCE_YOUR_CALM,
+    Http2ErrorCode.STREAM_CLOSED,
+    Http2ErrorCode.COMPRESSION_ERROR,
+    Http2ErrorCode.ENHANCE_YOUR_CALM,
 )
 PUT_BLOCK = block()
 OPEN = headers(1, WATCH) + data(1, WatchRequest())
@@ -111,11 +111,11 @@ def reply(started: Started) -> None:
         (START + whole_call(3, REQUEST) + headers(1), CLOSED),
     ],
 )
-def test_errors_that_end_the_connection(sent: bytes, code: ErrorCode) -> None:
+def test_errors_that_end_the_connection(sent: bytes, code: Http2ErrorCode) -> None:
     client = GrpcClient(reply)
     client.send(sent)
     good_bye = client.good_bye()
-    assert good_bye is not None and ErrorCode(good_bye[1]) == code
+    assert good_bye is not None and Http2ErrorCode(good_bye[1]) == code
     assert client.closed
     assert all(each.call.ended for each in client.started)
     client.send(START + whole_call(5, REQUEST))
@@ -140,7 +140,7 @@ def test_errors_that_end_the_connection(sent: bytes, code: ErrorCode) -> None:
         (OPEN + data(1, last=True) + headers(1, last=True), CLOSED),
     ],
 )
-def test_errors_that_end_one_stream(sent: bytes, code: ErrorCode) -> None:
+def test_errors_that_end_one_stream(sent: bytes, code: Http2ErrorCode) -> None:
     client = GrpcClient()
     client.send(START + sent)
     assert client.resets() == {1: code}
@@ -239,7 +239,7 @@ def test_too_many_calls() -> None:
     client = GrpcClient()
     client.send(START)
     client.send(b"".join(headers(2 * number + 1, WATCH) for number in range(CALLS_MAX + 1)))
-    assert client.resets() == {2 * CALLS_MAX + 1: ErrorCode.REFUSED_STREAM}
+    assert client.resets() == {2 * CALLS_MAX + 1: Http2ErrorCode.REFUSED_STREAM}
     client.send(frame(RST_STREAM, 0, 1, bytes(4)) + whole_call(2 * CALLS_MAX + 3, REQUEST))
     assert len(client.started) == 1
 

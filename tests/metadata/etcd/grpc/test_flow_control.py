@@ -17,7 +17,7 @@ from metadata.etcd.grpc.frames import (
     PREFACE,
     RST_STREAM,
     WINDOW_UPDATE,
-    ErrorCode,
+    Http2ErrorCode,
     frame,
     settings,
     window_update,
@@ -185,7 +185,7 @@ def test_a_client_that_takes_no_responses_is_disconnected(monkeypatch: pytest.Mo
     later = b"".join(whole_call(stream, SnapshotRequest(), SNAPSHOT) for stream in (5, 7))
     client.send(later)
     assert client.closed
-    assert client.good_bye() == (5, ErrorCode.ENHANCE_YOUR_CALM)
+    assert client.good_bye() == (5, Http2ErrorCode.ENHANCE_YOUR_CALM)
     assert len(client.started) == 3
     assert all(each.call.ended for each in client.started)
 

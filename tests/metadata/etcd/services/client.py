@@ -5,22 +5,22 @@ from __future__ import annotations
 from typing import Any
 
 from metadata.etcd import messages
-from metadata.etcd.call import OK, Call, Method, Status
+from metadata.etcd.call import OK, EtcdCall, GrpcStatus, Method
 from metadata.etcd.client_urls import ClientUrls
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.table import methods_of
 from raftlog.types import Buffer
 from tests.metadata.store.virtual import VirtualStore
 
 
-class VirtualCall(Call):
+class VirtualCall(EtcdCall):
     """Keeps the responses. The client reads them at once, unless `reads` is false."""
 
     def __init__(self, method: Method) -> None:
         super().__init__()
         self.method = method
         self.responses: list[Any] = []
-        self.status: Status | None = None
+        self.status: GrpcStatus | None = None
         self.reads = True
         self.unread = 0
 
@@ -48,7 +48,7 @@ class VirtualCall(Call):
             name = self.method.request.DESCRIPTOR.name.replace("Request", "Response")
             self.responses.append(getattr(messages, name).FromString(b"".join(self._pieces)))
 
-    def end(self, status: Status = OK) -> None:
+    def end(self, status: GrpcStatus = OK) -> None:
         if not self.ended:
             self.status = status
             self.cancel()
@@ -82,7 +82,7 @@ class EtcdClient:
         """To a member, also after it was started again."""
         member = self.store.members[number]
         urls = ClientUrls(member, f"http://member:{2379 + number}")
-        methods = methods_of(Backend(member, "cluster"), urls)
+        methods = methods_of(EtcdBackend(member, "cluster"), urls)
         named = {method.path.split("/")[-1]: method for method in methods if method.routes}
         self._methods[number] = {method.path: method for method in methods} | named
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from metadata.etcd import errors
-from metadata.etcd.call import OK, Status
+from metadata.etcd.call import OK, GrpcStatus
 from metadata.etcd.messages import WatchCreateRequest
 from metadata.etcd.services import watches
 from metadata.store.member import StoreLimits
@@ -42,7 +42,7 @@ class Full(VirtualCall):
 
     def send(self, response: Any) -> None:
         if self.full:
-            self.end(Status(8, "the client does not read"))
+            self.end(GrpcStatus(8, "the client does not read"))
         super().send(response)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from metadata.etcd import errors
-from metadata.store.auth.changes import Reason
+from metadata.store.auth.changes import AuthErrorReason
 from metadata.store.member import StoreLimits
 from tests.metadata.etcd.services.client import EtcdClient
 from tests.metadata.store.virtual import VirtualStore
@@ -96,8 +96,8 @@ def test_members_have_the_same_hash(client: EtcdClient) -> None:
 
 def test_authentication_is_not_enabled(client: EtcdClient) -> None:
     assert not client.ask("AuthStatus").enabled
-    assert client.ask("AuthEnable") == errors.OF_REASONS[Reason.NO_ROOT_USER]
-    assert client.ask("Authenticate") == errors.OF_REASONS[Reason.NOT_ENABLED]
+    assert client.ask("AuthEnable") == errors.OF_REASONS[AuthErrorReason.NO_ROOT_USER]
+    assert client.ask("Authenticate") == errors.OF_REASONS[AuthErrorReason.NOT_ENABLED]
 
 
 def test_a_member_gets_another_address() -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from urllib.parse import parse_qs
 
-from metadata.etcd.gateway.connection import Page
-from metadata.etcd.services.backend import Backend
+from metadata.etcd.gateway.connection import HttpPage
+from metadata.etcd.services.backend import EtcdBackend
 from metadata.etcd.services.health import probes_of
 from tests.metadata.store.virtual import VirtualStore
 
@@ -13,11 +13,11 @@ from tests.metadata.store.virtual import VirtualStore
 def test_a_member_without_a_majority_is_alive_but_not_ready() -> None:
     store = VirtualStore(1)
     leader = store.leader()
-    probes = probes_of(Backend(store.members[leader], "cluster"))
+    probes = probes_of(EtcdBackend(store.members[leader], "cluster"))
 
-    def get(target: str) -> Page:
+    def get(target: str) -> HttpPage:
         path, _, query = target.partition("?")
-        pages: list[Page] = []
+        pages: list[HttpPage] = []
         probes[path](parse_qs(query, keep_blank_values=True), pages.append)
         store.run_until(lambda: bool(pages))
         return pages[0]

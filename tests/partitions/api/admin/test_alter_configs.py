@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from metadata.cluster.records import ConfigResource, ResourceType
+from metadata.cluster.records import ConfigResource, ConfigResourceType
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
 from partitions.errors import ErrorCode
@@ -154,7 +154,7 @@ def test_altering_needs_permission(services: FakeServices) -> None:
 
 
 def test_what_is_set_for_all_brokers_is_described_by_any(services: FakeServices) -> None:
-    everybody = ConfigResource(ResourceType.BROKER, "")
+    everybody = ConfigResource(ConfigResourceType.BROKER, "")
     configs = {everybody: {"log.retention.ms": "7"}}
     services.replace_image(replace(services.image(), configs=configs))
     resource = D.DescribeConfigsResource(

@@ -9,7 +9,7 @@ import pytest
 from partitions import wire
 from partitions.api.admin import elect_leaders
 from partitions.errors import ErrorCode
-from partitions.replicas.leadership_transfers import MOVES_PER_CALL_MAX, Refusal, Transfer
+from partitions.replicas.leadership_transfers import MOVES_PER_CALL_MAX, LeadershipTransfer, Refusal
 from partitions.security import CLUSTER, Operation
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import Denying, FakeServices
@@ -50,7 +50,7 @@ def test_the_leader_is_asked_and_the_answer_comes_when_the_leadership_has_moved(
     client = Client(services)
     client.send(43, 2, request(0, 1, 2))
     ((leader, moves, on_begun),) = services.moves
-    assert (leader, moves) == (2, [Transfer(101, 1), Transfer(102, 1)])
+    assert (leader, moves) == (2, [LeadershipTransfer(101, 1), LeadershipTransfer(102, 1)])
     on_begun((None, Refusal(ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, "it is far behind")))
     services.reactor.advance(50_000)
     assert client.receive() == [], "the leadership has not moved"

@@ -13,7 +13,7 @@ from partitions.coordinators.groups.classic.messages import GroupSnapshot
 from partitions.coordinators.groups.records import GroupKey, GroupValue, encode_group
 from partitions.coordinators.groups.settings import CoordinatorSettings
 from partitions.coordinators.runtime import appending, loading
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.records import Record
@@ -386,7 +386,7 @@ def test_a_group_whose_own_tombstone_is_refused_is_not_reported_as_deleted(
 ) -> None:
     snapshot = GroupSnapshot("consumer", 3, None, None, ())
     empty = encode_group(GroupValue(snapshot, 1_000))
-    services, _ = coordinating(record(Change(GroupKey("g"), empty)))
+    services, _ = coordinating(record(StateChange(GroupKey("g"), empty)))
     request = wire.delete_groups.DeleteGroupsRequest(groups_names=["g"])
     with monkeypatch.context() as patch:
         patch.setattr(appending, "WAITING_BYTES_MAX", 10)

@@ -9,7 +9,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from partitions import wire
-from partitions.coordinators.groups.rebalances import GROUP_LINES_MAX, Cause
+from partitions.coordinators.groups.rebalances import GROUP_LINES_MAX, RebalanceCause
 from raftlog.logs import WINDOW_US
 from tests.partitions.api.client import Client
 from tests.partitions.api.consumer_groups.test_consumer_protocol import beat_request, join_request
@@ -35,7 +35,7 @@ def taken() -> Iterator[Taken]:
         def take(*fields: str) -> list[tuple[Any, ...]]:
             found = [line for line in lines if line["event"] == "group rebalances"]
             lines.clear()
-            return [(Cause(line["cause"]), *map(line.get, fields)) for line in found]
+            return [(RebalanceCause(line["cause"]), *map(line.get, fields)) for line in found]
 
         yield take
 
@@ -57,15 +57,15 @@ def test_members_that_join_a_classic_group_together_share_a_line(taken: Taken) -
     assert taken() == [], "loading is no rebalance"
     for number in (1, 2):
         Client(services, connection_id=number).send(11, 3, classic_join())
-    assert taken("group", "type", "members") == [(Cause.JOINED, "g", "classic", 2)]
+    assert taken("group", "type", "members") == [(RebalanceCause.JOINED, "g", "classic", 2)]
 
 
 @pytest.mark.parametrize(
     ("metadata", "cause"),
-    [(SUBSCRIPTION, Cause.JOINED_AGAIN), (SUBSCRIPTION + b"\0", Cause.METADATA)],
+    [(SUBSCRIPTION, RebalanceCause.JOINED_AGAIN), (SUBSCRIPTION + b"\0", RebalanceCause.METADATA)],
 )
 def test_a_classic_member_joins_again_and_never_syncs(
-    taken: Taken, metadata: bytes, cause: Cause
+    taken: Taken, metadata: bytes, cause: RebalanceCause
 ) -> None:
     services, _ = coordinating(group_record("g"))
     ask(services, 11, 8, classic_join(MEMBER, metadata, reason="x" * 1000))
@@ -74,20 +74,22 @@ def test_a_classic_member_joins_again_and_never_syncs(
     beat = wire.heartbeat.HeartbeatRequest(group_id="g", generation_id=2, member_id=MEMBER)
     assert ask(services, 12, 3, beat).error_code == 0
     services.reactor.advance(SESSION_MS * 600)
-    assert taken("member") == [(Cause.NOT_SYNCED, MEMBER)]
+    assert taken("member") == [(RebalanceCause.NOT_SYNCED, MEMBER)]
 
 
 def test_a_classic_member_leaves_with_its_reason(taken: Taken) -> None:
     services, _ = coordinating(group_record("g"))
     member = wire.leave_group.MemberIdentity(member_id=MEMBER, reason="poll timeout has expired")
     ask(services, 13, 5, wire.leave_group.LeaveGroupRequest(group_id="g", members=[member]))
-    assert taken("client_reason") == [(Cause.LEFT, "poll timeout has expired")]
+    assert taken("client_reason") == [(RebalanceCause.LEFT, "poll timeout has expired")]
 
 
 def test_a_classic_member_falls_silent(taken: Taken) -> None:
     services, _ = coordinating(group_record("g"))
     services.reactor.advance(SESSION_MS * 1001)
-    assert taken("client_id", "client_host") == [(Cause.SESSION_EXPIRED, "client", "/10.0.0.1")]
+    assert taken("client_id", "client_host") == [
+        (RebalanceCause.SESSION_EXPIRED, "client", "/10.0.0.1")
+    ]
 
 
 def test_the_causes_of_a_consumer_group(taken: Taken) -> None:
@@ -99,20 +101,23 @@ def test_the_causes_of_a_consumer_group(taken: Taken) -> None:
         return answer.member_epoch
 
     epoch = beat(ask(services, 68, 1, join_request()).member_epoch)
-    assert taken("type", "member") == [(Cause.JOINED, "consumer", "one")]
+    assert taken("type", "member") == [(RebalanceCause.JOINED, "consumer", "one")]
     epoch = beat(epoch, subscribed_topic_names=["t", "later"])
-    assert taken("member") == [(Cause.SUBSCRIPTION, "one")]
+    assert taken("member") == [(RebalanceCause.SUBSCRIPTION, "one")]
     services.add_topic("later")
     epoch = beat(epoch)
-    assert taken("member") == [(Cause.TOPICS, None)]
+    assert taken("member") == [(RebalanceCause.TOPICS, None)]
     ask(services, 68, 1, join_request(member="two"))
     ask(services, 68, 1, beat_request(-1, "two"))
     epoch = beat(epoch)
-    assert taken("member") == [(Cause.JOINED, "two"), (Cause.LEFT, "two")]
+    assert taken("member") == [(RebalanceCause.JOINED, "two"), (RebalanceCause.LEFT, "two")]
     ask(services, 68, 1, join_request(member="three"))
     beat(epoch)
     services.reactor.advance(SESSION_MS * 1001)
-    assert taken("member") == [(Cause.JOINED, "three"), (Cause.NOT_REVOKED, "one")]
+    assert taken("member") == [
+        (RebalanceCause.JOINED, "three"),
+        (RebalanceCause.NOT_REVOKED, "one"),
+    ]
 
 
 def test_a_share_group_that_was_empty_rebalances_for_its_next_member(taken: Taken) -> None:
@@ -121,9 +126,9 @@ def test_a_share_group_that_was_empty_rebalances_for_its_next_member(taken: Take
     go_on(services)
     heartbeat(services, GROUP, "next", 0, "t")
     assert taken("type", "member") == [
-        (Cause.JOINED, "share", "any"),
-        (Cause.SESSION_EXPIRED, "share", "any"),
-        (Cause.JOINED, "share", "next"),
+        (RebalanceCause.JOINED, "share", "any"),
+        (RebalanceCause.SESSION_EXPIRED, "share", "any"),
+        (RebalanceCause.JOINED, "share", "next"),
     ]
 
 

@@ -11,9 +11,9 @@ from partitions import wire
 from partitions.api.security.authentication import LINGER_US
 from partitions.errors import ErrorCode
 from partitions.security import ANONYMOUS
-from partitions.security.sasl.authentication import Mechanism, SaslRules
+from partitions.security.sasl.authentication import EnabledMechanism, SaslRules
 from partitions.security.sasl.authentications import AUTHENTICATION_US_MAX, CHECK_DELAY_US, Done
-from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, BlockingCheck, NotReady, SaslFailed
 from partitions.security.sasl.plain import PlainExchange
 from partitions.wire import ApiKey
 from raftlog.timeouts import SLICE_US
@@ -31,14 +31,14 @@ class Broker(FakeServices):
 
     def __init__(self, lifetime_ms: int = 0) -> None:
         self.deleted = False
-        plain = Mechanism(self._exchange, lifetime_ms)
+        plain = EnabledMechanism(self._exchange, lifetime_ms)
         rules = SaslRules({"PLAIN": plain}, request_bytes_max=1_000, failure_delay_us=DELAY_US)
         super().__init__({"CLOSED": rules})
 
     def _exchange(self) -> Any:
         return self
 
-    def respond(self, message: bytes) -> Accepted:
+    def respond(self, message: bytes) -> Authenticated:
         accepted = PlainExchange({"alice": "secret"}).respond(message)
         return accepted._replace(is_valid=lambda: not self.deleted)
 
@@ -108,12 +108,12 @@ class SlowBroker(Broker):
 
     def __init__(self) -> None:
         super().__init__()
-        self.checks: list[tuple[Blocking, Done]] = []
+        self.checks: list[tuple[BlockingCheck, Done]] = []
         self.authentications.run_blocking = lambda check, done: self.checks.append((check, done))
 
     def respond(self, message: bytes) -> Any:
         check = super().respond
-        return Blocking(lambda: check(message))
+        return BlockingCheck(lambda: check(message))
 
     def finish(self, error: NotReady | None = None) -> None:
         """The end of the only check."""
@@ -289,7 +289,7 @@ def test_a_request_may_follow_a_bare_token_that_has_no_answer() -> None:
     large = (2_000).to_bytes(4, "big") + bytes(20)
     assert client.feed(token + large)[0] == len(token)
     ((_, done),) = services.checks
-    done(Accepted("alice", answer=None))
+    done(Authenticated("alice", answer=None))
     assert output(client) == b""
     assert client.feed(large) == (0, 2_004)
     assert client.session.close_reason is None

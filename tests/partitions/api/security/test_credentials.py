@@ -6,7 +6,7 @@ from typing import Any
 
 from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import ScramCredential
-from metadata.cluster.scram_credentials import NOBODY, Mechanism, credential
+from metadata.cluster.scram_credentials import NOBODY, ScramMechanism, credential
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
 from partitions.errors import ErrorCode
@@ -37,7 +37,7 @@ def test_the_controller_gets_no_salted_password() -> None:
     )
     client.send(ApiKey.ALTER_USER_SCRAM_CREDENTIALS, 0, request)
     ((_, arguments, on_done),) = services.calls
-    keys = credential(Mechanism.SCRAM_SHA_256, b"p" * 32, b"s", 4096)
+    keys = credential(ScramMechanism.SCRAM_SHA_256, b"p" * 32, b"s", 4096)
     assert arguments["items"] == [
         {"user": "alice", "changes": [[2, None], [1, list(keys)]]},
         {"user": "bob", "changes": [[1, None]]},

@@ -7,8 +7,8 @@ import cProfile
 import pytest
 
 from partitions.coordinators.groups.share import state_records
-from partitions.coordinators.groups.share.backoff import Backoff
-from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
+from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
 from partitions.coordinators.groups.share.state_coordinators import ShareStateCoordinators
 from tests.partitions.api.share_groups.kit import Member, sharing
 
@@ -33,7 +33,7 @@ def test_calls_and_bytes_beside_paused_records(monkeypatch, takes_updates):
     sizes, encode = [], state_records.encode_value
     monkeypatch.setattr(state_records, "encode_value", counting)
     monkeypatch.setattr(ShareStateCoordinators, "takes_updates", takes_updates)
-    services, replica = sharing(JOBS, limits=Limits(backoff=Backoff(10**10)))
+    services, replica = sharing(JOBS, limits=ShareLimits(backoff=RedeliveryBackoff(10**10)))
     for count in (2 * PAUSED, *[1] * JOBS):  # Each read of the fake passes all earlier batches.
         replica.store(count)
     member = Member(services, "a", 1)

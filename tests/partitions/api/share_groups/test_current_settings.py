@@ -7,7 +7,7 @@ from math import inf
 import pytest
 
 from partitions.coordinators.groups.share.leader import AGAIN_US, GroupRules
-from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
 from tests.partitions.api.client import Client
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.api.groupkit import go_on
@@ -38,24 +38,24 @@ def test_the_start_of_a_new_group() -> None:
 
 @pytest.mark.parametrize("kind", [REJECT, RELEASE])
 def test_whether_a_record_that_fails_has_a_dead_letter(kind: AcknowledgeType) -> None:
-    services, _ = sharing(limits=Limits(deliveries=1))
+    services, _ = sharing(limits=ShareLimits(deliveries=1))
     member = Member(services, "a", 1)
     member.fetch()
     services.behind = []
     member.acknowledge(0, 2, kind)
-    limits = Limits(deliveries=1, dead_letters=True)
+    limits = ShareLimits(deliveries=1, dead_letters=True)
     catch_up(services, GroupRules(limits, dead_letter_topic="dlq.t"))
     assert error_of(member.receive()) == 0
     assert services.share_groups.failed == 3
 
 
 def test_whether_a_delivery_was_the_last_also_if_the_member_has_left() -> None:
-    services, _ = sharing(1, limits=Limits(deliveries=1))
+    services, _ = sharing(1, limits=ShareLimits(deliveries=1))
     member = Member(services, "a", 1)
     member.fetch()
     services.behind = []
     member.client.session.close()
-    catch_up(services, GroupRules(Limits(deliveries=2)))
+    catch_up(services, GroupRules(ShareLimits(deliveries=2)))
     assert Member(services, "b", 2).fetch() == [(0, 0)]
 
 
@@ -72,7 +72,7 @@ def test_other_acknowledgements_do_not_wait_for_the_controller() -> None:
 
 
 def test_a_new_leader_drops_no_dead_letters_of_a_setting_that_it_has_not_seen() -> None:
-    services, replica = sharing(limits=Limits(dead_letters=True), dead_letter_topic="dlq.t")
+    services, replica = sharing(limits=ShareLimits(dead_letters=True), dead_letter_topic="dlq.t")
     member = Member(services, "a", 1)
     member.fetch()
     member.fetch((0, 2, REJECT))

@@ -15,8 +15,8 @@ from partitions.coordinators.groups.share.dead_letters import AGAIN_MAX_US, PATI
 from partitions.coordinators.groups.share.share_partition import (
     AcknowledgeType,
     DurableState,
-    Limits,
     RecordState,
+    ShareLimits,
     StateBatch,
 )
 from partitions.coordinators.groups.share.state_records import ShareKey
@@ -36,7 +36,7 @@ REJECTED = b"Offset rejected by client."
 
 def burying(records: int = 10, **rules: Any) -> tuple[FakeServices, FakeReplica, FakeReplica]:
     """Topic `t`, and the topic for its dead letters."""
-    limits = Limits(deliveries=2, dead_letters=True)
+    limits = ShareLimits(deliveries=2, dead_letters=True)
     given = {
         "dead_letter_topic": DEAD_LETTER_TOPIC,
         "copies_records": True,

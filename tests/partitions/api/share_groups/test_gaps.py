@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from partitions.coordinators.groups.share import reading
-from partitions.coordinators.groups.share.share_partition import AcknowledgeType, Limits
+from partitions.coordinators.groups.share.share_partition import AcknowledgeType, ShareLimits
 from partitions.records import Codec, Record, build_batch
 from tests.partitions.api.fakes import FakeReplica
 from tests.partitions.api.share_groups.kit import Member, sharing
@@ -54,7 +54,7 @@ def test_max_records_counts_records_and_a_batch_is_decoded_once(
 
 
 def test_a_gap_of_any_width_takes_no_space_in_the_window() -> None:
-    services, replica = sharing(1, limits=Limits(record_locks=3))
+    services, replica = sharing(1, limits=ShareLimits(record_locks=3))
     compacted(replica, WIDE, range(WIDE, WIDE + 5), WIDE + 4)
     member = Member(services, "a", 1)
     assert member.fetch() == [(0, 0), (WIDE, WIDE + 1)]

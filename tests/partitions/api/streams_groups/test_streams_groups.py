@@ -10,11 +10,11 @@ from metadata.cluster.feature_levels import STREAMS_GROUPS
 from metadata.cluster.image import EMPTY_IMAGE
 from partitions import wire
 from partitions.api import ControllerReply, ItemOutcome
-from partitions.coordinators.groups.assigned.records import ConsumerKey, GroupEpoch, Kind
+from partitions.coordinators.groups.assigned.records import ConsumerKey, GroupEpoch, KeyKind
 from partitions.coordinators.groups.settings import CoordinatorSettings, StreamsGroupSettings
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.records import Assessed, encode_group
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode
 from partitions.security import Operation
 from tests.partitions.api.client import Client
@@ -183,8 +183,8 @@ def test_groups_without_members_change_their_kind() -> None:
 
 
 def test_a_change_of_the_kind_that_was_written_in_part() -> None:
-    key = ConsumerKey("new", Kind.STREAMS_GROUP)
-    rest = record(Change(key, encode_group(GroupEpoch(3), Assessed())))
+    key = ConsumerKey("new", KeyKind.STREAMS_GROUP)
+    rest = record(StateChange(key, encode_group(GroupEpoch(3), Assessed())))
     services = running(rest, *consumer_group_records("new"))
     assert not listed(services)
     describing = wire.consumer_group_describe.ConsumerGroupDescribeRequest(group_ids=["new"])

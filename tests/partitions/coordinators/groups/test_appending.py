@@ -24,7 +24,7 @@ from partitions.coordinators.groups.records import (
 from partitions.coordinators.runtime.appending import Appender
 from partitions.coordinators.runtime.loading import Loader
 from partitions.coordinators.runtime.open_changes import OpenChanges, Producer
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode, KafkaError
 from partitions.internal_topics import CONSUMER_OFFSETS
 from partitions.records import (
@@ -134,9 +134,9 @@ class Partition:
         for partition in self.random.sample(range(5), self.random.randint(1, 3)):
             offset = CommittedOffset(self.count, -1, "m" * self.random.randrange(40), 1)
             gone = self.random.random() < 0.2
-            changes.append(Change(OffsetKey(group, "t", partition), None if gone else offset))
+            changes.append(StateChange(OffsetKey(group, "t", partition), None if gone else offset))
         if self.random.random() < 0.2:
-            changes.append(Change(GroupKey(group), members(self.count)))
+            changes.append(StateChange(GroupKey(group), members(self.count)))
         self.appender.submit(changes, partial(self._done, changes, self.count))
 
     def change_in_transaction(self) -> None:
@@ -149,10 +149,10 @@ class Partition:
         self.count += 1
         offset = CommittedOffset(self.count, -1, "", 1)
         keys = [OffsetKey("g0", "t", self.random.randrange(5)) for _ in range(2)]
-        changes = [Change(key, offset) for key in keys]
+        changes = [StateChange(key, offset) for key in keys]
         self.appender.submit(changes, lambda error: None, producer)
 
-    def _done(self, changes: list[Change], number: int, error: ErrorCode) -> None:
+    def _done(self, changes: list[StateChange], number: int, error: ErrorCode) -> None:
         if error is ErrorCode.NONE:
             self.acknowledged.update({change.key: number for change in changes})
 

@@ -11,7 +11,7 @@ from partitions.coordinators.groups import offset_deletion
 from partitions.coordinators.groups.offset_deletion import OffsetDeletion
 from partitions.coordinators.groups.records import Key, OffsetKey
 from partitions.coordinators.runtime.appending import Appender
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode
 from partitions.testing.logs import quiet_logs
 from tests.partitions.coordinators.groups.test_appending import Partition
@@ -31,7 +31,7 @@ class Removed(Partition):
         self.before: dict[Key, Any] = {}
         self.outcomes: list[ErrorCode] = []
 
-    def _done(self, changes: list[Change], number: int, error: ErrorCode) -> None:
+    def _done(self, changes: list[StateChange], number: int, error: ErrorCode) -> None:
         super()._done(changes, number, error)
         if error is ErrorCode.NONE:
             self.last.update({change.key: change for change in changes})
@@ -116,9 +116,9 @@ def test_the_end_of_the_leadership_ends_it() -> None:
     assert work.outcomes == [ErrorCode.NOT_COORDINATOR]
 
 
-def _whatever_it_is(self: OffsetDeletion, size: int) -> list[Change]:
+def _whatever_it_is(self: OffsetDeletion, size: int) -> list[StateChange]:
     keys = [self._left.popleft()[0] for _ in range(min(2, len(self._left)))]
-    return [Change(key, None) for key in keys]
+    return [StateChange(key, None) for key in keys]
 
 
 def _never(self: Appender, key: Key) -> bool:

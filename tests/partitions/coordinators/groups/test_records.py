@@ -19,7 +19,7 @@ from partitions.coordinators.groups.records import (
     encode_value,
     size_of,
 )
-from partitions.coordinators.runtime.state import BadRecord, Change
+from partitions.coordinators.runtime.state import BadRecord, StateChange
 from partitions.records import HEADER_BYTES, Record, build_batch
 from tests.partitions.coordinators.groups.kit import string
 
@@ -49,9 +49,9 @@ def group_bytes(version: int) -> bytes:
 def test_keys() -> None:
     assert encode_key(KEY) == KEY_BYTES
     assert encode_key(GroupKey("g")) == struct.pack(">h", 2) + string("g")
-    assert decode(KEY_BYTES, None) == Change(KEY, None)
-    assert decode(b"\x00\x00" + KEY_BYTES[2:], None) == Change(KEY, None)
-    assert decode(encode_key(GroupKey("g")), None) == Change(GroupKey("g"), None)
+    assert decode(KEY_BYTES, None) == StateChange(KEY, None)
+    assert decode(b"\x00\x00" + KEY_BYTES[2:], None) == StateChange(KEY, None)
+    assert decode(encode_key(GroupKey("g")), None) == StateChange(GroupKey("g"), None)
 
 
 @pytest.mark.parametrize("kind", [4, 9, 18, 30_000])
@@ -91,7 +91,7 @@ def test_keys_of_newer_kinds_are_passed_over(kind: int) -> None:
 )
 def test_offsets(value: CommittedOffset, written: bytes) -> None:
     assert encode_value(value) == written
-    assert decode(KEY_BYTES, written) == Change(KEY, value)
+    assert decode(KEY_BYTES, written) == StateChange(KEY, value)
 
 
 @pytest.mark.parametrize("version", [0, 2, 3])
@@ -99,7 +99,7 @@ def test_older_offsets(version: int) -> None:
     epoch = struct.pack(">i", 7) if version == 3 else b""
     data = struct.pack(">hq", version, 100) + epoch + string("note") + struct.pack(">q", 5)
     expected = CommittedOffset(100, 7 if epoch else -1, "note", 5)
-    assert decode(KEY_BYTES, data) == Change(KEY, expected)
+    assert decode(KEY_BYTES, data) == StateChange(KEY, expected)
 
 
 @pytest.mark.parametrize("text", [b"\x05note", b"\x00", b"\xad\x02" + b"n" * 300])
@@ -117,7 +117,7 @@ def test_offsets_as_others_write_them(text: bytes, tags: bytes, topic_id: bytes)
     data = struct.pack(">hqi", 4, 100, 3) + text + struct.pack(">q", 5) + tags
     note = "note" if b"note" in text else "n" * max(len(text) - 2, 0)
     expected = CommittedOffset(100, 3, note, 5, topic_id=topic_id)
-    assert decode(KEY_BYTES, data) == Change(KEY, expected)
+    assert decode(KEY_BYTES, data) == StateChange(KEY, expected)
 
 
 @pytest.mark.parametrize("size", [1, 15, 17])
@@ -131,7 +131,7 @@ def test_no_record_takes_more_than_is_counted_for_it() -> None:
     for metadata in ("", "é" * 100, "n" * 20_000):
         value = CommittedOffset(2**63 - 1, 2**31 - 1, metadata, 2**63 - 1, topic_id=TOPIC_ID)
         for some in ([value], [value] * 100, [value._replace(expire_ms=2**63 - 1)] * 100):
-            changes = [Change(KEY, each) for each in some]
+            changes = [StateChange(KEY, each) for each in some]
             records = [Record(key=encode_key(k), value=encode_value(v)) for k, v in changes]
             batch = build_batch(records, base_timestamp=2**60)
             assert len(batch) <= HEADER_BYTES + sum(map(size_of, changes))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from partitions.coordinators.transactions.transaction import Status
+from partitions.coordinators.transactions.transaction import TransactionStatus
 from partitions.errors import ErrorCode
 from partitions.replicas.interface import AppendOutcome
 from tests.partitions.api.fakes import FakeServices
@@ -29,4 +29,4 @@ def test_a_transaction_is_counted_until_its_last_marker_is_written() -> None:
     services.reactor.settle()
     log.commit()
     assert seen() == ({"CompleteAbort": 1}, 1, 0)
-    assert services.transactions.statistics().by_status.keys() == set(Status)
+    assert services.transactions.statistics().by_status.keys() == set(TransactionStatus)

@@ -10,14 +10,14 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from partitions.coordinators.runtime.open_changes import Producer
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.coordinators.transactions import records
 from partitions.coordinators.transactions.records import TransactionKey
 from partitions.coordinators.transactions.transaction import (
     BUMPS_EPOCH,
     LAST_EPOCH,
-    Status,
     Transaction,
+    TransactionStatus,
     add_partitions,
     begin_producer,
     check_partitions,
@@ -50,7 +50,7 @@ def ended(known: Transaction, commits: bool, version: int = 0) -> Transaction:
 
 def test_a_producer_excludes_the_one_before() -> None:
     first = begin_producer(None, 60_000, NOBODY, 7, 1)
-    assert (first.producer_id, first.epoch, first.status) == (7, 0, Status.EMPTY)
+    assert (first.producer_id, first.epoch, first.status) == (7, 0, TransactionStatus.EMPTY)
     second = begin_producer(first, 60_000, NOBODY, -1, 2)
     assert (second.producer_id, second.epoch) == (7, 1)
     zombie = Producer(7, 0)
@@ -76,7 +76,7 @@ def test_a_repeated_request_for_the_next_epoch_gets_the_same() -> None:
 )
 def test_a_producer_gets_the_epoch_that_the_end_of_its_transaction_began(known) -> None:
     again = begin_producer(known, 5_000, ME, -1, 40)
-    assert (again.epoch, again.status, again.timeout_ms) == (4, Status.EMPTY, 5_000)
+    assert (again.epoch, again.status, again.timeout_ms) == (4, TransactionStatus.EMPTY, 5_000)
     assert begin_producer(again, 5_000, ME, -1, 41) is again
     successor = begin_producer(known, 5_000, NOBODY, -1, 40)
     later = ended(add_partitions(again, Producer(7, 4), PLACES, 50), False, BUMPS_EPOCH)
@@ -93,7 +93,7 @@ def test_the_last_epoch_is_followed_by_a_new_id() -> None:
 
 
 def test_partitions_are_added_and_checked() -> None:
-    assert ONGOING.status is Status.ONGOING and ONGOING.started_ms == 10
+    assert ONGOING.status is TransactionStatus.ONGOING and ONGOING.started_ms == 10
     assert add_partitions(ONGOING, ME, frozenset([("t", 1)]), 11) is ONGOING
     more = add_partitions(ONGOING, ME, frozenset([("u", 0)]), 11)
     assert more.partitions == PLACES | {("u", 0)} and more.started_ms == 10
@@ -119,7 +119,9 @@ def test_with_kip_890_every_transaction_has_its_own_epoch() -> None:
     late = partial(add_partitions, done, ME, PLACES, 40)
     assert refused(late) is ErrorCode.PRODUCER_FENCED, "a delayed request of the transaction before"
     aborted = end(done, Producer(7, 4), False, BUMPS_EPOCH, -1, 41)
-    assert (aborted.status, aborted.epoch) == (Status.COMPLETE_ABORT, 5), "nothing was written yet"
+    assert (aborted.status, aborted.epoch) == (TransactionStatus.COMPLETE_ABORT, 5), (
+        "nothing was written yet"
+    )
     assert aborted.started_ms == 41
     nothing = partial(end, done, Producer(7, 4), True, BUMPS_EPOCH, -1, 41)
     assert refused(nothing) is ErrorCode.INVALID_TXN_STATE
@@ -136,7 +138,7 @@ def test_with_kip_890_the_last_epoch_leads_to_a_new_id() -> None:
 
 def test_a_transaction_that_timed_out_cannot_be_committed() -> None:
     done = finish(fence(ONGOING, 20), 30)
-    assert (done.status, done.epoch) == (Status.COMPLETE_ABORT, 4)
+    assert (done.status, done.epoch) == (TransactionStatus.COMPLETE_ABORT, 4)
     assert refused(partial(end, done, ME, True, 0, -1, 40)) is ErrorCode.PRODUCER_FENCED
     assert refused(partial(end, done, ME, True, BUMPS_EPOCH, -1, 40)) is ErrorCode.PRODUCER_FENCED
     assert end(done, ME, False, BUMPS_EPOCH, -1, 40) is done
@@ -175,7 +177,7 @@ TRANSACTIONS = st.builds(
     producer_id=st.integers(0, 2**63 - 1),
     epoch=st.integers(0, 2**15 - 1),
     timeout_ms=st.integers(1, 2**31 - 1),
-    status=st.sampled_from(Status),
+    status=st.sampled_from(TransactionStatus),
     partitions=st.frozensets(
         st.tuples(st.text("aü_", min_size=1, max_size=200), st.integers(0, 99)), max_size=20
     ),
@@ -190,7 +192,7 @@ TRANSACTIONS = st.builds(
 
 @given(st.text(max_size=300).filter(lambda name: "\ud800" not in name), TRANSACTIONS)
 def test_records_are_read_as_written(name: str, state: Transaction) -> None:
-    change = Change(TransactionKey(name), state)
+    change = StateChange(TransactionKey(name), state)
     key, value = records.encode_key(change.key), records.encode_value(state)
     assert value is not None
     assert records.decode(key, value) == change

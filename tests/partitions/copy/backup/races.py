@@ -19,21 +19,26 @@ from unittest.mock import patch
 
 from partitions.copy.backup import layout, pruning, verification
 from partitions.copy.backup.decisions import Decisions
-from partitions.copy.backup.files import Snapshot
+from partitions.copy.backup.files import StoreBackup
 from partitions.copy.backup.repository import Repository
 from partitions.copy.backup.target import BackupTarget
 from partitions.copy.backup.writer import BackupWriter
 from partitions.copy.model import (
-    Cause,
-    Chunk,
+    BackupMissing,
     ClusterDescription,
-    Kind,
-    Missing,
-    Span,
-    Topic,
-    Unavailable,
+    CopyChunk,
+    CopyFaultCause,
+    CopyFaultKind,
+    CopyUnavailable,
+    OffsetSpan,
+    SourceTopic,
 )
-from partitions.object_stores.seam import Listing, ObjectInfo, ObjectMissing, ObjectStoreUnavailable
+from partitions.object_stores.seam import (
+    ObjectInfo,
+    ObjectListing,
+    ObjectMissing,
+    ObjectStoreUnavailable,
+)
 
 STEPS, STEP_MS, EPOCH_MS, DAY_MS = 4000, 1000, 1_800_000_000_000, 86_400_000
 PAGE_OBJECTS = 20
@@ -115,7 +120,7 @@ class Process:
         page = [
             ObjectInfo(key, len(objects[key][0]), objects[key][1]) for key in keys[:PAGE_OBJECTS]
         ]
-        return Listing(tuple(page), len(keys) > len(page))
+        return ObjectListing(tuple(page), len(keys) > len(page))
 
     async def folders(self, folder):
         await pause(1)
@@ -126,11 +131,11 @@ class Process:
         return "model"
 
     async def store(self):
-        return Snapshot(b"%d" % (self.world.step // 700), has_failed=self.random.random() < 0.3)
+        return StoreBackup(b"%d" % (self.world.step // 700), has_failed=self.random.random() < 0.3)
 
     async def describe(self):
         topics = [
-            Topic(
+            SourceTopic(
                 id=id, name=id, replication_factor=1, settings={}, inherited={}, partitions=[span]
             )
             for id, span in self.world.topics.items()
@@ -148,12 +153,12 @@ class Process:
         for place, (position, end) in wanted.items():
             span, at = self.world.topics.get(place.topic_id), position.offset
             if span is None:
-                found[place] = Cause(Kind.UNAVAILABLE, at, end, "it is deleted")
+                found[place] = CopyFaultCause(CopyFaultKind.UNAVAILABLE, at, end, "it is deleted")
             elif at < span.start:
-                kind = self.random.choice([Kind.OVERTAKEN, Kind.PURGED])
-                found[place] = Cause(kind, at, span.start, "it is trimmed")
+                kind = self.random.choice([CopyFaultKind.OVERTAKEN, CopyFaultKind.PURGED])
+                found[place] = CopyFaultCause(kind, at, span.start, "it is trimmed")
             else:
-                found[place] = Chunk(
+                found[place] = CopyChunk(
                     at, max(at, min(end, at + self.random.randint(2, 9))), b"records"
                 )
         return found
@@ -169,7 +174,7 @@ class World:
         self.step, self.is_stormy, self.counts = 0, True, Counter()
         self.objects, self.points, self.segments, self.oldest = {}, {}, {}, ""
         self.ids = (f"{number:032x}" for number in count())
-        self.topics = {next(self.ids): Span(0, 3) for _ in range(2)}
+        self.topics = {next(self.ids): OffsetSpan(0, 3) for _ in range(2)}
         self.promised_ends, self.replaced = {}, set()
         """The newest point reaches these ends, and needs none of these folders."""
         self.waiting = {}
@@ -220,10 +225,10 @@ class World:
             await pause(self.random.randrange(1, 30))
             id, span = self.random.choice(list(self.topics.items()))
             start = max(span.start, span.end - self.random.randrange(4, 40))
-            self.topics[id] = Span(start, span.end + self.random.randint(1, 3))
+            self.topics[id] = OffsetSpan(start, span.end + self.random.randint(1, 3))
             if self.random.random() < 0.04:
                 del self.topics[id]
-                self.topics[next(self.ids)] = Span(0, 3)
+                self.topics[next(self.ids)] = OffsetSpan(0, 3)
 
     async def write(self):
         writer = Process(self).writer(is_full=self.is_stormy and self.random.random() < 0.25)
@@ -246,7 +251,7 @@ class World:
 
     async def verify(self):
         found = await verification.verify(Process(self).repository)
-        assert not found.damage and Kind.DAMAGED not in {f.kind for f in found.faults}, (
+        assert not found.damage and CopyFaultKind.DAMAGED not in {f.kind for f in found.faults}, (
             "false alarm"
         )
 
@@ -254,7 +259,7 @@ class World:
         while self.is_stormy:
             running = command()
             try:
-                with suppress(StopIteration, Unavailable, Missing):
+                with suppress(StopIteration, CopyUnavailable, BackupMissing):
                     while self.random.random() > 0.004:
                         await pause(running.send(None))
                     self.counts["crashes"] += 1

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from cli.copying import backups
-from cli.copying.objects import Location
+from cli.copying.objects import BackupLocation
 from partitions.testing.logs import quiet_logs
 from tests import s3_server
 from tests.partitions.copy.kit import Site
@@ -31,7 +31,7 @@ async def test_noncurrent_versions_do_not_count_as_freed(objects, is_versioned):
         os.environ.update(  # until the server ends
             AWS_ACCESS_KEY_ID=s3_server.ACCESS_KEY, AWS_SECRET_ACCESS_KEY=s3_server.SECRET_KEY
         )
-        location = Location(f"s3://{s3_server.BUCKET}", server.endpoint, "eu-west-1")
+        location = BackupLocation(f"s3://{s3_server.BUCKET}", server.endpoint, "eu-west-1")
         done = await backups.prune(location, older_than_ms=None, keep=1, dry_run=False)
     assert done["objects"] == 1
     assert (bool(done["bytes"]), bool(done["noncurrent_bytes"])) == (not is_versioned, is_versioned)

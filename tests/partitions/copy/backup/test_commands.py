@@ -12,11 +12,11 @@ from metadata.cluster import scram_credentials
 from metadata.input.dates import iso
 from partitions.client import ClientError, TopicPartition, imports, offsets, topics, users
 from partitions.copy.backup import history, layout, pruning, verification
-from partitions.copy.backup.plan import Choice
-from partitions.copy.backup.restore import Options, Restore
+from partitions.copy.backup.plan import RestoreSelection
+from partitions.copy.backup.restore import BackupRestore, RestoreOptions
 from partitions.copy.cluster import describing
 from partitions.copy.cluster.groups import GroupWriter
-from partitions.copy.model import Damaged, Exists, Fault, Kind, Refused
+from partitions.copy.model import BackupDamaged, CopyFault, CopyFaultKind, CopyRefused, Exists
 from partitions.errors import ErrorCode
 from partitions.object_stores.seam import ObjectMissing, ObjectStoreDenied
 from partitions.records import imported
@@ -82,7 +82,7 @@ async def test_a_restore_of_the_accident_is_refused_or_named(site, accident):
         await site.topic("t")
     for _ in range(3):
         await point(site)
-    with pytest.raises(Refused, match=f"no records.*--time {iso(good)}"):
+    with pytest.raises(CopyRefused, match=f"no records.*--time {iso(good)}"):
         await site.restore()
     if accident != "deleted":
         await site.write("t", b"new")
@@ -105,7 +105,7 @@ async def test_a_backup_of_another_topic_in_between_hides_no_accident(site):
     for names in ([], ["other"], []):  # The second one must not make it forget the accident.
         await point(site, topics=names)
         if not names:
-            with pytest.raises(Refused, match=f"t was emptied.*--time {iso(good)}"):
+            with pytest.raises(CopyRefused, match=f"t was emptied.*--time {iso(good)}"):
                 await site.restore(topics={"t": None})
 
 
@@ -115,7 +115,9 @@ async def test_a_backup_of_another_topic_in_between_hides_no_missed_tombstone(si
     writer = site.process().backup()
     await writer.cycle()
     cycles = writer.target.cycles
-    fault = Fault(kind=Kind.TOMBSTONES, topic="t", partition=0, start=0, end=3, text="too slow")
+    fault = CopyFault(
+        kind=CopyFaultKind.TOMBSTONES, topic="t", partition=0, start=0, end=3, text="too slow"
+    )
     await cycles.announce(cycles.point.description.cluster_id)
     await cycles.publish(replace(cycles.point, faults=[fault]))
     await point(site, topics=["other"])
@@ -144,7 +146,7 @@ async def test_a_damaged_point_is_passed_over_on_request(site):
     good = await point(site)
     await point(site)
     site.bucket.objects[site.keys(layout.POINTS)[-1]] = b"cut"
-    with pytest.raises(Damaged, match=f"--time {iso(good)}, or with --skip-damaged"):
+    with pytest.raises(BackupDamaged, match=f"--time {iso(good)}, or with --skip-damaged"):
         await site.restore()
     assert (await site.restore(topics={"t": "a"}, time_ms=good)).differences == []
     assert "is damaged" in (await site.restore(skips_damage=True)).differences[0]
@@ -216,7 +218,7 @@ async def test_missing_users_are_a_difference_if_they_were_wanted_and_could_be_s
         patched.setattr(describing, "user_names", names)
         writer = site.process().backup(passphrase=None if why == "no passphrase" else "secret")
         assert writer.compare(await writer.cycle()).differences == []
-    restore = await site.restore(options=Options(without_credentials=why == "as was asked"))
+    restore = await site.restore(options=RestoreOptions(without_credentials=why == "as was asked"))
     (text,) = restore.differences + restore.plan.notices
     assert why in text and bool(restore.differences) == is_difference
 
@@ -268,12 +270,12 @@ async def test_the_user_who_restores_may_have_the_saved_password(site, here, giv
         keys = scram_credentials.credential(mechanism, salted, salt, 4096)
         return users.Credential("admin", mechanism, **keys._asdict())
 
-    mechanisms = list(scram_credentials.Mechanism)
+    mechanisms = list(scram_credentials.ScramMechanism)
     await users.import_credentials(site.old, [credential(m, "same", b"a" * 16) for m in mechanisms])
     await users.import_credentials(site.new, [credential(mechanisms[0], here, b"b" * 16)])
     await point(site, passphrase="p")
     restore = await site.restore(
-        options=Options(passphrase=secret("p"), credentials=("admin", given))
+        options=RestoreOptions(passphrase=secret("p"), credentials=("admin", given))
     )
     assert len(restore.differences) == (here != "same")
     salts = [each.salt[:1] for each in await users.export_credentials(site.new)]
@@ -289,7 +291,7 @@ async def test_only_the_first_cycle_of_a_follower_ends_at_an_error_of_the_store(
         site.bucket.fate = lambda *_: Fate(effect_us=None, error=error) if is_failing else Fate()
 
     fail(True)
-    with pytest.raises((Refused, Damaged)):
+    with pytest.raises((CopyRefused, BackupDamaged)):
         await site.process().backup().follow(0.1, pytest.fail)
     fail(False)
     process, results = site.process(), []
@@ -333,7 +335,7 @@ async def test_a_retained_object_stops_the_removal_of_no_other(site):
 async def test_a_point_that_leaves_out_every_topic_is_an_accident(site):
     good = await point(site)
     await point(site, topics=["mistyped"])
-    with pytest.raises(Refused, match=f"no records, because the newest.*--time {iso(good)}"):
+    with pytest.raises(CopyRefused, match=f"no records, because the newest.*--time {iso(good)}"):
         await site.restore()
 
 
@@ -371,7 +373,7 @@ async def test_a_bucket_that_lets_nothing_be_deleted_or_replaced_takes_backups(s
     site.bucket.fate = fate
     await site.old.network.gather([point(site), point(site)])
     await point(site, is_full=True)
-    with pytest.raises(Refused, match="locked"):
+    with pytest.raises(CopyRefused, match="locked"):
         await pruning.prune(site.process().repository, before_ms=None)
     verified = await verification.verify(site.process().repository)
     assert (verified.points, verified.faults, verified.damage) == (3, [], [])
@@ -416,7 +418,9 @@ async def test_the_opening_of_topics_resumes(site, monkeypatch, requests):
         await site.topic(name)
     await point(site, excluded=["theirs"])
     first = site.process()
-    restore = Restore(first.repository, first.client(site.target), Choice(), Options())
+    restore = BackupRestore(
+        first.repository, first.client(site.target), RestoreSelection(), RestoreOptions()
+    )
     await restore.prepare()
     await restore.copy()
     first.requests.clear()
@@ -443,7 +447,8 @@ async def test_the_opening_of_topics_resumes(site, monkeypatch, requests):
 async def test_a_late_request_of_the_interrupted_restore_is_no_fault(site):
     await point(site)
     first, second = [
-        Restore(site.process().repository, site.new, Choice(), Options()) for _ in range(2)
+        BackupRestore(site.process().repository, site.new, RestoreSelection(), RestoreOptions())
+        for _ in range(2)
     ]
     await first.prepare()
     await first.copy()
@@ -503,7 +508,9 @@ async def test_merged_schemas_are_read_back(site, later, named):
     for client in (site.old, site.new):
         await site.register("t-value", 1, 1, '"int"', client)
     await point(site)
-    restore = Restore(site.process().repository, site.new, Choice(), Options())
+    restore = BackupRestore(
+        site.process().repository, site.new, RestoreSelection(), RestoreOptions()
+    )
     await restore.prepare()
     for number, text, is_deleted in later:
         await site.register("t-value", number, 1, text, site.new, deleted=is_deleted)

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from partitions import wire
-from partitions.client import Coordinator, TopicPartition, offsets
+from partitions.client import CoordinatorDestination, TopicPartition, offsets
 from partitions.client.groups import resets
-from partitions.client.groups.descriptions import Kind
-from partitions.copy.backup.restore import Options
-from partitions.copy.model import Refused
+from partitions.client.groups.descriptions import GroupProtocol
+from partitions.copy.backup.restore import RestoreOptions
+from partitions.copy.model import CopyRefused
 from partitions.testing.logs import quiet_logs
 from tests.partitions.copy.kit import Site
 from tests.partitions.copy.stories import names
@@ -30,18 +30,18 @@ async def join_classic(client, topics):
         protocol_type="consumer",
         protocols=[protocol],
     )
-    joined = await client.request(Coordinator("g"), request, version=3, idempotent=True)
+    joined = await client.request(CoordinatorDestination("g"), request, version=3, idempotent=True)
     sync = wire.sync_group.SyncGroupRequest(
         group_id="g", generation_id=joined.generation_id, member_id=joined.member_id
     )
-    await client.request(Coordinator("g"), sync, version=2)
+    await client.request(CoordinatorDestination("g"), sync, version=2)
 
 
 async def join(client, kind, topics):
-    if kind is Kind.CLASSIC:
+    if kind is GroupProtocol.CLASSIC:
         return await join_classic(client, topics)
     own = {"group_id": "g", "member_id": "member", "member_epoch": 0}
-    if kind is Kind.SHARE:
+    if kind is GroupProtocol.SHARE:
         request = wire.share_group_heartbeat.ShareGroupHeartbeatRequest(
             **own, subscribed_topic_names=topics
         )
@@ -52,32 +52,41 @@ async def join(client, kind, topics):
             subscribed_topic_regex="|".join(topics),
             topic_partitions=[],
         )
-    return await client.request(Coordinator("g"), request, idempotent=True)
+    return await client.request(CoordinatorDestination("g"), request, idempotent=True)
 
 
 @pytest.mark.parametrize(
     ("kind", "subscribed", "name", "outcome"),
     [
-        *[(kind, "t", "t", "refused") for kind in (Kind.SHARE, Kind.CONSUMER, Kind.CLASSIC)],
-        *[(kind, "t", "old", "notice") for kind in (Kind.SHARE, Kind.CONSUMER, Kind.CLASSIC)],
-        *[(kind, "old", "old", "refused") for kind in (Kind.SHARE, Kind.CONSUMER, Kind.CLASSIC)],
-        (Kind.CLASSIC, "other", "t", "refused"),
-        (Kind.SHARE, "other", "t", "difference"),
+        *[
+            (kind, "t", "t", "refused")
+            for kind in (GroupProtocol.SHARE, GroupProtocol.CONSUMER, GroupProtocol.CLASSIC)
+        ],
+        *[
+            (kind, "t", "old", "notice")
+            for kind in (GroupProtocol.SHARE, GroupProtocol.CONSUMER, GroupProtocol.CLASSIC)
+        ],
+        *[
+            (kind, "old", "old", "refused")
+            for kind in (GroupProtocol.SHARE, GroupProtocol.CONSUMER, GroupProtocol.CLASSIC)
+        ],
+        (GroupProtocol.CLASSIC, "other", "t", "refused"),
+        (GroupProtocol.SHARE, "other", "t", "difference"),
     ],
 )
 def test_members_never_repeat_finished_work(kind, subscribed, name, outcome):
     async def story():
         await site.topic("t")
         await site.write("t", b"done")
-        if kind is Kind.SHARE:
+        if kind is GroupProtocol.SHARE:
             await resets.set_offsets(site.old, "g", kind, {PLACE: 1})
         else:
             await offsets.commit(site.old, "g", {PLACE: 1})
         await site.backup()
         await join(site.new, kind, [subscribed])
-        options = Options(matching=lambda pattern, names: {pattern} & {*names})
+        options = RestoreOptions(matching=lambda pattern, names: {pattern} & {*names})
         if outcome == "refused":
-            with pytest.raises(Refused, match=f"members of group g would read {name}"):
+            with pytest.raises(CopyRefused, match=f"members of group g would read {name}"):
                 await site.restore(topics={"t": name}, options=options)
             assert not await names(site.new)
             return

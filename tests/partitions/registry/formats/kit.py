@@ -7,7 +7,7 @@ import json
 from partitions.registry import formats
 
 
-def parsed(schema_type: str, schema: object, **references: object) -> formats.Schema:
+def parsed(schema_type: str, schema: object, **references: object) -> formats.ParsedSchema:
     text = schema if schema_type == "PROTOBUF" else json.dumps(schema)
     assert isinstance(text, str)
     return formats.parse(schema_type, text, {k: json.dumps(v) for k, v in references.items()})

@@ -49,7 +49,7 @@ def test_another_format_is_incompatible() -> None:
 
 
 def test_earlier_versions_are_read_only_as_far_as_needed() -> None:
-    def earlier() -> Iterator[tuple[int, formats.Schema]]:
+    def earlier() -> Iterator[tuple[int, formats.ParsedSchema]]:
         yield 2, parsed("AVRO", WIDE)
         pytest.fail("The first version was read.")
 
@@ -57,7 +57,7 @@ def test_earlier_versions_are_read_only_as_far_as_needed() -> None:
     assert formats.check("FULL_TRANSITIVE", parsed("AVRO", SAME), earlier()) != []
 
 
-def doubling(schema_type: str, last: str, count: int) -> formats.Schema:
+def doubling(schema_type: str, last: str, count: int) -> formats.ParsedSchema:
     """Each type names the one before it twice, so there are 2 ** count paths to the first."""
     if schema_type == "AVRO":
         types = [record(f"T{n + 1}", a=f"T{n}", b=f"T{n}") for n in range(count)]

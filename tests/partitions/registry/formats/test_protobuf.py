@@ -15,7 +15,7 @@ from partitions.registry import formats
 P2, P3 = 'syntax = "proto2"; ', 'syntax = "proto3"; '
 
 
-def proto(text: str, references: dict[str, str] | None = None) -> formats.Schema:
+def proto(text: str, references: dict[str, str] | None = None) -> formats.ParsedSchema:
     return formats.parse("PROTOBUF", text, references)
 
 
@@ -23,7 +23,7 @@ def serialized(file: FileDescriptorProto) -> str:
     return base64.b64encode(file.SerializeToString()).decode()
 
 
-def descriptor(schema: formats.Schema) -> FileDescriptorProto:
+def descriptor(schema: formats.ParsedSchema) -> FileDescriptorProto:
     return FileDescriptorProto.FromString(base64.b64decode(schema.formatted("serialized")))
 
 

@@ -4,8 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.security.sasl.authentication import Authentication, Mechanism, SaslRules, Step
-from partitions.security.sasl.exchange import Accepted, SaslFailed
+from partitions.security.sasl.authentication import (
+    Authentication,
+    EnabledMechanism,
+    SaslRules,
+    SaslStep,
+)
+from partitions.security.sasl.exchange import Authenticated, SaslFailed
 
 
 class Echo:
@@ -14,24 +19,28 @@ class Echo:
     def __init__(self) -> None:
         self._begun = False
 
-    def respond(self, message: bytes) -> bytes | Accepted:
+    def respond(self, message: bytes) -> bytes | Authenticated:
         if not self._begun:
             self._begun = True
             return b"go on"
         user, _, expires = message.decode().partition(" ")
-        return Accepted(user, b"done", int(expires) if expires else None, lambda: user != "former")
+        return Authenticated(
+            user, b"done", int(expires) if expires else None, lambda: user != "former"
+        )
 
 
 @pytest.fixture
 def authentication() -> Authentication:
-    return Authentication(SaslRules({"ONE": Mechanism(Echo), "TWO": Mechanism(Echo, 5_000)}))
+    return Authentication(
+        SaslRules({"ONE": EnabledMechanism(Echo), "TWO": EnabledMechanism(Echo, 5_000)})
+    )
 
 
-def run(authentication: Authentication, mechanism: str, message: bytes) -> Step:
+def run(authentication: Authentication, mechanism: str, message: bytes) -> SaslStep:
     assert authentication.choose(mechanism)
-    assert authentication.respond(b"", 1_000) == Step(b"go on")
+    assert authentication.respond(b"", 1_000) == SaslStep(b"go on")
     step = authentication.respond(message, 1_000)
-    assert isinstance(step, Step)
+    assert isinstance(step, SaslStep)
     return step
 
 
@@ -48,7 +57,7 @@ def run(authentication: Authentication, mechanism: str, message: bytes) -> Step:
 def test_how_long_an_authentication_lasts(
     authentication: Authentication, mechanism: str, message: bytes, lifetime_ms: int | None
 ) -> None:
-    assert run(authentication, mechanism, message) == Step(b"done", True, lifetime_ms)
+    assert run(authentication, mechanism, message) == SaslStep(b"done", True, lifetime_ms)
     assert authentication.user == "alice"
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.security.sasl.exchange import Accepted, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, SaslFailed
 from partitions.security.sasl.gssapi import NO_PROTECTION, GssapiExchange
 
 
@@ -34,7 +34,9 @@ class Kerberos:
         return message[1:]
 
 
-def run(kerberos: Kerberos, *messages: bytes, user: str | None = "alice") -> list[bytes | Accepted]:
+def run(
+    kerberos: Kerberos, *messages: bytes, user: str | None = "alice"
+) -> list[bytes | Authenticated]:
     """The answers to a client's messages."""
     exchange = GssapiExchange(kerberos, {"alice@R": user}.get)
     return [exchange.respond(message).run() for message in messages]
@@ -50,7 +52,7 @@ def run(kerberos: Kerberos, *messages: bytes, user: str | None = "alice") -> lis
 )
 def test_an_authentication(answers: list[bytes], messages: list[bytes]) -> None:
     choice = b"*" + NO_PROTECTION + b"kafka@localhost"
-    expected = [*filter(None, answers), b"*" + NO_PROTECTION, Accepted("alice", None)]
+    expected = [*filter(None, answers), b"*" + NO_PROTECTION, Authenticated("alice", None)]
     assert run(Kerberos(*answers), *messages, choice) == expected
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions.security.sasl import ldap
-from partitions.security.sasl.exchange import Accepted, Blocking, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, BlockingCheck, SaslFailed
 from partitions.security.sasl.ldap import REMEMBERED_US, LdapExchange, LdapUsers
 
 
@@ -24,9 +24,9 @@ class Server:
     def authenticate(self, user: str, password: str = "right") -> str:
         """The client's name for the broker."""
         result = LdapExchange(self.users).respond(f"\0{user}\0{password}".encode())
-        if isinstance(result, Blocking):
+        if isinstance(result, BlockingCheck):
             checked = result.run()
-            assert isinstance(checked, Accepted)
+            assert isinstance(checked, Authenticated)
             return checked.user
         return result.user
 

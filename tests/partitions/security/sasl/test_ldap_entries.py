@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from partitions.security.sasl.exchange import SaslFailed
-from partitions.security.sasl.ldap_entries import Search, by_dn, by_search
+from partitions.security.sasl.ldap_entries import LdapSearch, by_dn, by_search
 
 BASE = "dc=example"
 
@@ -20,7 +20,7 @@ class Directory:
         self.bound.append(dn)
         return password == b"right"
 
-    def search(self, search: Search, user: str) -> list[str]:
+    def search(self, search: LdapSearch, user: str) -> list[str]:
         assert search.base == BASE
         return {"alice": ["cn=Alice"], "bob": ["cn=Bob", "cn=Robert"]}.get(user, [])
 
@@ -36,7 +36,7 @@ def test_a_template(directory: Directory) -> None:
 
 
 def test_the_only_entry(directory: Directory) -> None:
-    is_right = by_search(directory, Search(BASE, "(uid={})"))
+    is_right = by_search(directory, LdapSearch(BASE, "(uid={})"))
     assert is_right("alice", b"right")
     assert not is_right("alice", b"wrong")
     assert directory.bound == ["cn=Alice", "cn=Alice"]
@@ -45,7 +45,7 @@ def test_the_only_entry(directory: Directory) -> None:
 @pytest.mark.parametrize(("user", "reason"), [("carol", "no such user"), ("bob", "several")])
 def test_no_entry_or_several(directory: Directory, user: str, reason: str) -> None:
     with pytest.raises(SaslFailed, match=reason):
-        by_search(directory, Search(BASE, "(uid={})"))(user, b"right")
+        by_search(directory, LdapSearch(BASE, "(uid={})"))(user, b"right")
     assert directory.bound == [BASE], "it takes as long as a wrong password"
 
 

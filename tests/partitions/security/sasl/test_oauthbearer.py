@@ -12,8 +12,8 @@ from joserfc import jwt
 from joserfc.jwk import ECKey, OKPKey, RSAKey
 from joserfc.jws import JWSRegistry
 
-from partitions.security.sasl.exchange import Accepted, NotReady, SaslFailed
-from partitions.security.sasl.json_web_tokens import Keys, TokenRules, check_token
+from partitions.security.sasl.exchange import Authenticated, NotReady, SaslFailed
+from partitions.security.sasl.json_web_tokens import IssuerKeys, TokenRules, check_token
 from partitions.security.sasl.oauthbearer import OauthBearerExchange
 
 NOW_S = 1_800_000_000
@@ -32,8 +32,8 @@ CLAIMS = {
 
 
 @pytest.fixture
-def keys() -> Keys:
-    made = Keys("https://issuer/keys", 1, 1, 1)
+def keys() -> IssuerKeys:
+    made = IssuerKeys("https://issuer/keys", 1, 1, 1)
     listed = [RSA.as_dict(private=False), EC.as_dict(private=False), {"kty": "new"}]
     assert made.replace(json.dumps({"keys": listed}).encode()) == 2
     return made
@@ -46,13 +46,13 @@ def signed(key: Any = RSA, algorithm: str = "RS256", **changes: Any) -> bytes:
 
 
 def authenticate(
-    keys: Keys, token: bytes, rules: TokenRules = RULES, head: bytes = b"n,,"
-) -> Accepted:
+    keys: IssuerKeys, token: bytes, rules: TokenRules = RULES, head: bytes = b"n,,"
+) -> Authenticated:
     exchange = OauthBearerExchange(lambda t: check_token(t, keys, rules, NOW_S * 1000))
     return exchange.respond(head + b"\x01auth=Bearer " + token + b"\x01\x01")
 
 
-def test_valid_tokens(keys: Keys) -> None:
+def test_valid_tokens(keys: IssuerKeys) -> None:
     accepted = authenticate(keys, signed())
     assert (accepted.user, accepted.expires_ms) == ("alice", (NOW_S + 600 + 30) * 1000)
     assert authenticate(keys, signed(EC, "ES256"), head=b"n,a=alice,").user == "alice"
@@ -79,7 +79,7 @@ def test_valid_tokens(keys: Keys) -> None:
         {"scope": None},
     ],
 )
-def test_claims_that_are_not_accepted(keys: Keys, changes: dict[str, Any]) -> None:
+def test_claims_that_are_not_accepted(keys: IssuerKeys, changes: dict[str, Any]) -> None:
     with pytest.raises(SaslFailed):
         authenticate(keys, signed(**changes))
 
@@ -93,7 +93,7 @@ def handmade(algorithm: str, claims: bytes) -> bytes:
     return b".".join([head, claims, urlsafe_b64encode(digest).rstrip(b"=")])
 
 
-def test_signatures_that_are_not_accepted(keys: Keys) -> None:
+def test_signatures_that_are_not_accepted(keys: IssuerKeys) -> None:
     token = signed()
     head, claims, signature = token.split(b".")
     forged = [
@@ -114,10 +114,10 @@ def test_signatures_that_are_not_accepted(keys: Keys) -> None:
 
 def test_before_the_keys_are_known() -> None:
     with pytest.raises(NotReady):
-        authenticate(Keys("https://issuer/keys", 1, 1, 1), signed())
+        authenticate(IssuerKeys("https://issuer/keys", 1, 1, 1), signed())
 
 
-def test_an_unknown_key_asks_for_the_new_ones(keys: Keys) -> None:
+def test_an_unknown_key_asks_for_the_new_ones(keys: IssuerKeys) -> None:
     asked = []
     keys.on_unknown = lambda: asked.append(True)
     new = RSAKey.generate_key(2048, {"kid": "new"})
@@ -141,7 +141,7 @@ def test_an_unknown_key_asks_for_the_new_ones(keys: Keys) -> None:
         b'{"keys": [{"kty": "oct", "k": "AA"}]}',
     ],
 )
-def test_key_sets_without_public_keys(keys: Keys, text: bytes) -> None:
+def test_key_sets_without_public_keys(keys: IssuerKeys, text: bytes) -> None:
     with pytest.raises(ValueError):
         keys.replace(text)
     assert authenticate(keys, signed()).user == "alice"  # the former ones stay
@@ -153,10 +153,10 @@ def test_key_sets_without_public_keys(keys: Keys, text: bytes) -> None:
 )
 def test_malformed_messages(message: bytes) -> None:
     with pytest.raises(SaslFailed, match="malformed"):
-        OauthBearerExchange(lambda token: Accepted("anybody")).respond(message)
+        OauthBearerExchange(lambda token: Authenticated("anybody")).respond(message)
 
 
-def test_a_token_for_another_user(keys: Keys) -> None:
+def test_a_token_for_another_user(keys: IssuerKeys) -> None:
     with pytest.raises(SaslFailed, match="another user"):
         authenticate(keys, signed(), head=b"n,a=admin,")
 
@@ -232,8 +232,8 @@ REFUSED = {
 }
 
 
-def authenticate_with(listed: list[Any], token: bytes) -> Accepted:
-    keys = Keys("https://issuer/keys", 1, 1, 1)
+def authenticate_with(listed: list[Any], token: bytes) -> Authenticated:
+    keys = IssuerKeys("https://issuer/keys", 1, 1, 1)
     keys.replace(json.dumps({"keys": listed}).encode())
     return authenticate(keys, token)
 

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from metadata.cluster.decisions import Pipeline, alter_credentials
 from metadata.cluster.image import Cluster, MetadataImage
-from metadata.cluster.scram_credentials import Mechanism, credential, salted
-from partitions.security.sasl.exchange import UNKNOWN, WRONG, Accepted, SaslFailed
+from metadata.cluster.scram_credentials import ScramMechanism, credential, salted
+from partitions.security.sasl.exchange import UNKNOWN, WRONG, Authenticated, SaslFailed
 from partitions.security.sasl.scram import ScramExchange
 
 SALT = b64decode("W22ZaJ0SNY7soEsUEjb6gQ==")
@@ -34,10 +34,12 @@ class Users:
 
     def __init__(self) -> None:
         self._pipeline = Pipeline(MetadataImage(cluster=Cluster("c", 3)))
-        for mechanism in Mechanism:
+        for mechanism in ScramMechanism:
             self.set("user", "pencil", mechanism)
 
-    def set(self, name: str, password: str, mechanism: Mechanism = Mechanism.SCRAM_SHA_256) -> None:
+    def set(
+        self, name: str, password: str, mechanism: ScramMechanism = ScramMechanism.SCRAM_SHA_256
+    ) -> None:
         keys = credential(mechanism, salted(mechanism, password, SALT, 4096), SALT, 4096)
         made = alter_credentials(self.image(), name, {mechanism: keys}, b"s" * 32)
         self._pipeline.proposed(made)
@@ -48,7 +50,7 @@ class Users:
     def image(self) -> MetadataImage:
         return self._pipeline.image
 
-    def exchange(self, mechanism: Mechanism = Mechanism.SCRAM_SHA_256) -> ScramExchange:
+    def exchange(self, mechanism: ScramMechanism = ScramMechanism.SCRAM_SHA_256) -> ScramExchange:
         return ScramExchange(mechanism, self.image, NONCE)
 
 
@@ -62,7 +64,7 @@ def final_message(
     first: bytes,
     challenge: bytes,
     password: str,
-    mechanism: Mechanism = Mechanism.SCRAM_SHA_256,
+    mechanism: ScramMechanism = ScramMechanism.SCRAM_SHA_256,
     nonce_prefix: str = "",
 ) -> bytes:
     """A client's proof, computed as RFC 5802 says."""
@@ -87,17 +89,17 @@ def test_the_example_of_rfc_7677(ready: Users) -> None:
     exchange = ready.exchange()
     assert exchange.respond(FIRST) == CHALLENGE
     accepted = exchange.respond(FINAL)
-    assert isinstance(accepted, Accepted)
+    assert isinstance(accepted, Authenticated)
     assert (accepted.user, accepted.answer) == ("user", SIGNATURE)
 
 
 def test_sha_512_and_an_escaped_name() -> None:
-    users, mechanism = Users(), Mechanism.SCRAM_SHA_512
+    users, mechanism = Users(), ScramMechanism.SCRAM_SHA_512
     users.set("a,b=c", "päss", mechanism)
     exchange = users.exchange(mechanism)
     first = b"n,,n=a=2Cb=3Dc,r=abc"
     accepted = exchange.respond(final_message(first, answer(exchange, first), "päss", mechanism))
-    assert isinstance(accepted, Accepted)
+    assert isinstance(accepted, Authenticated)
     assert accepted.user == "a,b=c"
 
 
@@ -136,11 +138,11 @@ def test_the_nonce_may_have_the_clients_own_before_it(ready: Users) -> None:
     exchange = ready.exchange()
     challenge = answer(exchange, FIRST)
     message = final_message(FIRST, challenge, "pencil", nonce_prefix="abc")
-    assert isinstance(exchange.respond(message), Accepted)
+    assert isinstance(exchange.respond(message), Authenticated)
 
 
 def test_a_replay_fails(ready: Users) -> None:
-    again = ScramExchange(Mechanism.SCRAM_SHA_256, ready.image, "another")
+    again = ScramExchange(ScramMechanism.SCRAM_SHA_256, ready.image, "another")
     again.respond(FIRST)
     with pytest.raises(SaslFailed, match="nonce"):
         again.respond(FINAL)
@@ -203,7 +205,7 @@ def test_an_authentication_is_no_longer_valid_when_the_password_has_changed(
     exchange = users.exchange()
     exchange.respond(FIRST)
     accepted = exchange.respond(FINAL)
-    assert isinstance(accepted, Accepted)
+    assert isinstance(accepted, Authenticated)
     users.set("another", "password")
     assert accepted.is_valid()
     if password is None:

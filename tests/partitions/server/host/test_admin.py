@@ -11,7 +11,7 @@ import trio
 from structlog.testing import capture_logs
 
 from partitions.ops import http
-from partitions.ops.endpoints import Answer
+from partitions.ops.endpoints import AdminResponse
 from partitions.server.host.admin import CONNECTIONS_MAX, AdminPort
 from partitions.server.host.tls import BrokerTls
 from raftlog.boundary import watching
@@ -29,14 +29,14 @@ class Port:
 
     def __init__(self, request_s: float = PATIENCE_S, tls: TlsContext | None = None) -> None:
         self.sock = socket.create_server(("127.0.0.1", 0))
-        self.asked: list[http.Request] = []
+        self.asked: list[http.HttpRequest] = []
         self.body: Iterator[bytes] = iter(())
         lines = Complaints(TrioReactor())
         self.admin = AdminPort(self.sock, self._respond, lines, request_s, tls)
 
-    async def _respond(self, request: http.Request) -> Answer:
+    async def _respond(self, request: http.HttpRequest) -> AdminResponse:
         self.asked.append(request)
-        return Answer(200, http.PLAIN, self.body)
+        return AdminResponse(200, http.PLAIN, self.body)
 
     async def connect(self) -> trio.SocketStream:
         return await trio.open_tcp_stream("127.0.0.1", self.sock.getsockname()[1])
@@ -88,7 +88,7 @@ async def test_a_body_is_made_in_pieces_between_which_others_run() -> None:
     assert text == b"".join(made)
     assert b"\r\nContent-Length: %d\r\n" % len(text) in head + b"\r\n"
     assert len(set(turns)) > 25, "nobody else ran while the body was made"
-    assert port.asked == [http.Request("/x", "")]
+    assert port.asked == [http.HttpRequest("/x", "")]
 
 
 async def test_what_is_sent_in_drops_is_understood_and_what_follows_is_not_looked_at() -> None:

@@ -8,7 +8,7 @@ import trio
 from trio.testing import MockClock, wait_all_tasks_blocked
 
 from partitions.security.sasl.authentications import Authentications
-from partitions.security.sasl.exchange import Accepted, Blocking, NotReady, SaslFailed
+from partitions.security.sasl.exchange import Authenticated, BlockingCheck, NotReady, SaslFailed
 from partitions.server.host.authentication_threads import THREADS_MAX, run_checks
 from raftlog.boundary import watching
 from raftlog.host import TrioReactor
@@ -30,14 +30,14 @@ class Checks:
         nursery.start_soon(run_checks, self._authentications, self._reactor)
         await wait_all_tasks_blocked()
 
-    def add(self, check: Blocking) -> None:
+    def add(self, check: BlockingCheck) -> None:
         self._authentications.run_blocking(check, self._send.send_nowait)
 
     async def next(self) -> object:
         return await self._receive.receive()
 
 
-def _raise(error: Exception) -> Accepted:
+def _raise(error: Exception) -> Authenticated:
     raise error
 
 
@@ -46,11 +46,11 @@ async def test_results() -> None:
     refusal = SaslFailed("wrong")
     async with trio.open_nursery() as nursery:
         await checks.start(nursery)
-        checks.add(Blocking(lambda: Accepted("alice")))
-        assert await checks.next() == Accepted("alice")
-        checks.add(Blocking(lambda: _raise(refusal)))
+        checks.add(BlockingCheck(lambda: Authenticated("alice")))
+        assert await checks.next() == Authenticated("alice")
+        checks.add(BlockingCheck(lambda: _raise(refusal)))
         assert await checks.next() is refusal
-        checks.add(Blocking(lambda: _raise(KeyError("secret"))))
+        checks.add(BlockingCheck(lambda: _raise(KeyError("secret"))))
         with watching(expected="login"):
             broken = await checks.next()
         assert isinstance(broken, NotReady) and "secret" not in str(broken)
@@ -60,17 +60,17 @@ async def test_results() -> None:
 async def test_checks_without_an_end(autojump_clock: MockClock) -> None:
     end, begun = threading.Event(), threading.Semaphore(0)
 
-    def hang() -> Accepted:
+    def hang() -> Authenticated:
         begun.release()
         end.wait(WAIT_S)
-        return Accepted("late")
+        return Authenticated("late")
 
     checks = Checks()
     async with trio.open_nursery() as nursery:
         await checks.start(nursery)
         try:
             for _ in range(THREADS_MAX + 5):
-                checks.add(Blocking(hang))
+                checks.add(BlockingCheck(hang))
             for _ in range(THREADS_MAX + 5):
                 assert isinstance(await checks.next(), NotReady)
             assert all(begun.acquire(timeout=WAIT_S) for _ in range(THREADS_MAX))

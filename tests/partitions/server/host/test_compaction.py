@@ -16,7 +16,12 @@ import trio
 from partitions.records import Record, build_batch
 from partitions.server.host import compaction
 from partitions.server.host.compaction import CompactionProcesses
-from partitions.storage.compaction.job import Compacted, CompactionJob, Failure, Source
+from partitions.storage.compaction.job import (
+    CompactionFailure,
+    CompactionJob,
+    CompactionResult,
+    CompactionSource,
+)
 from partitions.storage.compaction.messages import encode_job
 from raftlog.host import TrioReactor
 
@@ -32,7 +37,7 @@ def log_of(root: Path) -> CompactionJob:
     ]
     path = f"{DIRECTORY}/{0:020d}.log"
     (root / path).write_bytes(b"".join(batches))
-    source = Source(path, 0, 2, sum(map(len, batches)))
+    source = CompactionSource(path, 0, 2, sum(map(len, batches)))
     return CompactionJob(DIRECTORY, (source,), 0, (), 1, 9, 9, 1 << 20, 1 << 20, float("inf"))
 
 
@@ -43,9 +48,9 @@ class Processes:
         self.reactor = TrioReactor()
         self.compactor = CompactionProcesses(self.reactor, str(root))
 
-    async def result(self, job: CompactionJob) -> Compacted | Failure:
+    async def result(self, job: CompactionJob) -> CompactionResult | CompactionFailure:
         """Run a job."""
-        send, receive = trio.open_memory_channel[Compacted | Failure](1)
+        send, receive = trio.open_memory_channel[CompactionResult | CompactionFailure](1)
         self.compactor.start(job, send.send_nowait)
         return await receive.receive()
 
@@ -73,18 +78,18 @@ async def test_a_process_serves_one_job_after_another_and_is_replaced(tmp_path: 
     job = log_of(tmp_path)
     async with running(tmp_path) as processes:
         result = await processes.result(job)
-        assert isinstance(result, Compacted)
+        assert isinstance(result, CompactionResult)
         assert (result.records_read, result.records_kept) == (2, 1)
         (process,) = children() - before
         gone = job._replace(sources=(job.sources[0]._replace(path=f"{DIRECTORY}/gone"),))
         failure = await processes.result(gone)
-        assert isinstance(failure, Failure)
+        assert isinstance(failure, CompactionFailure)
         assert failure.is_corrupt
         assert children() - before == {process}
         os.kill(process, 9)
         failure = await processes.result(job)
-        assert failure == Failure("the compaction process ended with status -9", False)
-        assert isinstance(await processes.result(job), Compacted)
+        assert failure == CompactionFailure("the compaction process ended with status -9", False)
+        assert isinstance(await processes.result(job), CompactionResult)
     assert not children() - before  # those of earlier tests may end meanwhile
 
 
@@ -101,7 +106,7 @@ async def test_a_large_job_does_not_delay_the_event_loop(
     monkeypatch.setattr(compaction, "encode_job", encode)
     async with running(tmp_path) as processes:
         result = await processes.result(log_of(tmp_path))
-    assert isinstance(result, Failure) and "too many" in result.reason
+    assert isinstance(result, CompactionFailure) and "too many" in result.reason
     assert threads != [threading.get_ident()]
 
 

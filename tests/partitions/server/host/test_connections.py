@@ -17,8 +17,8 @@ from metadata.cluster.decisions.quotas import CONNECTION_CREATION_RATE, PRODUCER
 from metadata.cluster.records import QuotaEntity
 from partitions import wire
 from partitions.security.quotas import QuotaWindows
-from partitions.server.host.connections import ConnectionLimits, Connections
-from partitions.server.host.listener import Listener, Pump, Shared
+from partitions.server.host.connections import ConnectionLimits, ServerConnections
+from partitions.server.host.listener import KafkaListener, ListenerResources, Pump
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.limits import SessionLimits
 from partitions.server.request_budget import RequestBudget
@@ -51,7 +51,7 @@ class FakeConnection:
 
 def test_only_what_moves_no_bytes_and_has_no_request_open_is_closed() -> None:
     reactor = VirtualReactor(1)
-    connections = Connections(reactor.process("broker"), ConnectionLimits(9, 9, IDLE_US))
+    connections = ServerConnections(reactor.process("broker"), ConnectionLimits(9, 9, IDLE_US))
     silent, reading, writing, waiting, gone = [FakeConnection() for _ in range(5)]
     forget = [connections.watch(c) for c in (silent, reading, writing, waiting, gone)]
     waiting.now = SessionStatistics(1, 1, 50, 0, 0)
@@ -69,7 +69,7 @@ def test_only_what_moves_no_bytes_and_has_no_request_open_is_closed() -> None:
 
 def test_limits_change_while_clients_are_connected() -> None:
     reactor = VirtualReactor(1)
-    connections = Connections(reactor.process("broker"), ConnectionLimits(9, 9, 10 * IDLE_US))
+    connections = ServerConnections(reactor.process("broker"), ConnectionLimits(9, 9, 10 * IDLE_US))
     connections.opened("a")
     silent = FakeConnection()
     connections.watch(silent)
@@ -93,7 +93,7 @@ def test_an_address_that_connects_too_often_is_refused_for_a_while() -> None:
     reactor = VirtualReactor(1)
     quotas = {(QuotaEntity(ip=""), CONNECTION_CREATION_RATE): "2"}
     limits = ConnectionLimits(99, 99, IDLE_US, quotas=quotas, per_second=3)
-    connections = Connections(reactor.process("broker"), limits)
+    connections = ServerConnections(reactor.process("broker"), limits)
     for _ in range(2):
         assert connections.refusal("a") is None
         connections.opened("a")
@@ -113,15 +113,17 @@ async def serving(
     limits: ConnectionLimits,
     services: FakeServices | None = None,
     request_budget: RequestBudget | None = None,
-) -> AsyncIterator[tuple[Connections, int]]:
+) -> AsyncIterator[tuple[ServerConnections, int]]:
     """A listener on loopback: (its connections, its port)."""
     reactor = TrioReactor()
     sock = socket.create_server(("127.0.0.1", 0))
-    connections = Connections(reactor, limits)
+    connections = ServerConnections(reactor, limits)
     services, request_budget = services or FakeServices(), request_budget or RequestBudget(1 << 28)
     stalls = StallDetector(reactor, request_budget, services.response_budget, CHECK_US)
-    shared = Shared(request_budget, Pump(reactor), connections, stalls, Complaints(reactor))
-    listener = Listener("PLAIN", sock, services.sessions, SessionLimits(), shared)
+    shared = ListenerResources(
+        request_budget, Pump(reactor), connections, stalls, Complaints(reactor)
+    )
+    listener = KafkaListener("PLAIN", sock, services.sessions, SessionLimits(), shared)
     async with trio.open_nursery() as nursery:
         await nursery.start(reactor.run)
         nursery.start_soon(listener.run)
@@ -207,7 +209,7 @@ async def test_a_client_that_leaves_while_it_has_to_wait_frees_its_connection() 
 
 def test_a_shorter_idle_time_counts_at_once() -> None:
     reactor = VirtualReactor(1)
-    connections = Connections(reactor.process("broker"), ConnectionLimits(9, 9, 10**10))
+    connections = ServerConnections(reactor.process("broker"), ConnectionLimits(9, 9, 10**10))
     silent = FakeConnection()
     connections.set_limits(ConnectionLimits(9, 9, 10**9))
     connections.watch(silent)

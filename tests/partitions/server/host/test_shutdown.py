@@ -12,8 +12,8 @@ from structlog.testing import capture_logs
 
 from partitions.api import ByteBudget
 from partitions.server.host import shutdown
-from partitions.server.host.connections import ConnectionLimits, Connections
-from partitions.server.host.listener import Listener, Pump, Shared
+from partitions.server.host.connections import ConnectionLimits, ServerConnections
+from partitions.server.host.listener import KafkaListener, ListenerResources, Pump
 from partitions.server.host.stalled_clients import StallDetector
 from partitions.server.host.systemd import Notifier
 from partitions.server.limits import SessionLimits
@@ -66,8 +66,8 @@ async def timed(broker: FakeBroker, connections: Any) -> float:
     return trio.current_time() - before
 
 
-def watched(*now: SessionStatistics) -> tuple[Connections, list[FakeConnection]]:
-    connections = Connections(TrioReactor(), AMPLE)
+def watched(*now: SessionStatistics) -> tuple[ServerConnections, list[FakeConnection]]:
+    connections = ServerConnections(TrioReactor(), AMPLE)
     clients = [FakeConnection() for _ in now]
     for client, statistics in zip(clients, now, strict=True):
         client.now = statistics
@@ -107,11 +107,13 @@ async def test_who_is_connected_is_served_on_and_nobody_else_gets_in() -> None:
     reactor, services, request_budget = TrioReactor(), FakeServices(), RequestBudget(1 << 28)
     sock = socket.create_server(("127.0.0.1", 0))
     port = sock.getsockname()[1]
-    connections = Connections(reactor, AMPLE)
+    connections = ServerConnections(reactor, AMPLE)
     stalls = StallDetector(reactor, request_budget, ByteBudget(1 << 28))
     limits = SessionLimits()
-    shared = Shared(request_budget, Pump(reactor), connections, stalls, Complaints(reactor))
-    listener = Listener("PLAIN", sock, services.sessions, limits, shared)
+    shared = ListenerResources(
+        request_budget, Pump(reactor), connections, stalls, Complaints(reactor)
+    )
+    listener = KafkaListener("PLAIN", sock, services.sessions, limits, shared)
     async with trio.open_nursery() as nursery:
         await nursery.start(reactor.run)
         nursery.start_soon(listener.run)

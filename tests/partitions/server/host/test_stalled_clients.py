@@ -12,27 +12,31 @@ from partitions import wire
 from partitions.api import ByteBudget
 from partitions.server import RequestBudget
 from partitions.server.host.connections import ConnectionLimits
-from partitions.server.host.stalled_clients import BYTES_MIN, Progress, StallDetector
+from partitions.server.host.stalled_clients import BYTES_MIN, ConnectionProgress, StallDetector
 from raftlog.testing.reactor import VirtualReactor
 from tests.partitions.api.fakes import FakeServices
 from tests.partitions.server.host.test_connections import ask_versions, ended, serving
 
 CHECK_US = 1_000_000
 AMPLE = ConnectionLimits(100, 100, 10**10)
-MIDDLE = Progress(requests=3, granted=10 * BYTES_MIN, received=500, unsent=0, sent=900, reads=True)
-IDLE = Progress(requests=3, granted=0, received=500, unsent=0, sent=900, reads=True)
-FULL = Progress(requests=3, granted=0, received=500, unsent=10 * BYTES_MIN, sent=900, reads=False)
+MIDDLE = ConnectionProgress(
+    requests=3, granted=10 * BYTES_MIN, received=500, unsent=0, sent=900, reads=True
+)
+IDLE = ConnectionProgress(requests=3, granted=0, received=500, unsent=0, sent=900, reads=True)
+FULL = ConnectionProgress(
+    requests=3, granted=0, received=500, unsent=10 * BYTES_MIN, sent=900, reads=False
+)
 
 
 class Connection:
     """Moves by `step` in every look."""
 
-    def __init__(self, now: Progress, **step: int) -> None:
+    def __init__(self, now: ConnectionProgress, **step: int) -> None:
         self.now = now
         self.step = step
         self.reason = ""
 
-    def progress(self) -> Progress:
+    def progress(self) -> ConnectionProgress:
         now = self.now
         more = {name: getattr(now, name) + amount for name, amount in self.step.items()}
         self.now = now._replace(**more)

@@ -7,14 +7,20 @@ from random import Random
 from typing import Any
 
 from partitions import wire
-from partitions.client import ANY, ClientError, Coordinator, Destination, Leader
+from partitions.client import (
+    ANY,
+    ClientError,
+    CoordinatorDestination,
+    Destination,
+    LeaderDestination,
+)
 from partitions.client.offsets import EARLIEST
 from partitions.errors import ErrorCode
 from partitions.records import Codec, Record, build_batch, iter_records, split_batches
 from partitions.testing import ProducerIdentity, SimCluster
 from partitions.testing.client import RETRY
 from partitions.testing.copies import check_copies, settle
-from partitions.testing.transactions import VERSIONS_2, Committer, TransactionalProducer
+from partitions.testing.transactions import VERSIONS_2, SimCommitter, TransactionalProducer
 from partitions.wire import ApiKey
 from tests.partitions.api.streams_groups.kit import heartbeat_request
 from tests.partitions.sim.bounds.cases import Settings
@@ -233,7 +239,9 @@ class Workload:
             record = Record(key=b"commits" if commits else b"aborts", value=b"v")
             batch = self._batch(record, producer.identity, 0, transactional=True)
             offset = await producer.produce(KEYED, 0, batch)
-            await producer.commit_offsets(Committer("offsets"), {(QUEUE, 0): 1 if commits else 2})
+            await producer.commit_offsets(
+                SimCommitter("offsets"), {(QUEUE, 0): 1 if commits else 2}
+            )
             await producer.end(commits=commits)
             if commits:
                 self._written[KEYED][offset] = record
@@ -242,11 +250,11 @@ class Workload:
         if "transact" in self.failed:
             return
         body = wire.offset_fetch.OffsetFetchRequest(group_id="offsets", topics=None)
-        answer = await self._ask(Coordinator("offsets"), body)
+        answer = await self._ask(CoordinatorDestination("offsets"), body)
         assert [p.committed_offset for each in answer.topics for p in each.partitions] == [1]
 
     async def classic(self) -> None:
-        client, where = self._client(), Coordinator("classic")
+        client, where = self._client(), CoordinatorDestination("classic")
         m = wire.join_group
         own = self._settings.brokers
         session_ms = own.get("group.max.session.timeout.ms", own["group.min.session.timeout.ms"])
@@ -280,7 +288,7 @@ class Workload:
             has_some = answer.assignment and answer.assignment.topic_partitions
             return answer.error_code or (0 if has_some else _NOT_YET)
 
-        return await self._ask(Coordinator(group), lambda: request(epoch), code)
+        return await self._ask(CoordinatorDestination(group), lambda: request(epoch), code)
 
     async def consumer(self) -> None:
         fields = {"group_id": "consumer", "member_id": "m", "rebalance_timeout": 60_000}
@@ -317,9 +325,9 @@ class Workload:
         def accepts(answer: Any) -> int:
             return answer.error_code or parts(answer)[0].acknowledge_error_code
 
-        answer = await self._ask(Leader(QUEUE, 0), fetch(0), acquires, client)
+        answer = await self._ask(LeaderDestination(QUEUE, 0), fetch(0), acquires, client)
         got = parts(answer)[0].acquired_records[0]
         accepted = m.AcknowledgementBatch(
             first_offset=got.first_offset, last_offset=got.last_offset, acknowledge_types=[1]
         )
-        await self._ask(Leader(QUEUE, 0), fetch(1, accepted), accepts, client)
+        await self._ask(LeaderDestination(QUEUE, 0), fetch(1, accepted), accepts, client)

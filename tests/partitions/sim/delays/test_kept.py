@@ -8,7 +8,7 @@ import pytest
 
 from partitions.client import ClientError, delays
 from partitions.delays import control_entries, replicas, state
-from partitions.delays.delivery import Delivery
+from partitions.delays.delivery import PartitionDelivery
 from partitions.delays.kept import FirstKept
 from partitions.records import Record
 from tests.partitions.sim.test_delay_topics import Scene, after
@@ -68,10 +68,12 @@ def test_mutant_retention_that_ignores_them_loses_them(monkeypatch):
 
 @pytest.mark.parametrize("moment", ["_numbered", "_send", "_sent"])
 def test_a_retry_delivers_once_through_a_crash(monkeypatch, moment):
-    scene, reached, original = refusing(), [], getattr(Delivery, moment)
+    scene, reached, original = refusing(), [], getattr(PartitionDelivery, moment)
     scene.alter("t", USUAL)
     scene.wait(0.1)
-    monkeypatch.setattr(Delivery, moment, lambda *args: reached.append(1) or original(*args))
+    monkeypatch.setattr(
+        PartitionDelivery, moment, lambda *args: reached.append(1) or original(*args)
+    )
     scene.cluster.spawn(delays.retry(scene.cluster.client(), "r", 0, [0, 1]))
     scene.until(lambda: bool(reached))
     scene.cluster.leader("r", 0).crash()

@@ -26,7 +26,7 @@ def imported(scene, data):
 def copy_records(scene, settings):
     scene.run(scene.client.create_topic("copy", 1, 3, {imports.SOURCE: "r"} | settings))
     batches = scene.run(scene.client.fetch("r", 0, 0)).records
-    piece = imports.Piece(0, batches, scene.leading("r").end_offset)
+    piece = imports.ImportPiece(0, batches, scene.leading("r").end_offset)
     results(scene.run(imports.append(scene.client, {COPY: piece})))
 
 

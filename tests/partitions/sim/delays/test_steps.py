@@ -9,11 +9,11 @@ import pytest
 from metadata.cluster.feature_levels import LEVEL_FEATURE
 from metadata.quorum import controller
 from partitions.api.admin.delays import request
-from partitions.api.data.deliveries import Deliveries
+from partitions.api.data.deliveries import DelayedDeliveries
 from partitions.api.share_groups import dead_letters
 from partitions.client import ClientError
 from partitions.delays import control_entries, delivery
-from partitions.delays.delivery import Delivery
+from partitions.delays.delivery import PartitionDelivery
 from partitions.delays.index import limits
 from partitions.records import Codec, Record, split_batches
 from tests.partitions.sim.test_delay_topics import DELAY_TOPIC, Scene, after
@@ -55,7 +55,7 @@ def test_a_step_takes_all_batches_that_fit_whole(monkeypatch):
 
 
 def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypatch):
-    scene, send = Scene(), Deliveries.send
+    scene, send = Scene(), DelayedDeliveries.send
 
     def only_two(self, group, delay_topic_id, batches, time_ms, done):
         first = dict(list(batches.items())[:2])
@@ -63,7 +63,7 @@ def test_the_rest_of_a_step_arrives_once_after_a_trim_and_a_new_leader(monkeypat
 
     due_ms = scene.client.network.wall_ms() + 1000
     with monkeypatch.context() as patch:
-        patch.setattr(Deliveries, "send", only_two)
+        patch.setattr(DelayedDeliveries, "send", only_two)
         for value in (b"a", b"b", b"c", b"d"):
             scene.send(at(due_ms, value))
         scene.wait(2)
@@ -99,7 +99,7 @@ def test_a_new_record_is_no_repetition_of_a_step_that_the_log_has_lost(monkeypat
         pass
 
     if is_mutant:
-        monkeypatch.setattr(Delivery, "_learn_last_sequence", not_asking)
+        monkeypatch.setattr(PartitionDelivery, "_learn_last_sequence", not_asking)
     scene = Scene()
     scene.send(after("1s", b"new"))
     replica, targets = scene.leading("r"), scene.cluster.brokers[1].broker.services.deliveries

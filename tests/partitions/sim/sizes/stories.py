@@ -8,7 +8,7 @@ from copy import deepcopy
 
 from partitions import wire
 from partitions.api.registry import BY_KEY
-from partitions.client import ANY, ClientError, Coordinator, Leader
+from partitions.client import ANY, ClientError, CoordinatorDestination, LeaderDestination
 from partitions.client.routing import KeyType
 from partitions.errors import ErrorCode
 from partitions.testing.network import address_of
@@ -94,10 +94,10 @@ def _files_of(error):
 
 def _destination(request):
     if hasattr(request, "group_id") and request.API_KEY != ApiKey.ADD_OFFSETS_TO_TXN:
-        return Coordinator(request.group_id)
+        return CoordinatorDestination(request.group_id)
     name = getattr(request, "transactional_id", None)
     name = getattr(request, "v3_and_below_transactional_id", name)
-    return ANY if name is None else Coordinator(name, KeyType.TRANSACTION)
+    return ANY if name is None else CoordinatorDestination(name, KeyType.TRANSACTION)
 
 
 def _topic_id(teller):
@@ -176,7 +176,7 @@ async def share(teller):
         topics = [m.FetchTopic(topic_id=_topic_id(teller), partitions=[part])]
         sizes = {"max_wait": 200, "max_bytes": 10_000, "max_records": 10, "batch_size": 10}
         request = m.ShareFetchRequest(share_session_epoch=epoch, topics=topics, **member, **sizes)
-        await teller.ask(request, Leader(TOPIC, 0))
+        await teller.ask(request, LeaderDestination(TOPIC, 0))
 
 
 async def streaming(teller):
@@ -305,10 +305,10 @@ async def everything(cluster, *, lowest=False):
     found.clear()  # Coordinators move.
     for name in sorted(each.group_id for each in listed):
         for request in _about_group(name):
-            await ask(request, Coordinator(name))
+            await ask(request, CoordinatorDestination(name))
     for name in sorted(each.transactional_id for each in ids):
         request = wire.describe_transactions.DescribeTransactionsRequest(transactional_ids=[name])
-        await ask(request, Coordinator(name, KeyType.TRANSACTION))
+        await ask(request, CoordinatorDestination(name, KeyType.TRANSACTION))
     await ask(wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(users=None))
     await ask(wire.describe_client_quotas.DescribeClientQuotasRequest())
     any_acl = dict.fromkeys(("resource_type_filter", "pattern_type_filter", "operation"), 1)

@@ -10,8 +10,14 @@ from metadata.settings.tiering import ENABLE, URL
 from partitions import wire
 from partitions.api.data import fetch_plan, recompression
 from partitions.api.share_groups import fetch as share_fetch
-from partitions.client import Coordinator, Leader, TopicPartition, configs, records
-from partitions.client.configs import ResourceType
+from partitions.client import (
+    CoordinatorDestination,
+    LeaderDestination,
+    TopicPartition,
+    configs,
+    records,
+)
+from partitions.client.configs import ConfigOwnerType
 from partitions.coordinators.groups.share import reading as share_reading
 from partitions.object_stores import seam
 from partitions.records import Record, build_batch, iter_records, split_batches
@@ -130,7 +136,7 @@ class Walk:
 
     async def create(self):
         await self.cluster.all_alive()
-        await configs.alter(self.client, ResourceType.BROKER, {"": {URL: "s3://b"}})
+        await configs.alter(self.client, ConfigOwnerType.BROKER, {"": {URL: "s3://b"}})
         await self.client.create_topic(TOPIC, 1, 3, KINDS[self.kind])
 
     async def write(self, sizes):
@@ -172,11 +178,11 @@ class Walk:
     async def share(self):
         member = {"group_id": "g", "member_id": "m"}
         await configs.alter(
-            self.client, ResourceType.GROUP, {"g": {"share.auto.offset.reset": "earliest"}}
+            self.client, ConfigOwnerType.GROUP, {"g": {"share.auto.offset.reset": "earliest"}}
         )
         m = wire.share_group_heartbeat
         request = m.ShareGroupHeartbeatRequest(subscribed_topic_names=[TOPIC], **member)
-        await self.client.request(Coordinator("g"), request, version=1)
+        await self.client.request(CoordinatorDestination("g"), request, version=1)
         m, offset = wire.share_fetch, 0
         topic = m.FetchTopic(topic_id=self.leader().topic_id, partitions=[m.FetchPartition()])
         limits = {"max_wait": 500, "min_bytes": 1, "max_bytes": 50 * MIB, "max_records": 500}
@@ -184,7 +190,7 @@ class Walk:
             request = m.ShareFetchRequest(
                 share_session_epoch=epoch, topics=[topic], batch_size=500, **member, **limits
             )
-            response = await self.client.send(Leader(TOPIC, 0), request, version=1)
+            response = await self.client.send(LeaderDestination(TOPIC, 0), request, version=1)
             for part in [part for each in response.responses for part in each.partitions]:
                 offset = self.check(part.records, offset)
             if offset == len(self.written):

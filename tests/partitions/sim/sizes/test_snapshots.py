@@ -8,7 +8,7 @@ from partitions.storage.config import LogConfig
 from partitions.storage.snapshot_manifest import (
     MANIFEST_BYTES_MAX,
     MANIFEST_NAME,
-    Manifest,
+    SnapshotManifest,
     decode_manifest,
     encode_manifest,
     manifest_bytes,
@@ -58,7 +58,7 @@ def test_the_most_producers_with_the_largest_numbers_fit():
         (ClockSample(most, most),) * CLOCK_SAMPLES_MAX,
     )
     meta = SnapshotMeta(LogPosition(most, most, most), Configuration((ReplicaId(1, bytes(16)),)))
-    manifest = Manifest((most, most), meta, most, ((1, most),), states)
+    manifest = SnapshotManifest((most, most), meta, most, ((1, most),), states)
     data = encode_manifest(manifest)
     assert len(data) < MANIFEST_BYTES_MAX // 16
     assert decode_manifest(data, MANIFEST_NAME) == manifest

@@ -7,7 +7,7 @@ from random import Random
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.storage import PartitionLog
 from partitions.storage.compaction.compact import attempt
-from partitions.storage.compaction.job import Compacted, CompactionJob, Failure
+from partitions.storage.compaction.job import CompactionFailure, CompactionJob, CompactionResult
 from raftlog.testing.disk import VirtualDisk
 from raftlog.types import Entry, EntryKind
 from tests.partitions.storage.kit import TINY, Modelled
@@ -72,7 +72,7 @@ class CompactingLog(Modelled):
             bytes_per_second=float("inf"),
         )
 
-    def finish(self, job: CompactionJob) -> Compacted | Failure:
+    def finish(self, job: CompactionJob) -> CompactionResult | CompactionFailure:
         """Do the work, in the other process."""
         return attempt(self.disk, job, lambda seconds: None)
 
@@ -81,7 +81,7 @@ class CompactingLog(Modelled):
         assert self.running is not None
         job, self.running = self.running, None
         result = self.finish(job)
-        if isinstance(result, Failure):
+        if isinstance(result, CompactionFailure):
             assert "No such file" in result.reason
             self.log.compacted.discard(job.generation)
         else:
@@ -92,7 +92,7 @@ class CompactingLog(Modelled):
         job = self.begin()
         assert job is not None
         result = self.finish(job)
-        assert isinstance(result, Compacted)
+        assert isinstance(result, CompactionResult)
         assert self.log.adopt(job, result.segments)
 
     # --- snapshots

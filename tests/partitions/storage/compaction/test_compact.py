@@ -330,7 +330,7 @@ def test_a_compaction_writes_the_max_timestamp_that_a_header_hid(updated):
     places = LatestPositions(0)
     later = [build_batch([Record(key=key)], base_timestamp=1, base_offset=2) for key in updated]
     places.read([(parse_header(each), each) for each in (batch, *later)], 1 << 20)
-    rules = filtering.Filter(places, AbortedTransactions(()), filtering.Horizon(0, 0))
+    rules = filtering.CompactionFilter(places, AbortedTransactions(()), filtering.Horizon(0, 0))
     remains = rules.remains(parse_header(batch), batch)
     assert parse_header(remains).max_timestamp == (800 if updated else 900)
     assert crc_matches(remains, parse_header(remains))

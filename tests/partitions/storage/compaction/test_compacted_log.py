@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from partitions.storage.compaction.job import Compacted, Failure
+from partitions.storage.compaction.job import CompactionFailure, CompactionResult
 from partitions.storage.compaction.names import generation_of
 from raftlog.testing.disk import PowerCut
 from tests.partitions.storage.compaction.compacting_log import (
@@ -100,7 +100,7 @@ def test_the_result_of_a_compaction_is_dropped_if_the_log_has_changed() -> None:
     job = model.begin()
     assert job is not None
     result = model.finish(job)
-    assert isinstance(result, Compacted)
+    assert isinstance(result, CompactionResult)
     model.log.apply_trim(job.sources[1].base, model.last.index)
     assert not model.log.adopt(job, result.segments)
     model.save()
@@ -160,6 +160,6 @@ def test_a_compaction_notices_a_changed_offset_in_a_gap() -> None:
     job = model.begin()
     assert job is not None
     result = model.finish(job)
-    assert isinstance(result, Failure)
+    assert isinstance(result, CompactionFailure)
     assert result.is_corrupt
     assert "index" in result.reason

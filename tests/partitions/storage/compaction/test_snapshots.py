@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from partitions.storage import PartitionLog, decode_manifest
-from partitions.storage.compaction.job import Compacted
+from partitions.storage.compaction.job import CompactionResult
 from partitions.storage.compaction.names import generation_of
 from partitions.storage.snapshot_manifest import encode_manifest
 from raftlog.errors import CorruptLog, PeerFault
@@ -91,7 +91,7 @@ def test_a_snapshot_does_not_change_while_it_is_sent() -> None:
     job = source.begin(roll=False)
     assert job is not None
     result = source.finish(job)
-    assert isinstance(result, Compacted)
+    assert isinstance(result, CompactionResult)
     assert not log.adopt(job, result.segments)
     assert stream(log) == whole
     log.snapshot_sent()

@@ -21,7 +21,7 @@ from partitions.records import (
 )
 from partitions.storage.compaction.compact import compact
 from partitions.storage.compaction.index import decode_index, index_name
-from partitions.storage.compaction.job import Compacted, CompactionJob, Source
+from partitions.storage.compaction.job import CompactionJob, CompactionResult, CompactionSource
 from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.testing.disk import VirtualDisk
 
@@ -61,7 +61,7 @@ class World:
         self.segment_bytes = segment_bytes
         self.now_ms = 10_000
         self.end = self.dirty_from = self.generation = 0
-        self.sources: tuple[Source, ...] = ()
+        self.sources: tuple[CompactionSource, ...] = ()
         self.records: dict[int, Written] = {}
         """Every record of a client, by offset."""
         self.headers: dict[int, BatchHeader] = {}
@@ -145,7 +145,7 @@ class World:
         file = self.disk.open(path, create=True)
         file.pwrite(batches, 0)
         file.sync()
-        self.sources += (Source(path, base, self.end, file.size()),)
+        self.sources += (CompactionSource(path, base, self.end, file.size()),)
 
     def write(self) -> None:
         """Write a few files. All transactions end: only what is stable is compacted."""
@@ -172,17 +172,20 @@ class World:
             bytes_per_second=float("inf"),
         )
 
-    def compact(self) -> Compacted:
+    def compact(self) -> CompactionResult:
         """Compact, check the result, and use it instead of the sources."""
         result = compact(self.disk, self.job(), lambda seconds: None)
         self.check(result)
         self.adopt(result)
         return result
 
-    def adopt(self, result: Compacted) -> None:
+    def adopt(self, result: CompactionResult) -> None:
         """Use the new files, and remove all others."""
         self.sources = tuple(
-            [Source(f"{DIRECTORY}/{s.name}", s.base, s.end, s.size) for s in result.segments]
+            [
+                CompactionSource(f"{DIRECTORY}/{s.name}", s.base, s.end, s.size)
+                for s in result.segments
+            ]
         )
         self.generation += 1
         self.dirty_from = self.end
@@ -192,7 +195,7 @@ class World:
             if name.endswith(".log") and f"{DIRECTORY}/{name}" not in kept:
                 self.disk.unlink(f"{DIRECTORY}/{name}")
 
-    def check(self, result: Compacted) -> None:
+    def check(self, result: CompactionResult) -> None:
         """Compare the new files with everything that was written."""
         batches = self.batches_of(result)
         kept = [record for batch in batches for record in records_of(batch)]
@@ -254,7 +257,7 @@ class World:
         last = parse_header(batches[-1])
         expect(last.next_offset == self.end, "a consumer would wait at the last offsets for ever")
 
-    def batches_of(self, result: Compacted) -> list[memoryview]:
+    def batches_of(self, result: CompactionResult) -> list[memoryview]:
         """All batches of the new files, which must continue each other."""
         offset = self.sources[0].base
         found = []

@@ -8,7 +8,7 @@ import pytest
 
 from raftlog.engine import checkpoints, wal_recycling
 from raftlog.engine.pacing import late_cuts
-from raftlog.engine.pauses import State
+from raftlog.engine.pauses import PauseState
 from raftlog.errors import CorruptLog, WouldBlock
 from tests.partitions.storage.references.follower import LARGE, SMALL, Follower
 from tests.partitions.storage.references.test_crashes import WAYS, recover
@@ -64,7 +64,7 @@ def crash_around_a_pause(patch, stride, ways=WAYS):
         follower.run(3000)
     follower.disk.cut, follower.disk.cut_at_call = cut, follower.disk.calls + 1
     follower.run(10**6)
-    assert paused.group.pause.state is State.READING
+    assert paused.group.pause.state is PauseState.READING
     assert follower.wal.statistics().parts == 1, "the paused group pins a segment"
     reads[0](None)
     follower.run(2 * wal_recycling.SPARES_US)

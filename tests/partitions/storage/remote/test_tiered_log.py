@@ -246,8 +246,10 @@ def test_a_start_with_100_000_segments_decodes_few_and_needs_little_memory(monke
     listed = NO_SEGMENTS.extended(rows(100_000))
     model.log.tier = model.log.tier._replace(segments=listed, end=listed.end)
     model.save()
-    decoded, row = [], segments.Page.row
-    monkeypatch.setattr(segments.Page, "row", lambda *each: decoded.append(1) or row(*each))
+    decoded, row = [], segments.RemoteIndexPage.row
+    monkeypatch.setattr(
+        segments.RemoteIndexPage, "row", lambda *each: decoded.append(1) or row(*each)
+    )
     tracemalloc.start()
     try:
         model.crash()

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from partitions.storage.snapshot_manifest import decode_states, encode_states
-from partitions.storage.states.controls import Clock, decode_control, encode_clock
+from partitions.storage.states.controls import LeaderClock, decode_control, encode_clock
 from partitions.storage.states.expiry import SAMPLES_PER_EXPIRATION, ClockSample, ProducerExpiry
 from partitions.storage.states.log_states import StatesSnapshot
 
@@ -38,7 +38,7 @@ def test_a_leader_whose_clock_was_far_ahead_does_not_stop_expiry():
     expiry = ProducerExpiry([ClockSample(5, 10**15)])
     clock = expiry.wanted(1000, 6, EXPIRATION)
     expiry.committed(clock, 6)
-    assert expiry.wanted(1000 + EXPIRATION, 6, EXPIRATION) == Clock(1000 + EXPIRATION, 6)
+    assert expiry.wanted(1000 + EXPIRATION, 6, EXPIRATION) == LeaderClock(1000 + EXPIRATION, 6)
 
 
 @pytest.mark.parametrize(("samples", "version"), [((), 1), ((ClockSample(3, 77),), 3)])

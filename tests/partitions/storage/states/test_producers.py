@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from partitions.records import BatchHeader
 from partitions.records.header import CONTROL, TRANSACTIONAL
 from partitions.storage import (
-    Accepted,
+    BatchAccepted,
     Duplicate,
     InvalidProducerEpoch,
     OutOfOrderSequence,
@@ -54,15 +54,15 @@ def expected(history: list[Sent], batch: BatchHeader) -> object:
     """The verdict by definition, from everything that was ever appended."""
     mine = [sent for sent in history if sent.header.producer_id == batch.producer_id]
     if not mine:
-        return Accepted()
+        return BatchAccepted()
     epoch = mine[-1].header.producer_epoch
     if batch.producer_epoch < epoch:
         return InvalidProducerEpoch
     current = [sent for sent in mine if sent.header.producer_epoch == epoch]
     if batch.producer_epoch > epoch:
-        return Accepted() if batch.base_sequence == 0 else OutOfOrderSequence
+        return BatchAccepted() if batch.base_sequence == 0 else OutOfOrderSequence
     if (current[-1].header.last_sequence + 1) % WRAP == batch.base_sequence:
-        return Accepted()
+        return BatchAccepted()
     same = (batch.base_sequence, batch.last_sequence)
     for sent in current[-5:]:
         if (sent.header.base_sequence, sent.header.last_sequence) == same:
@@ -101,7 +101,7 @@ def test_agrees_with_the_oracle(seed: int) -> None:
         batch = candidate(random, history)
         said = verdict(table, batch)
         assert said == expected(history, batch), batch
-        if isinstance(said, Accepted):
+        if isinstance(said, BatchAccepted):
             table.append(batch, end)
             table.appended(batch, end)
             history.append(Sent(batch, end))
@@ -134,10 +134,10 @@ FIVE = [header(1, 3, 10 + 2 * n, 2) for n in range(6)]
 @pytest.mark.parametrize(
     ("batch", "wanted"),
     [
-        (header(2, 0, 0), Accepted()),
-        (header(2, 7, 41), Accepted()),
-        (header(2, 0, WRAP - 1), Accepted()),
-        (header(1, 3, 22), Accepted()),
+        (header(2, 0, 0), BatchAccepted()),
+        (header(2, 7, 41), BatchAccepted()),
+        (header(2, 0, WRAP - 1), BatchAccepted()),
+        (header(1, 3, 22), BatchAccepted()),
         (header(1, 3, 23), OutOfOrderSequence),
         (header(1, 3, 0), OutOfOrderSequence),
         (header(1, 3, 20, 2), Duplicate(10, 1000, 12)),
@@ -145,8 +145,8 @@ FIVE = [header(1, 3, 10 + 2 * n, 2) for n in range(6)]
         (header(1, 3, 10, 2), OutOfOrderSequence),
         (header(1, 3, 20, 1), OutOfOrderSequence),
         (header(1, 3, 18, 4), OutOfOrderSequence),
-        (header(1, 4, 0), Accepted()),
-        (header(1, 9, 0), Accepted()),
+        (header(1, 4, 0), BatchAccepted()),
+        (header(1, 9, 0), BatchAccepted()),
         (header(1, 4, 1), OutOfOrderSequence),
         (header(1, 4, 22), OutOfOrderSequence),
         (header(1, 2, 22), InvalidProducerEpoch),
@@ -181,15 +181,15 @@ def test_what_a_producer_began_with_is_known_from_then_on() -> None:
     table = replayed([Sent(header(1, 0, 57, 3), 0)])
     assert verdict(table, header(1, 0, 57, 3)) == Duplicate(0, 1000, 3)
     assert verdict(table, header(1, 0, 56)) is OutOfOrderSequence
-    assert verdict(table, header(1, 0, 60)) == Accepted()
+    assert verdict(table, header(1, 0, 60)) == BatchAccepted()
     assert table.truncate(0)
-    assert verdict(table, header(1, 0, 60)) == Accepted(), "cut off, it is unknown again"
+    assert verdict(table, header(1, 0, 60)) == BatchAccepted(), "cut off, it is unknown again"
 
 
 def test_sequences_wrap_around() -> None:
     table = ProducerTable(10)
     table.appended(header(1, 0, WRAP - 2, 4), 0)
-    assert table.check(header(1, 0, 2, 1)) == Accepted()
+    assert table.check(header(1, 0, 2, 1)) == BatchAccepted()
     assert table.check(header(1, 0, WRAP - 2, 4)) == Duplicate(0, 1000, 4)
     with pytest.raises(OutOfOrderSequence):
         table.check(header(1, 0, 3, 1))
@@ -200,11 +200,11 @@ def test_what_was_proposed_and_never_written_is_forgotten() -> None:
     table.appended(header(1, 0, 0), 0)
     table.append(header(1, 0, 1), 1)
     table.append(header(2, 0, 0), 2)
-    assert table.check(header(1, 0, 2)) == Accepted()
+    assert table.check(header(1, 0, 2)) == BatchAccepted()
     assert table.written() == replayed([Sent(header(1, 0, 0), 0)]).written()
     # Another leader's batch took the offset.
     table.appended(header(3, 0, 0), 1)
-    assert table.check(header(1, 0, 1)) == Accepted()
+    assert table.check(header(1, 0, 1)) == BatchAccepted()
     assert table.state(2) is None
     assert table.state(3) is not None
 
@@ -227,7 +227,7 @@ def test_a_truncation_too_far_back_is_said() -> None:
         table.appended(header(1, 0, at), at)
     assert not table.truncate(3)
     assert table.truncate(200)
-    assert table.check(header(1, 0, 200)) == Accepted()
+    assert table.check(header(1, 0, 200)) == BatchAccepted()
 
 
 def test_settled_batches_cannot_be_taken_back() -> None:
@@ -237,17 +237,17 @@ def test_settled_batches_cannot_be_taken_back() -> None:
     table.settled(6)
     assert not table.truncate(5)
     assert table.truncate(6)
-    assert table.check(header(1, 0, 6)) == Accepted()
+    assert table.check(header(1, 0, 6)) == BatchAccepted()
 
 
 def test_markers_raise_the_epoch_and_take_no_sequence() -> None:
     table = ProducerTable(10)
     table.appended(header(1, 0, 0, 3), 0)
     table.appended(header(1, 0, -1), 3)
-    assert table.check(header(1, 0, 3)) == Accepted()
+    assert table.check(header(1, 0, 3)) == BatchAccepted()
     table.appended(header(1, 1, -1), 4)
     assert verdict(table, header(1, 0, 3)) is InvalidProducerEpoch
-    assert table.check(header(1, 1, 0)) == Accepted()
+    assert table.check(header(1, 1, 0)) == BatchAccepted()
 
 
 def test_offsets_of_transactions_take_no_sequence_and_are_ended_by_their_marker() -> None:
@@ -257,7 +257,7 @@ def test_offsets_of_transactions_take_no_sequence_and_are_ended_by_their_marker(
     marker = offsets._replace(attributes=TRANSACTIONAL | CONTROL)
     for number in range(2):
         end = TransactionEnd(1, 0, 5, True)
-        assert table.check(offsets) == Accepted()
+        assert table.check(offsets) == BatchAccepted()
         table.appended(offsets, 3 * number)
         table.appended(offsets, 3 * number + 1)
         assert table.check_end(end)

@@ -11,7 +11,7 @@ from partitions.storage import LogConfig, PartitionLog, decode_manifest, snapsho
 from partitions.storage.log import segment_producers
 from partitions.storage.log.segment_producers import SegmentProducers
 from partitions.storage.snapshot_manifest import MANIFEST_NAME
-from partitions.storage.states.controls import Clock, encode_clock
+from partitions.storage.states.controls import LeaderClock, encode_clock
 from partitions.storage.states.expiry import ClockSample
 from partitions.storage.states.log_states import LogStates
 from partitions.storage.syncing import SyncState
@@ -185,7 +185,7 @@ def test_the_expiry_of_producers_outlasts_the_segment_of_its_entry(monkeypatch):
     all_tables_are_large(monkeypatch, 1000)
     model = fresh(2)
     write(model, [1, 2])
-    model.append(model.make(EntryKind.CONTROL)._replace(payload=encode_clock(Clock(77, 1))))
+    model.append(model.make(EntryKind.CONTROL)._replace(payload=encode_clock(LeaderClock(77, 1))))
     commit(model)
     write(model, [3, 4], rolls=True)
     commit(model)

@@ -8,7 +8,7 @@ import pytest
 
 from partitions.storage import FileCache, LogConfig, PartitionLog
 from partitions.storage.readers.pool import ReadLimits, ReadPool
-from partitions.storage.states.controls import Clock, encode_clock, encode_trim
+from partitions.storage.states.controls import LeaderClock, encode_clock, encode_trim
 from partitions.storage.states.log_states import LogStates
 from partitions.storage.tables.segment_tables import SegmentTables
 from raftlog.errors import CorruptLog, WouldBlock
@@ -116,7 +116,10 @@ def test_the_control_entries_that_are_kept_have_the_effect_of_all(seed):
         model.append(model.make())
         offsets.append(model.last.offset)
         expired = random.choice([0, random.choice(offsets[:-1])])
-        payloads = encode_trim(random.randrange(len(offsets))), encode_clock(Clock(now_ms, expired))
+        payloads = (
+            encode_trim(random.randrange(len(offsets))),
+            encode_clock(LeaderClock(now_ms, expired)),
+        )
         model.append(model.make(EntryKind.CONTROL)._replace(payload=random.choice(payloads)))
         model.log.committed(model.last.index - 4, model.last.offset - 2)
 

@@ -8,29 +8,32 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from metadata.cluster.decisions.balance import Load, Member, Share
+from metadata.cluster.decisions.balance import BalancedBroker, BalancedQuantity, Load
 from partitions.tools.admin.reassignments import balance, moving
 from partitions.tools.admin.reassignments.balance import Plan, Seen, Situation, situation
-from partitions.tools.admin.reassignments.moving import Layout, Node
+from partitions.tools.admin.reassignments.moving import ClusterLayout, PlacementBroker
 from tests.cli.conftest import Runner
 
 A, B = ("a", 0), ("b", 0)
 
 
 def test_brokers_that_are_silent_fenced_or_drained_keep_what_they_have() -> None:
-    nodes = {node: Node("m", "r", node != 3) for node in range(1, 5)}
+    nodes = {node: PlacementBroker("m", "r", node != 3) for node in range(1, 5)}
     seen = {node: Seen(node == 2, {}) for node in (1, 2, 3)}
-    found = situation(Layout(nodes, {}), seen, {}, 0)
+    found = situation(ClusterLayout(nodes, {}), seen, {}, 0)
     assert {each.node: each.share for each in found.members} == {
-        1: Share.FAIR,
-        2: Share.PRESENT,
-        3: Share.PRESENT,
-        4: Share.PRESENT,
+        1: BalancedQuantity.FAIR,
+        2: BalancedQuantity.PRESENT,
+        3: BalancedQuantity.PRESENT,
+        4: BalancedQuantity.PRESENT,
     }
 
 
 def test_traffic_is_growth_between_two_samples() -> None:
-    there = Layout({1: Node("m", None, True), 2: Node("m", None, True)}, {A: (1, 2), B: (2,)})
+    there = ClusterLayout(
+        {1: PlacementBroker("m", None, True), 2: PlacementBroker("m", None, True)},
+        {A: (1, 2), B: (2,)},
+    )
     before = {1: Seen(False, {A: 1000}), 2: Seen(False, {A: 400, B: 900})}
     after = {1: Seen(False, {A: 1500}), 2: Seen(False, {A: 1400, B: 300})}
     found = situation(there, after, before, 2)
@@ -38,14 +41,17 @@ def test_traffic_is_growth_between_two_samples() -> None:
 
 
 def test_partitions_without_a_majority_are_not_moved() -> None:
-    there = Layout({1: Node("m", None, True), 2: Node("m", None, False)}, {A: (1, 2), B: (1,)})
+    there = ClusterLayout(
+        {1: PlacementBroker("m", None, True), 2: PlacementBroker("m", None, False)},
+        {A: (1, 2), B: (1,)},
+    )
     found = situation(there, {1: Seen(False, {})}, {}, 0)
     assert [load.is_fixed for load in found.partitions.values()] == [True, False]
 
 
 def test_the_document_counts_only_what_is_copied() -> None:
     """Partition a moves to another broker, and b changes its preferred leader."""
-    members = tuple(Member(node, "m", None) for node in (1, 2, 3))
+    members = tuple(BalancedBroker(node, "m", None) for node in (1, 2, 3))
     partitions = {A: Load((1, 2), 10, 1), B: Load((1, 2), 5, 2)}
     document = Plan(Situation(members, partitions), {A: (1, 3), B: (2, 1)}).document()
     assert [document[key] for key in list(document)[:3]] == [2, 1, 10]
@@ -79,7 +85,8 @@ def test_batches_follow_each_other_and_only_wait_for_moves_that_can_end(
     """Five partitions, two at a time; perhaps one of them does not move."""
     places = [("t", number) for number in range(5)]
     found = Situation(
-        (Member(1, "m", None), Member(2, "m", None)), {place: Load((1,)) for place in places}
+        (BalancedBroker(1, "m", None), BalancedBroker(2, "m", None)),
+        {place: Load((1,)) for place in places},
     )
     asked: list[int] = []
 

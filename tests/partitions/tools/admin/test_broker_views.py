@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.health_causes import Cause, HealthWarning
+from partitions.health_causes import HealthCause, HealthWarning
 from partitions.tools.admin import broker_views
 from raftlog.boundary import watching
 from tests.partitions.sim.test_imports import started
@@ -21,7 +21,7 @@ def test_faults_and_warnings_arrive(monkeypatch, is_typed):
     cluster, client = started()
     for each in cluster.running():
         configs = each.broker.services.for_admin.configs
-        monkeypatch.setattr(configs, "_warnings", lambda: [HealthWarning(Cause.RACK, "a\nb")])
+        monkeypatch.setattr(configs, "_warnings", lambda: [HealthWarning(HealthCause.RACK, "a\nb")])
         monkeypatch.setattr(configs, "tiering_problem", lambda: "no bucket")
         with watching(expected="duty test"):
             each.broker.engine.boundary.contain("duty test", KeyError())

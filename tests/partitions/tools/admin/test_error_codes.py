@@ -49,7 +49,7 @@ def test_what_is_refused_is_refused_by_number(ask) -> None:
 
 def test_a_change_that_is_refused() -> None:
     with pytest.raises(Failed, match="changing broker 1: error 9999"):
-        run(configs.alter(REFUSING, configs.Owner(configs.BROKER, "1"), []))
+        run(configs.alter(REFUSING, configs.ConfigOwner(configs.BROKER, "1"), []))
 
 
 def test_a_directory_that_has_failed() -> None:

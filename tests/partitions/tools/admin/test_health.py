@@ -13,18 +13,18 @@ import pytest
 from cli.exits import ExitCode
 from cli.shared_options import Address
 from partitions import wire
-from partitions.client import Client, ClientError, Failure
+from partitions.client import Client, ClientError, FailureStage
 from partitions.client.sockets import Sockets, run
-from partitions.tools.admin.broker_views import VOTERS, View, ask_brokers, view_of
+from partitions.tools.admin.broker_views import VOTERS, BrokerView, ask_brokers, view_of
 from partitions.tools.admin.cluster_description import Levels
 from partitions.tools.admin.draining import set_draining
 from partitions.tools.admin.health import summarize, verdict
-from partitions.tools.admin.redundancy import Lag
+from partitions.tools.admin.redundancy import LaggingGroup
 from tests.cli.conftest import Runner, answering
 
 AT = {node: Address("host", 9000 + node) for node in (1, 2, 3)}
-REFUSED = ClientError("connection refused", Failure.UNREACHABLE)
-SLOW = ClientError("no response within 3 s", Failure.NO_RESPONSE)
+REFUSED = ClientError("connection refused", FailureStage.UNREACHABLE)
+SLOW = ClientError("no response within 3 s", FailureStage.NO_RESPONSE)
 _M = wire.metadata
 
 
@@ -38,10 +38,10 @@ def topic(*leaders: int, live: tuple[int, ...] = (1, 2, 3)) -> Any:
     return _M.MetadataResponseTopic(name="t", partitions=parts)
 
 
-WELL = View("c", 2, AT, (topic(1, 2, 3),), (1, 2, 3))
+WELL = BrokerView("c", 2, AT, (topic(1, 2, 3),), (1, 2, 3))
 
 
-def asked(*answers: View | ClientError) -> dict[Address, View | ClientError]:
+def asked(*answers: BrokerView | ClientError) -> dict[Address, BrokerView | ClientError]:
     return dict(zip(AT.values(), answers, strict=True))
 
 
@@ -73,7 +73,9 @@ def test_a_dead_broker_that_is_still_listed_is_seen_to_be_dead() -> None:
 
 
 def test_its_replicas_are_missed_as_soon_as_their_leaders_miss_them() -> None:
-    leader = replace(WELL, lagging=(Lag("t", 0, (3,)), Lag("__cluster_metadata", 0, (3,))))
+    leader = replace(
+        WELL, lagging=(LaggingGroup("t", 0, (3,)), LaggingGroup("__cluster_metadata", 0, (3,)))
+    )
     found = summarize(asked(leader, WELL, REFUSED))
     assert (found["under_replicated"], found["behind"]) == (["t-0"], [])
     assert "1 partition without all replicas" in found["reasons"]
@@ -154,7 +156,7 @@ def test_without_a_controller_the_reachable_voters_are_counted(
 def test_an_observer_is_no_voter() -> None:
     places = {**AT, 4: Address("host", 9004)}
     view = replace(WELL, brokers=places, controller=None)
-    answers: list[View | ClientError] = [REFUSED, view, REFUSED, view]
+    answers: list[BrokerView | ClientError] = [REFUSED, view, REFUSED, view]
     found = summarize(dict(zip(places.values(), answers, strict=True)))
     assert found["reasons"][0].startswith("no controller: 1 of 3 voters")
 
@@ -267,7 +269,7 @@ def mute() -> Iterator[Address]:
 
 def test_a_broker_that_does_not_answer_costs_a_bounded_time(mute: Address) -> None:
     answer = run(ask_brokers(Client(Sockets("test"), [mute], timeout_s=0.2)))[mute]
-    assert (answer.reason, answer.failure) == ("no response within 0.2 s", Failure.NO_RESPONSE)
+    assert (answer.reason, answer.failure) == ("no response within 0.2 s", FailureStage.NO_RESPONSE)
 
 
 def test_a_closed_port_is_refused_at_once() -> None:
@@ -310,7 +312,7 @@ def test_a_silent_address_beside_a_good_one_is_shown(
 def test_the_verdict_and_its_exit_code(
     quorate: Runner,
     monkeypatch: pytest.MonkeyPatch,
-    answers: tuple[View | ClientError, ...],
+    answers: tuple[BrokerView | ClientError, ...],
     word: str,
     code: ExitCode,
 ) -> None:
@@ -326,7 +328,7 @@ def test_the_verdict_and_its_exit_code(
     ("answer", "word", "kind", "code"),
     [
         (WELL, "ok", None, ExitCode.OK),
-        (ClientError("closed", Failure.SETTINGS), "unknown", "login_failed", ExitCode.FAILED),
+        (ClientError("closed", FailureStage.SETTINGS), "unknown", "login_failed", ExitCode.FAILED),
         (SLOW, "unavailable", "timed_out", ExitCode.TIMED_OUT),
         (REFUSED, "unavailable", "unreachable", ExitCode.UNREACHABLE),
     ],

@@ -18,7 +18,7 @@ from partitions.tools.admin.queues.replay import Replay
 from tests.partitions.tools.admin.test_replay import DEAD, QUEUE, Shop
 
 ORDERS = TopicPartition("orders", 0)
-GROUP = configs.ResourceType.GROUP
+GROUP = configs.ConfigOwnerType.GROUP
 
 
 @pytest.fixture

@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from partitions.tools.admin.reassignments.progress import Pace, Sample, compare, in_words, pace
+from partitions.tools.admin.reassignments.progress import MoveSample, Pace, compare, in_words, pace
 
 ONE, TWO = ("t", 1), ("t", 2)
 
 
-def at(at_s: float, **sizes: int) -> Sample:
+def at(at_s: float, **sizes: int) -> MoveSample:
     """Partition 1 moves from broker 1 to 3 and 4; `sizes` by broker, like b1."""
     found = {int(name[1:]): {ONE: size} for name, size in sizes.items()}
     return compare(at_s, {ONE: [3, 4]}, {ONE: 1}, found)
 
 
 def test_new_replicas_lack_what_the_leader_has() -> None:
-    assert at(0, b1=100, b3=40) == Sample(0, {ONE: 160}, {ONE: 40})
+    assert at(0, b1=100, b3=40) == MoveSample(0, {ONE: 160}, {ONE: 40})
     assert at(0, b1=100, b3=120, b4=100).left == {ONE: 0}, "not compacted yet"
     assert at(0, b3=40).left == {}, "the leader did not answer"
 
@@ -32,5 +32,5 @@ def test_without_progress_there_is_no_time() -> None:
 
 
 def test_a_partition_that_arrived_counts() -> None:
-    before, now = at(0, b1=100, b3=0, b4=0), Sample(2, {}, {})
+    before, now = at(0, b1=100, b3=0, b4=0), MoveSample(2, {}, {})
     assert pace(before, now, [ONE, TWO]) == Pace(0, 100, 0)

@@ -7,21 +7,23 @@ import pytest
 from metadata.cluster.decisions.balance import Nodes, TopicAndPartition
 from partitions.tools.admin.reassignments import balance
 from partitions.tools.admin.reassignments.balance import Seen
-from partitions.tools.admin.reassignments.moving import Layout, Node
+from partitions.tools.admin.reassignments.moving import ClusterLayout, PlacementBroker
 from partitions.tools.errors import Failed
 
 
-def layout(replicas: dict[int, tuple[int, ...]], **places: str) -> Layout:
+def layout(replicas: dict[int, tuple[int, ...]], **places: str) -> ClusterLayout:
     """Brokers 1 to 4 are live, 5 is not; `replicas` by partition."""
     nodes = {
-        node: Node(places.get(f"host{node}", f"h{node}"), places.get(f"rack{node}"), node != 5)
+        node: PlacementBroker(
+            places.get(f"host{node}", f"h{node}"), places.get(f"rack{node}"), node != 5
+        )
         for node in range(1, 6)
     }
-    return Layout(nodes, {("t", number): found for number, found in replicas.items()})
+    return ClusterLayout(nodes, {("t", number): found for number, found in replicas.items()})
 
 
 def without(
-    broker: int, there: Layout, drained: int | None = None
+    broker: int, there: ClusterLayout, drained: int | None = None
 ) -> dict[TopicAndPartition, Nodes]:
     return balance.without(broker, there, {node: Seen(node == drained, {}) for node in there.nodes})
 

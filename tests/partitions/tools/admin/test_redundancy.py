@@ -16,7 +16,7 @@ from partitions.ops import collector, endpoints, http, stopping
 from partitions.ops.health import CertificateExpiry
 from partitions.ops.requests import RequestCounters
 from partitions.replicas import redundancy
-from partitions.replicas.redundancy import Cause, Risk, is_in_sync
+from partitions.replicas.redundancy import RiskCause, StopRisk, is_in_sync
 from partitions.replicas.reliability import LAG_MAX_US, find_flaw
 from partitions.testing import SimCluster
 from tests.cli.conftest import send_commands_to
@@ -133,7 +133,7 @@ def test_brokers_that_stop_together_are_judged_together(simulated):
         nodes = stopping.nodes_of(1, query)
         simulated.brokers[1].broker.partitions.redundancy.risks(nodes, found.append)
         simulated.run(until(simulated, lambda: False, SECOND_US))
-    assert found == [[], [Risk("__cluster_metadata", 0, Cause.TOO_FEW_REPLICAS)]]
+    assert found == [[], [StopRisk("__cluster_metadata", 0, RiskCause.TOO_FEW_REPLICAS)]]
     with pytest.raises(ValueError, match="needs the id of a broker"):
         stopping.nodes_of(1, "with=two")
 
@@ -161,7 +161,10 @@ def test_min_insync_replicas_that_only_a_joint_stop_breaks_is_not_ignored(
     cluster.run(until(cluster, lambda: False, 2 * SECOND_US))
     cluster.brokers[4].broker.partitions.redundancy.risks([4, 5], found.extend, machine=[4])
     cluster.run(until(cluster, lambda: bool(found), 5 * SECOND_US))
-    assert found == [Risk("t4", 0, Cause.STOPPED_TOGETHER), Risk("t5", 0, Cause.TOO_FEW_REPLICAS)]
+    assert found == [
+        StopRisk("t4", 0, RiskCause.STOPPED_TOGETHER),
+        StopRisk("t5", 0, RiskCause.TOO_FEW_REPLICAS),
+    ]
 
 
 def test_groups_without_a_leader_need_every_broker(quorate, simulated):
@@ -186,14 +189,14 @@ def test_no_wait_helps_a_partition_without_a_spare_replica(quorate, simulated, o
 @pytest.mark.parametrize(
     ("cause", "query", "status"),
     [
-        (Cause.TOO_FEW_REPLICAS, "", 503),
-        (Cause.TOO_FEW_REPLICAS, "?ignore-unreplicated", 200),
-        (Cause.OTHERS_BEHIND, "?ignore-unreplicated", 503),
+        (RiskCause.TOO_FEW_REPLICAS, "", 503),
+        (RiskCause.TOO_FEW_REPLICAS, "?ignore-unreplicated", 200),
+        (RiskCause.OTHERS_BEHIND, "?ignore-unreplicated", 503),
     ],
 )
 def test_the_route_has_the_verdict_in_its_status(cause, query, status):
     request = http.parse(f"GET /can-stop{query} HTTP/1.0\r\n\r\n".encode())
-    answer = endpoints.stop_answer(1, request, [Risk("t", 0, cause)])
+    answer = endpoints.stop_answer(1, request, [StopRisk("t", 0, cause)])
     assert answer.status == status and f"{cause.value}: t-0" in next(answer.body).decode()
 
 

@@ -18,8 +18,8 @@ from partitions.security.authorizer import ResourceKind
 from partitions.testing import SimCluster
 from partitions.testing.command import Killed, SimCommand
 from partitions.testing.reading import visible
-from partitions.tools.admin.queues.journal import Journal
-from partitions.tools.admin.queues.lookup import DEAD_LETTER_SETTING, Queue, find_queue
+from partitions.tools.admin.queues.journal import ReplayJournal
+from partitions.tools.admin.queues.lookup import DEAD_LETTER_SETTING, ShareQueue, find_queue
 from partitions.tools.admin.queues.replay import Replay
 from partitions.tools.admin.queues.unsent import (
     Intent,
@@ -35,7 +35,7 @@ from tests.cli.conftest import send_commands_to
 DEAD = "dlq.orders"
 COPIES = "errors.deadletterqueue.copy.record.enable"
 JOURNAL_PERMISSION = f"READ on the groups with the prefix quorate-replay.{DEAD}"
-QUEUE = Queue("orders", "orders", "workers", DEAD)
+QUEUE = ShareQueue("orders", "orders", "workers", DEAD)
 SETTINGS = {
     "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
     "allow.everyone.if.no.acl.found": "true",
@@ -67,9 +67,9 @@ class Shop:
             "share.auto.offset.reset": "earliest",
             COPIES: "true",
         }
-        self.set(name, own, configs.ResourceType.GROUP)
+        self.set(name, own, configs.ConfigOwnerType.GROUP)
 
-    def set(self, name, values, kind=configs.ResourceType.TOPIC):
+    def set(self, name, values, kind=configs.ConfigOwnerType.TOPIC):
         self.run(configs.alter(self.client, kind, {name: values}))
         self.run(self.client.network.sleep(0.2))
 
@@ -188,7 +188,7 @@ def test_a_message_returns_as_it_was_whatever_its_dead_letter_had_to_be(shop, ow
 
 
 def test_a_dead_letter_without_a_copy_stays_if_its_message_is_gone(shop):
-    shop.set("workers", {COPIES: "false"}, configs.ResourceType.GROUP)
+    shop.set("workers", {COPIES: "false"}, configs.ConfigOwnerType.GROUP)
     shop.reject("orders", Record(value=b"job"))
     shop.run(topics.trim(shop.client, {TopicPartition("orders", 0): 1}))
     sent, [reason] = shop.replay()
@@ -364,7 +364,7 @@ def test_after_a_rewind_no_new_dead_letter_counts_as_sent(committed, unsent, has
 
 
 def test_a_later_replay_excludes_an_earlier_one(shop):
-    earlier, later = Journal(shop.client, DEAD), Journal(shop.client, DEAD)
+    earlier, later = ReplayJournal(shop.client, DEAD), ReplayJournal(shop.client, DEAD)
     shop.run(earlier.open())
     shop.run(later.open())
     with pytest.raises(Failed, match="taken over"):
@@ -385,7 +385,7 @@ def test_names_alone_make_no_queue_and_two_groups_make_two(shop):
 
 def test_workers_without_dead_letters_do_not_join_another_group(shop):
     shop.reject("orders", Record(value=b"1"))
-    shop.set("orders", {"share.auto.offset.reset": "earliest"}, configs.ResourceType.GROUP)
+    shop.set("orders", {"share.auto.offset.reset": "earliest"}, configs.ConfigOwnerType.GROUP)
     assert shop.run(find_queue(shop.client, "orders")).group == "orders"
     assert shop.run(find_queue(shop.client, "orders:workers")).group == "workers"
 
@@ -426,7 +426,7 @@ def test_a_deleted_dead_letter_does_not_repeat_an_interrupted_batch(
 ):
     jobs = [Record(value=b"has no copy"), Record(value=b"has a copy")]
     for job, copies in zip(jobs, ("false", "true"), strict=True):
-        shop.set("workers", {COPIES: copies}, configs.ResourceType.GROUP)
+        shop.set("workers", {COPIES: copies}, configs.ConfigOwnerType.GROUP)
         shop.reject("orders", job)
     kill_at_the_first_batch(shop, monkeypatch, has_arrived)
     shop.run(topics.trim(shop.client, {TopicPartition(trimmed, 0): 1}))

@@ -17,7 +17,7 @@ from confluent_kafka import KafkaException, Producer
 
 from cli.shared_options import Address, Target
 from partitions import wire
-from partitions.client import Failure
+from partitions.client import FailureStage
 from partitions.client.security.authentication import Password
 from partitions.tools.admin import connecting
 from partitions.tools.admin.cluster_description import running
@@ -53,7 +53,7 @@ def why_not(address: Address, **settings: str) -> str:
     given = {name.replace("_", "."): value for name, value in settings.items()}
     with connecting.connected(Target((address,), PATIENCE_S, tuple(given.items()))) as client:
         found = connecting.complete(connecting.ask(client, address, PATIENCE_S, running))
-    assert found.failure is Failure.SETTINGS, found
+    assert found.failure is FailureStage.SETTINGS, found
     return found.reason
 
 

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from cli.exits import ExitCode, exit_code
-from partitions.client import Client, ClientError, Failure, TopicPartition, records
+from partitions.client import Client, ClientError, FailureStage, TopicPartition, records
 from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch
 from partitions.tools.admin.topic_partitions import offsets_failure
@@ -122,7 +122,7 @@ def test_a_group_without_a_coordinator_is_a_timeout(quorate, simulated, command)
     [
         (ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE), ExitCode.FAILED),
         (ClientError.of(ErrorCode.COORDINATOR_NOT_AVAILABLE), ExitCode.TIMED_OUT),
-        (ClientError("connection refused", Failure.UNREACHABLE), ExitCode.TIMED_OUT),
+        (ClientError("connection refused", FailureStage.UNREACHABLE), ExitCode.TIMED_OUT),
     ],
 )
 def test_the_exit_code_when_a_leader_or_a_coordinator_is_missing(error, code):

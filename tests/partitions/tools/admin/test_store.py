@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from partitions.tools.admin.store import StoreView, obstacle, problems
+from partitions.tools.admin.store import BrokerStoreView, obstacle, problems
 
 
-def seen(voters, serving=None, leader=3, term=2) -> StoreView:
-    return StoreView(leader, term, 9, voters, (), frozenset(serving or voters))
+def seen(voters, serving=None, leader=3, term=2) -> BrokerStoreView:
+    return BrokerStoreView(leader, term, 9, voters, (), frozenset(serving or voters))
 
 
 @pytest.mark.parametrize(
@@ -18,9 +18,15 @@ def seen(voters, serving=None, leader=3, term=2) -> StoreView:
         ({3: seen((3, 4, 5)), 1: seen((1, 2, 3), (1,), None, term=1)}, []),
         ({3: seen((3, 4, 5), (3, 4))}, ["lacks 5"]),
         ({3: seen((1, 2, 3))}, ["is following"]),
-        ({3: seen((1, 2, 3), (3,), None), 4: StoreView()}, ["no leader, 1 of its voters 1,2,3"]),
-        ({4: StoreView()}, ["no broker that responds has a copy"]),
-        ({3: seen((3, 4, 5), (3, 4)), 5: StoreView(damage="bits")}, ["5 is damaged", "lacks 5"]),
+        (
+            {3: seen((1, 2, 3), (3,), None), 4: BrokerStoreView()},
+            ["no leader, 1 of its voters 1,2,3"],
+        ),
+        ({4: BrokerStoreView()}, ["no broker that responds has a copy"]),
+        (
+            {3: seen((3, 4, 5), (3, 4)), 5: BrokerStoreView(damage="bits")},
+            ["5 is damaged", "lacks 5"],
+        ),
     ],
 )
 def test_problems(views, said) -> None:

@@ -10,7 +10,7 @@ from cli.exits import ExitCode
 from metadata.cluster.records import Acl
 from metadata.quorum.controller_operations import CREATE_ACLS
 from partitions.client import ClientError, configs
-from partitions.client.configs import ResourceType
+from partitions.client.configs import ConfigOwnerType
 from partitions.object_stores.seam import ObjectStoreUnavailable
 from partitions.records import Record, build_batch, iter_records, split_batches
 from partitions.registry import names, review
@@ -178,7 +178,9 @@ def test_clients_name_only_topics_folders_and_need_the_permission(ask, simulated
     folder = ask("topic restore --list")[0]["folder"]
     for name, keys in (("..", []), (f"{folder}/0", []), (folder, ["../0"]), (folder, ["0"] * 33)):
         with pytest.raises(ClientError, match="INVALID_REQUEST"):
-            simulated.run(configs.describe(simulated.client(), ResourceType.STORED, [name], keys))
+            simulated.run(
+                configs.describe(simulated.client(), ConfigOwnerType.STORED, [name], keys)
+            )
     rules = {AUTHORIZER: STANDARD, "allow.everyone.if.no.acl.found": "true"}
     cluster = SimCluster(3, nodes=1, settings=SETTINGS | rules)
     cluster.start()
@@ -188,7 +190,7 @@ def test_clients_name_only_topics_folders_and_need_the_permission(ask, simulated
     cluster.run(client.create_topic("tiered", 1, 1, TIERED))
     restored = {"remote.log.restore.from": folder, "remote.log.restore.offsets": "3-20"}
     for work in (
-        configs.describe(client, ResourceType.STORED, [""]),
+        configs.describe(client, ConfigOwnerType.STORED, [""]),
         client.create_topic("t", 1, 1, TIERED | restored),
     ):
         with pytest.raises(ClientError, match="CLUSTER_AUTHORIZATION_FAILED"):
@@ -203,7 +205,7 @@ def test_to_resume_takes_the_permission_to_delete_records(simulated):
     cluster.run(client.create_topic("t", 1, 1, TIERED))
 
     def resume(partition):
-        cluster.run(configs.alter(client, ResourceType.STORED, {"t": {partition: "id"}}))
+        cluster.run(configs.alter(client, ConfigOwnerType.STORED, {"t": {partition: "id"}}))
 
     for partition, says in (("0", "look again"), ("7", "look again"), ("-1", "INVALID_REQUEST")):
         with pytest.raises(ClientError, match=says):
@@ -277,7 +279,7 @@ def test_a_restore_keeps_retention_and_replicas_and_its_settings_stay_with_it(qu
     simulated.world.bucket.objects.update(lost)
     assert quorate("topic", "restore", "t").code == ExitCode.OK
     client = simulated.client()
-    entries = simulated.run(configs.describe(client, ResourceType.TOPIC, ["t"]))["t"]
+    entries = simulated.run(configs.describe(client, ConfigOwnerType.TOPIC, ["t"]))["t"]
     assert (entries["retention.ms"].value, len(simulated.replicas("t", 0))) == ("-1", 3)
     state = {name: entry for name, entry in entries.items() if "restore" in name and entry.value}
     assert state and all(entry.read_only and entry.config_source != 1 for entry in state.values())

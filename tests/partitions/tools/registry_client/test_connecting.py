@@ -11,7 +11,7 @@ import trustme
 
 from cli.shared_options import registry_option, target_options
 from partitions.tools.errors import Failed
-from partitions.tools.registry_client.connecting import Server, registry_of
+from partitions.tools.registry_client.connecting import RegistryServer, registry_of
 from tests.partitions.tools.registry_client.kit import prepared
 
 ALICE = "Basic YWxpY2U6cHc="
@@ -119,7 +119,7 @@ def test_the_kafka_credentials_are_sent_only_on_demand(quorate, registry, file, 
 
 
 def test_the_kafka_password_crosses_no_network_without_tls(quorate, registry, file, monkeypatch):
-    monkeypatch.setattr(Server, "is_private", False)
+    monkeypatch.setattr(RegistryServer, "is_private", False)
     registry.authorization, registry.responses["GET /config"] = ALICE, {}
     assert "without TLS" in quorate("schema", "compatibility", *file(KAFKA)).err
     assert [credentials for _, credentials, _ in registry.requests] == [None]

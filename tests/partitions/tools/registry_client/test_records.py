@@ -7,7 +7,7 @@ from uuid import UUID
 
 import pytest
 
-from cli.records.parsing import Text, json_records, schema_records
+from cli.records.parsing import TextOptions, json_records, schema_records
 from cli.shared_options import Target
 from metadata.input.files import InvalidFile
 from partitions.tools.client_settings.registries import RegistrySettings
@@ -15,7 +15,13 @@ from partitions.tools.errors import Failed
 from partitions.tools.registry_client import serdes
 from partitions.tools.registry_client.client import RegistryClient
 from partitions.tools.registry_client.connecting import registry_of
-from partitions.tools.registry_client.serdes import Decoder, Frame, UnknownSchema, encoder, frame_of
+from partitions.tools.registry_client.serdes import (
+    FramedField,
+    RegistryDecoder,
+    UnknownSchema,
+    encoder,
+    frame_of,
+)
 from tests.partitions.tools.registry_client.kit import TEA
 
 VALUE = {"item": "tea", "to": {"zip": 5}}
@@ -55,23 +61,23 @@ def test_records_go_from_json_to_bytes_and_back(quorate, mock, registry):
 
 def test_frames():
     guid = UUID(int=5)
-    assert frame_of(TEA) == frame_of(TEA[5:], TEA[:5]) == Frame(7, TEA[5:])
-    assert frame_of(b"data", b"\1" + guid.bytes + b"\0") == Frame(guid, b"\0data")
+    assert frame_of(TEA) == frame_of(TEA[5:], TEA[:5]) == FramedField(7, TEA[5:])
+    assert frame_of(b"data", b"\1" + guid.bytes + b"\0") == FramedField(guid, b"\0data")
     for data in (b"", b"\0\0\0\1", bytes(8), b"\0\xff\0\0\0", b"\1" + guid.bytes, b"text!"):
         assert frame_of(data) is None
 
 
 def test_each_schema_is_asked_for_once(client, registry):
-    decoder = Decoder(client)
+    decoder = RegistryDecoder(client)
     assert [decoder.decode("t", "value", frame_of(TEA)).value for _ in "ab"] == [VALUE, VALUE]
     assert len(registry.requests) == 2
 
 
 def test_keys_that_are_numbers_do_not_cause_a_request_each(client, registry):
-    decoder = Decoder(client)
+    decoder = RegistryDecoder(client)
     for number in range(100, 200):
         with pytest.raises(UnknownSchema):
-            decoder.decode("t", "key", Frame(number, b""))
+            decoder.decode("t", "key", FramedField(number, b""))
     assert len(registry.requests) == 2 * serdes.UNKNOWN_IDS_MAX
     assert decoder.decode("t", "value", frame_of(TEA)).value == VALUE
 
@@ -80,7 +86,7 @@ def test_keys_that_are_numbers_do_not_cause_a_request_each(client, registry):
 def test_a_registrys_refusal_is_not_taken_for_an_unknown_schema(client, registry, code):
     registry.responses["GET /schemas/ids/7"] = code
     with pytest.raises(Failed, match=str(code)):
-        Decoder(client).decode("t", "value", frame_of(TEA))
+        RegistryDecoder(client).decode("t", "value", frame_of(TEA))
 
 
 def test_a_message_is_chosen_by_its_name(client, registry):
@@ -94,7 +100,7 @@ def test_a_message_is_chosen_by_its_name(client, registry):
 def test_lines_that_do_not_fit_are_named(client, tmp_path):
     schemas = {"value": encoder(client, "t", "value", "latest", None)}
     (path := tmp_path / "lines").write_text(f'{json.dumps(VALUE)}\n\n{{"item": 1}}\n')
-    records = schema_records(path, Text(), schemas)
+    records = schema_records(path, TextOptions(), schemas)
     assert next(records).value == TEA
     with pytest.raises(
         InvalidFile, match=r"line 3: the value does not fit schema 7\. .* item is 1"

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from metadata.settings import BrokerSettings, load_settings
-from partitions.tools.security.facts import AllowingAcl, Broker, Facts
+from partitions.tools.security.facts import AllowingAcl, BrokerFacts, Facts
 from partitions.tools.security.rules import findings
 from raftlog.engine.network.certificates import Certificate
 
@@ -39,7 +39,7 @@ def problems(facts: Facts) -> list[str]:
 
 
 def of_broker(**changes: str) -> list[str]:
-    return problems(Facts(NOW, {1: Broker(settings(**changes))}))
+    return problems(Facts(NOW, {1: BrokerFacts(settings(**changes))}))
 
 
 def test_nothing_is_found_in_a_closed_cluster() -> None:
@@ -49,7 +49,7 @@ def test_nothing_is_found_in_a_closed_cluster() -> None:
         AllowingAcl("User:*", "read", "topic", "news"),
         AllowingAcl("User:ops", "all", "cluster", "kafka-cluster"),
     )
-    broker = Broker(settings(), {"SECURE": certificate})
+    broker = BrokerFacts(settings(), {"SECURE": certificate})
     assert findings(Facts(NOW, {1: broker}, acls, {"admin": 15_000})) == []
 
 
@@ -153,7 +153,7 @@ def test_what_is_closed_is_not_found(changes: dict[str, str]) -> None:
     ],
 )
 def test_certificates(certificate: Certificate, part: str) -> None:
-    (problem,) = problems(Facts(NOW, {1: Broker(settings(), {"PEER": certificate})}))
+    (problem,) = problems(Facts(NOW, {1: BrokerFacts(settings(), {"PEER": certificate})}))
     assert part in problem
 
 
@@ -166,13 +166,13 @@ def test_certificates(certificate: Certificate, part: str) -> None:
     ],
 )
 def test_acls_for_everybody(acl: AllowingAcl, part: str) -> None:
-    (problem,) = problems(Facts(NOW, {1: Broker(settings())}, (acl,)))
+    (problem,) = problems(Facts(NOW, {1: BrokerFacts(settings())}, (acl,)))
     assert part in problem
 
 
 def test_users_with_few_iterations_are_named_up_to_a_number() -> None:
     users = {f"user{n}": 4096 for n in range(7)} | {"strong": 16_384}
-    (problem,) = problems(Facts(NOW, {1: Broker(settings())}, (), users))
+    (problem,) = problems(Facts(NOW, {1: BrokerFacts(settings())}, (), users))
     assert problem.endswith(": user0, user1, user2, user3, user4 and 2 more")
 
 
@@ -180,9 +180,9 @@ def test_the_most_dangerous_comes_first_and_names_its_brokers() -> None:
     plain = {"listener__security__protocol__map": "SECURE:PLAINTEXT", "super__users": ""}
     peers = {"security__inter__broker__protocol": "PLAINTEXT", "unsafe__open__peers": "true"}
     brokers = {
-        1: Broker(settings(**plain)),
-        2: Broker(settings(**plain, **peers)),
-        3: Broker(settings(**plain)),
+        1: BrokerFacts(settings(**plain)),
+        2: BrokerFacts(settings(**plain, **peers)),
+        3: BrokerFacts(settings(**plain)),
     }
     found = [(each.problem.split()[0], each.brokers) for each in findings(Facts(NOW, brokers))]
     assert found == [("whoever", (2,)), ("listener", (1, 2, 3))]

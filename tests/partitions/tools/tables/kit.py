@@ -10,7 +10,7 @@ import pytest
 
 from partitions.tools.client_settings.registries import RegistrySettings
 from partitions.tools.tables.columns import Column
-from partitions.tools.tables.schemas import Schemas
+from partitions.tools.tables.schemas import TopicSchemas
 from partitions.tools.target import Target
 
 REFUSED = "refused"
@@ -56,7 +56,7 @@ def target_of(registry):
 
 def decoded(values, registry=None, *, sample=None, given=None, field="value", headers=()):
     """The array and the errors. By default, all values are the sample."""
-    schemas = Schemas(target_of(registry), "t", field)
+    schemas = TopicSchemas(target_of(registry), "t", field)
     column = Column(field, "auto", schemas, pa.struct(given) if given else pa.null())
     sample = values if sample is None else sample
     column.learn(pa.array(sample, pa.binary()), [headers] * len(sample))

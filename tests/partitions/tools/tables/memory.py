@@ -11,7 +11,7 @@ import pyarrow as pa
 from quorate import read_table
 
 from partitions.tools.tables import query, snapshot
-from partitions.tools.tables.fetching import Records
+from partitions.tools.tables.fetching import RecordColumns
 
 NOWHERE = "127.0.0.1:1"
 """Nothing connects to it, because all requests are replaced."""
@@ -52,7 +52,7 @@ class Topics:
         return SimpleNamespace(topics=[SimpleNamespace(name=name) for name in self._records])
 
     def _run(self, target, operation, *arguments):
-        if isinstance(own := getattr(operation, "__self__", None), snapshot.Snapshot):
+        if isinstance(own := getattr(operation, "__self__", None), snapshot.TopicSnapshot):
             whole = {0: range(len(self._records[own._topic][1]))}
             own.ranges = own._whole = own._without_late = whole
         return b"the topic's id"
@@ -63,4 +63,4 @@ class Topics:
             offsets = np.arange(start, min(start + self.batch, ranges[0].stop))
             columns = (pa.array([x[n] for n in offsets], pa.binary()) for x in (keys, values))
             zeros = np.zeros(len(offsets), np.int32)
-            yield Records(zeros, offsets, offsets, *columns, [()] * len(offsets))
+            yield RecordColumns(zeros, offsets, offsets, *columns, [()] * len(offsets))

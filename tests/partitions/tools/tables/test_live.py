@@ -20,9 +20,9 @@ from partitions.records import Record, build_batch
 from partitions.tools import extras
 from partitions.tools.admin.connecting import run
 from partitions.tools.errors import Failed, Invalid
-from partitions.tools.tables.latest import LatestValues
-from partitions.tools.tables.options import Options
-from partitions.tools.tables.snapshot import Snapshot
+from partitions.tools.tables.latest import LatestValueFilter
+from partitions.tools.tables.options import TableOptions
+from partitions.tools.tables.snapshot import TopicSnapshot
 from partitions.tools.target import Target
 from raftlog.addresses import Address
 from tests.live.waiting import wait_for
@@ -118,10 +118,10 @@ def test_a_header_name_that_is_not_utf8_shifts_no_headers(topic, target):
 def test_times_limit_what_is_fetched(topic, target):
     for hour in range(9):
         topic.send("x", timestamp=START_MS + hour * HOUR_MS)
-    options = Options(
+    options = TableOptions(
         since_ms=START_MS + 2 * HOUR_MS, until_ms=START_MS + 4 * HOUR_MS, lateness_ms=HOUR_MS
     )
-    assert Snapshot(target, topic.name, options, print).ranges[0] == range(2, 5)
+    assert TopicSnapshot(target, topic.name, options, print).ranges[0] == range(2, 5)
 
 
 @pytest.fixture
@@ -152,14 +152,14 @@ def test_latest_lacks_no_key_that_is_compacted_before_the_first_pass(compacted):
 
 def test_latest_follows_a_key_that_is_compacted_between_the_passes(compacted, monkeypatch):
     topic, replace = compacted
-    choose, values = LatestValues.choose, ["newest", "newer"]
+    choose, values = LatestValueFilter.choose, ["newest", "newer"]
 
     def choose_and_replace(*arguments):
         choose(*arguments)
         if values:
             replace(values.pop())
 
-    monkeypatch.setattr(LatestValues, "choose", choose_and_replace)
+    monkeypatch.setattr(LatestValueFilter, "choose", choose_and_replace)
     assert topic.values(latest=True) == ["kept", "newest"]
 
 

@@ -7,12 +7,12 @@ from random import Random
 import pytest
 
 from raftlog.engine.network import timelines
-from raftlog.engine.network.timelines import RUNS_MAX, Run
+from raftlog.engine.network.timelines import RUNS_MAX, TimelineRun
 from raftlog.errors import PeerFault
 from raftlog.types import ReplicaId
 
-FIRST = Run(1000, 1, 0, 0, 150)
-ON_SNAPSHOT = (FIRST._replace(last_round=100), Run(2000, 2, 0, 100, 120))
+FIRST = TimelineRun(1000, 1, 0, 0, 150)
+ON_SNAPSHOT = (FIRST._replace(last_round=100), TimelineRun(2000, 2, 0, 100, 120))
 
 
 def test_a_view_with_more_rounds_of_an_earlier_run_reveals_the_copy():
@@ -22,7 +22,7 @@ def test_a_view_with_more_rounds_of_an_earlier_run_reveals_the_copy():
 
 
 def test_a_copy_is_revealed_after_it_has_passed_the_original_and_was_restarted():
-    restarted = timelines.continued(ON_SNAPSHOT, Run(3000, 3, 0, 900, 900))
+    restarted = timelines.continued(ON_SNAPSHOT, TimelineRun(3000, 3, 0, 900, 900))
     assert [run.incarnation for run in timelines.revealed(restarted, [FIRST])] == [2]
 
 
@@ -33,8 +33,8 @@ def test_a_copy_that_is_known_is_no_news_and_does_not_speak_for_the_directory():
 
 
 def test_runs_of_different_recoveries_are_not_compared():
-    restored = timelines.continued(ON_SNAPSHOT[:1], Run(2000, 2, 1, 103, 120))
-    restart_before_the_restore = Run(1500, 7, 0, 100, 150, has_voted=True)
+    restored = timelines.continued(ON_SNAPSHOT[:1], TimelineRun(2000, 2, 1, 103, 120))
+    restart_before_the_restore = TimelineRun(1500, 7, 0, 100, 150, has_voted=True)
     assert timelines.revealed(restored, [restart_before_the_restore]) == []
     assert timelines.revealed(restored, [FIRST]) == []
 
@@ -43,10 +43,12 @@ def test_runs_of_different_recoveries_are_not_compared():
 def test_no_restart_looks_like_a_copy_whatever_the_clock_says(seed):
     """A clone has run once, and has written more than the original ever will."""
     random, number = Random(seed), 150
-    own = seen = timelines.merged(ON_SNAPSHOT, [FIRST, Run(2000, 2, 0, 100, 10**9)])
+    own = seen = timelines.merged(ON_SNAPSHOT, [FIRST, TimelineRun(2000, 2, 0, 100, 10**9)])
     for incarnation in range(3, 3 * RUNS_MAX):
         number += random.choice((0, 1, 50))
-        own = timelines.continued(own, Run(random.randrange(5000), incarnation, 0, number, number))
+        own = timelines.continued(
+            own, TimelineRun(random.randrange(5000), incarnation, 0, number, number)
+        )
         number += random.choice((0, 7))
         if random.random() < 0.5:
             news = [*own[:-1], own[-1]._replace(last_round=number)]

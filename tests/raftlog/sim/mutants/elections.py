@@ -7,7 +7,7 @@ from typing import Any
 from pytest import MonkeyPatch
 
 from raftlog.core import election
-from raftlog.core.quorum import Outcome
+from raftlog.core.quorum import ElectionOutcome
 from tests.raftlog.sim.mutants.table import LATE_VOTES, mutant
 
 
@@ -39,5 +39,7 @@ def two_leaders_fit_in_a_term(patch: MonkeyPatch) -> None:
     patch.setattr(
         election,
         "outcome",
-        lambda configuration, votes: Outcome.WON if len(votes) > 1 else Outcome.PENDING,
+        lambda configuration, votes: (
+            ElectionOutcome.WON if len(votes) > 1 else ElectionOutcome.PENDING
+        ),
     )

@@ -7,7 +7,7 @@ from typing import Any
 from pytest import MonkeyPatch
 
 from raftlog.core import reads, transfer
-from raftlog.core.replica import Replica
+from raftlog.core.replica import RaftReplica
 from raftlog.core.timing import Timing
 from raftlog.testing.network import LinkQuality
 from raftlog.testing.simulation import replica as host
@@ -17,7 +17,7 @@ from tests.raftlog.sim.mutants.table import FAST_AND_SLOW, LEASES, mutant
 @mutant({"no acknowledged write is lost", "linearizable"}, fault=2)
 def answers_clients_before_commit(patch: MonkeyPatch) -> None:
     """The host acknowledges a write when it is proposed."""
-    right = host.Replica.write
+    right = host.SimReplica.write
 
     def write(self: Any, payload: bytes, span: int, answer: Any) -> bool:
         base = self.node.next_offset
@@ -26,24 +26,24 @@ def answers_clients_before_commit(patch: MonkeyPatch) -> None:
             answer("ok", base)
         return accepted
 
-    patch.setattr(host.Replica, "write", write)
+    patch.setattr(host.SimReplica, "write", write)
 
 
 @mutant({"only what is committed is applied"}, fault=8)
 def shows_what_is_not_committed(patch: MonkeyPatch) -> None:
     """The host applies and serves what is in its log (a high watermark before the commit)."""
-    right = host.Replica.committed
+    right = host.SimReplica.committed
 
     def committed(self: Any, index: int, offset: int) -> None:
         right(self, self.directory.visible.last_index, offset)
 
-    patch.setattr(host.Replica, "committed", committed)
+    patch.setattr(host.SimReplica, "committed", committed)
 
 
 @mutant({"linearizable"}, circumstances=LEASES)
 def pledges_nothing(patch: MonkeyPatch) -> None:
     """A follower that has answered a read round may vote for others at once."""
-    patch.setattr(Replica, "pledge", lambda self: None)
+    patch.setattr(RaftReplica, "pledge", lambda self: None)
 
 
 @mutant({"linearizable"}, circumstances=LEASES)

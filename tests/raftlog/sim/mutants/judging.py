@@ -9,9 +9,9 @@ from pytest import MonkeyPatch
 
 from raftlog.testing.invariants.history import verdict
 from raftlog.testing.shrinking.shrink import shrink
-from raftlog.testing.simulation.cluster import SimCluster
-from raftlog.testing.simulation.options import Options
-from raftlog.testing.simulation.runner import Failure, run_seed
+from raftlog.testing.simulation.cluster import RaftSimulation
+from raftlog.testing.simulation.options import SimOptions
+from raftlog.testing.simulation.runner import FailedSeed, run_seed
 from tests.raftlog.sim.mutants import MUTANTS
 
 SEEDS_MAX = 1000
@@ -44,9 +44,9 @@ def judge(job: tuple[str, int]) -> Verdict:
     with MonkeyPatch.context() as patch:
         mutant.patch(patch)
         for seed in range(1, seeds + 1):
-            options = Options.draw(seed)
+            options = SimOptions.draw(seed)
             outcome = run_seed(options)
-            if isinstance(outcome, Failure):
+            if isinstance(outcome, FailedSeed):
                 took = time.monotonic() - started
                 events = shrink(options, outcome).events
                 return Verdict(name, seed, outcome.invariant, took, events)
@@ -60,7 +60,7 @@ def soonest(name: str) -> int:
     with MonkeyPatch.context() as patch:
         mutant.patch(patch)
         for seed in range(1, SEEDS_MAX + 1):
-            cluster = SimCluster(mutant.options(seed))
+            cluster = RaftSimulation(mutant.options(seed))
             try:
                 cluster.run()
             except Exception as error:  # whatever the mutant leads to

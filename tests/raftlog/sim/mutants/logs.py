@@ -8,8 +8,8 @@ from pytest import MonkeyPatch
 
 from raftlog.core import following, heartbeats, replication
 from raftlog.core.node import Node
-from raftlog.core.replica import Replica
-from raftlog.core.roles import Leader
+from raftlog.core.replica import RaftReplica
+from raftlog.core.roles import RaftLeader
 from raftlog.messages import Heartbeat
 from tests.raftlog.sim.mutants.table import LATE_PACKETS, mutant
 
@@ -34,7 +34,7 @@ def cuts_matching_suffixes(patch: MonkeyPatch) -> None:
 def commits_an_unverified_tail(patch: MonkeyPatch) -> None:
     """Heartbeats have the leader's commit index, even if the follower's log may differ."""
 
-    def beat(replica: Any, leader: Leader, progress: Any) -> None:
+    def beat(replica: Any, leader: RaftLeader, progress: Any) -> None:
         context = leader.reads.last_round if leader.reads.rounds else 0
         replica.send(progress.replica, Heartbeat(replica.term, replica.log.commit, context))
 
@@ -73,4 +73,4 @@ def believes_completions_of_what_was_cut(patch: MonkeyPatch) -> None:
         self.log.truncate(first)
         self.membership.truncate(first)
 
-    patch.setattr(Replica, "truncate", truncate)
+    patch.setattr(RaftReplica, "truncate", truncate)

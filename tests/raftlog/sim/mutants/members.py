@@ -8,8 +8,8 @@ from typing import Any
 from pytest import MonkeyPatch
 
 from raftlog.core import changes, election, replication
-from raftlog.core.membership import Membership, voters_of
-from raftlog.core.quorum import Outcome, majority, outcome
+from raftlog.core.membership import RaftMembership, voters_of
+from raftlog.core.quorum import ElectionOutcome, majority, outcome
 from raftlog.types import Configuration, Entry, ReplicaId
 from tests.raftlog.sim.mutants.table import CHURN, mutant
 
@@ -76,9 +76,9 @@ def counts_votes_of_removed_replicas(patch: MonkeyPatch) -> None:
         former.update(dict.fromkeys(voters_of(configuration)))
         return tuple(former)
 
-    def count(configuration: Configuration, votes: Mapping[ReplicaId, bool]) -> Outcome:
+    def count(configuration: Configuration, votes: Mapping[ReplicaId, bool]) -> ElectionOutcome:
         enough = sum(votes.values()) >= majority(len(configuration.voters))
-        return Outcome.WON if enough else outcome(configuration, votes)
+        return ElectionOutcome.WON if enough else outcome(configuration, votes)
 
     patch.setattr(election, "voters_of", everybody)
     patch.setattr(election, "outcome", count)
@@ -87,7 +87,7 @@ def counts_votes_of_removed_replicas(patch: MonkeyPatch) -> None:
 @mutant({"the newest configuration is in force"}, circumstances=CHURN)
 def keeps_configurations_that_were_cut(patch: MonkeyPatch) -> None:
     """A truncated configuration remains in effect (camunda#57393, canonical/raft#250)."""
-    patch.setattr(Membership, "truncate", lambda self, first: None)
+    patch.setattr(RaftMembership, "truncate", lambda self, first: None)
 
 
 @mutant({"one uncommitted configuration at a time"}, circumstances=CHURN)

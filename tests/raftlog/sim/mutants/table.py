@@ -11,7 +11,7 @@ from pytest import MonkeyPatch
 
 from jepsen.mutants.table import unasserted
 from raftlog.testing.network import LinkQuality
-from raftlog.testing.simulation.options import Options
+from raftlog.testing.simulation.options import SimOptions
 from tests.raftlog.sim.mutants.seen import SEEN
 
 SCHEDULES = Path(__file__).parent.parent / "schedules"
@@ -108,12 +108,12 @@ class Mutant:
         """Whether a schedule of its name shows it, so that the tests need no seed."""
         return (SCHEDULES / f"{self.name}.txt").exists()
 
-    def options(self, seed: int) -> Options:
+    def options(self, seed: int) -> SimOptions:
         """What `seed` draws, in the mutant's circumstances."""
-        return under(self.circumstances, Options.draw(seed))
+        return under(self.circumstances, SimOptions.draw(seed))
 
 
-def under(circumstances: Mapping[str, Any], options: Options) -> Options:
+def under(circumstances: Mapping[str, Any], options: SimOptions) -> SimOptions:
     """`options` in these circumstances; leases know by how much clocks differ in them."""
     fields = dict(circumstances)
     leases = fields.pop("lease_reads", options.timing.lease_reads)

@@ -6,15 +6,15 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 from partitions.coordinators.groups.classic.group import ClassicGroup
-from partitions.coordinators.groups.classic.members import Member, Members
-from partitions.coordinators.groups.classic.messages import GroupState, SyncRequest
+from partitions.coordinators.groups.classic.members import ClassicMember, ClassicMembers
+from partitions.coordinators.groups.classic.messages import ClassicGroupState, SyncRequest
 from partitions.coordinators.groups.classic.rebalance import (
     PendingAnswers,
     PendingRecords,
     Phases,
     Replacement,
 )
-from partitions.coordinators.groups.rebalances import Cause, Rebalance
+from partitions.coordinators.groups.rebalances import Rebalance, RebalanceCause
 from partitions.errors import ErrorCode
 
 Mutant = tuple[type, str, Callable[..., Any]]
@@ -27,7 +27,7 @@ _done = PendingRecords.done
 _empty = Phases._become_empty
 _next = Phases._next_generation
 _on_assigned = Phases._on_assigned
-_replace_member = Members.replace
+_replace_member = ClassicMembers.replace
 _sync = ClassicGroup.sync
 _write_members = Phases.write_members
 _written = Replacement.written
@@ -72,7 +72,7 @@ def generations_fall_when_nobody_is_left(self: Phases) -> None:
     self.generation = 0
 
 
-def heartbeats_count_for_nothing(self: Phases, now_us: int, member: Member) -> None:
+def heartbeats_count_for_nothing(self: Phases, now_us: int, member: ClassicMember) -> None:
     if member.deadline_us is None:
         _alive(self, now_us, member)
 
@@ -86,7 +86,7 @@ def one_session_a_tick(self: Phases, now_us: int) -> None:
     for member in expired:
         self.members.remove(member)  # and whoever waits on it is not told
     if expired:
-        self.changed(now_us, Rebalance(Cause.SESSION_EXPIRED))
+        self.changed(now_us, Rebalance(RebalanceCause.SESSION_EXPIRED))
 
 
 def nothing_comes_due(self: Phases, at_us: int) -> None:
@@ -100,16 +100,18 @@ def deadlines_without_those_of_members(self: Phases) -> Iterator[int]:
             yield at_us
 
 
-def syncs_are_not_noted(self: Phases, member: Member) -> None:
+def syncs_are_not_noted(self: Phases, member: ClassicMember) -> None:
     return None
 
 
-def a_second_sync_silences_the_first(self: PendingAnswers, member: Member, ticket: str) -> None:
+def a_second_sync_silences_the_first(
+    self: PendingAnswers, member: ClassicMember, ticket: str
+) -> None:
     member.sync_ticket = ticket
     self._by_ticket[ticket] = member
 
 
-def the_former_self_is_not_told(self: Phases, old: Member, new: Member) -> None:
+def the_former_self_is_not_told(self: Phases, old: ClassicMember, new: ClassicMember) -> None:
     _replace_member(self.members, old, new)
 
 
@@ -144,13 +146,13 @@ def those_who_do_not_come_stay(self: Phases, now_us: int) -> None:
     _next(self, now_us)
 
 
-def a_leader_that_is_away(self: Members) -> bool:
+def a_leader_that_is_away(self: ClassicMembers) -> bool:
     return self.joined > 0
 
 
 def the_snapshot_is_the_memory(self: ClassicGroup) -> object:
     phases = self._phases
-    if phases.state is GroupState.DEAD or not phases.generation:
+    if phases.state is ClassicGroupState.DEAD or not phases.generation:
         return phases.writing.last
     return phases._snapshot({m.member_id: m.assignment for m in phases.members})
 
@@ -184,7 +186,7 @@ MUTANTS: tuple[Mutant, ...] = (
     (Phases, "forget", who_hangs_up_is_waited_for),
     (Phases, "forget", who_hangs_up_is_answered),
     (Phases, "_next_generation", those_who_do_not_come_stay),
-    (Members, "elect", a_leader_that_is_away),
+    (ClassicMembers, "elect", a_leader_that_is_away),
     (ClassicGroup, "snapshot", the_snapshot_is_the_memory),
     (ClassicGroup, "sync", syncs_of_any_generation),
 )

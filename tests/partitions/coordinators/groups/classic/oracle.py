@@ -6,9 +6,9 @@ from collections.abc import Hashable
 
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.classic.messages import (
+    ClassicGroupState,
     Effect,
     GroupSnapshot,
-    GroupState,
     JoinAnswer,
     Persist,
     SyncAnswer,
@@ -16,10 +16,10 @@ from partitions.coordinators.groups.classic.messages import (
 from partitions.errors import ErrorCode
 
 EMPTY, PREPARING, COMPLETING, STABLE = (
-    GroupState.EMPTY,
-    GroupState.PREPARING_REBALANCE,
-    GroupState.COMPLETING_REBALANCE,
-    GroupState.STABLE,
+    ClassicGroupState.EMPTY,
+    ClassicGroupState.PREPARING_REBALANCE,
+    ClassicGroupState.COMPLETING_REBALANCE,
+    ClassicGroupState.STABLE,
 )
 MOVES = {
     (EMPTY, PREPARING),

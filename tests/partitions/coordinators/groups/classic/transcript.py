@@ -28,9 +28,9 @@ from dataclasses import dataclass, field
 
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.classic.messages import (
+    ClassicGroupState,
     Effect,
     GroupSnapshot,
-    GroupState,
     HeartbeatRequest,
     JoinAnswer,
     JoinRequest,
@@ -86,7 +86,7 @@ class Stage:
         self.clients: dict[str, Client] = {}
         self.asked = 0
         self.under_way: list[Persist] = []
-        self.shown = (GroupState.EMPTY, 0)
+        self.shown = (ClassicGroupState.EMPTY, 0)
         self.lines: list[str] = []
 
     def play(self, line: str) -> list[str]:
@@ -126,11 +126,11 @@ class Stage:
         self._show_effects()
         self.do_commit()
         self._show_effects()
-        assert self.group.state is GroupState.STABLE, self.lines
+        assert self.group.state is ClassicGroupState.STABLE, self.lines
         self.lines = self.lines[-1:]
 
     def _until_completing(self) -> None:
-        while self.group.state is not GroupState.COMPLETING_REBALANCE:
+        while self.group.state is not ClassicGroupState.COMPLETING_REBALANCE:
             deadline = self.group.deadline
             assert deadline is not None
             self.now_us = max(self.now_us, deadline)

@@ -8,8 +8,8 @@ from random import Random
 
 from partitions.coordinators.groups.classic.group import ClassicGroup
 from partitions.coordinators.groups.classic.messages import (
+    ClassicGroupState,
     GroupSnapshot,
-    GroupState,
     JoinAnswer,
     Persist,
     SyncAnswer,
@@ -226,7 +226,7 @@ class World:
             require(members <= live, "after quiet: the live ones", members, live)
         else:
             require(members == live, "after quiet: exactly the live ones", members, live)
-        rest = GroupState.STABLE if live else GroupState.EMPTY
+        rest = ClassicGroupState.STABLE if live else ClassicGroupState.EMPTY
         require(self.group.state is rest, "after quiet: at rest", self.group.state, live)
         require(not self._waiting(members), "after quiet: nobody waits", self.oracle.open)
         for client in self.clients:

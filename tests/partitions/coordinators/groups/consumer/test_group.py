@@ -12,11 +12,11 @@ from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
     LEAVES_FOR_NOW,
-    Heartbeat,
     HeartbeatAnswer,
+    MemberHeartbeat,
 )
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
-from partitions.coordinators.groups.settings import ConsumerGroupSettings, Times
+from partitions.coordinators.groups.settings import ConsumerGroupSettings, GroupTimeouts
 from partitions.errors import ErrorCode, KafkaError
 from tests.partitions.coordinators.groups.consumer.topics import FakeTopics
 
@@ -35,13 +35,15 @@ class Group:
 
     def join(self, name: str, **fields: Any) -> HeartbeatAnswer:
         said = {"topics": ("t",), "rebalance_timeout_ms": 3_000, "owned": frozenset(), **fields}
-        return self.group.heartbeat(self.now_us, Heartbeat(name, JOINS, **said), self.topics)
+        return self.group.heartbeat(self.now_us, MemberHeartbeat(name, JOINS, **said), self.topics)
 
     def beat(self, name: str, epoch: int, **fields: Any) -> HeartbeatAnswer:
-        return self.group.heartbeat(self.now_us, Heartbeat(name, epoch, **fields), self.topics)
+        return self.group.heartbeat(
+            self.now_us, MemberHeartbeat(name, epoch, **fields), self.topics
+        )
 
     def leave(self, name: str, epoch: int = LEAVES, instance: str | None = None) -> None:
-        self.group.leave(self.now_us, Heartbeat(name, epoch, instance))
+        self.group.leave(self.now_us, MemberHeartbeat(name, epoch, instance))
 
     def wait(self, seconds: float) -> None:
         self.now_us += int(seconds * SECOND_US)
@@ -95,7 +97,7 @@ def test_who_is_not_concerned_goes_on() -> None:
 
 
 def test_a_group_can_have_times_of_its_own() -> None:
-    own = {"g": Times(session_timeout_ms=2_000, heartbeat_interval_ms=700)}
+    own = {"g": GroupTimeouts(session_timeout_ms=2_000, heartbeat_interval_ms=700)}
     group = Group(own_times=own.get)
     assert group.join("a").next_ms == 700
     own.clear()
@@ -103,7 +105,7 @@ def test_a_group_can_have_times_of_its_own() -> None:
     assert group.beat("a", 1).next_ms == 5_000, "a change is noticed with the next heartbeat"
     group.wait(9.9)
     assert group.group.members
-    own["g"] = Times(2_000, 700)
+    own["g"] = GroupTimeouts(2_000, 700)
     group.beat("a", 1)
     group.wait(2)
     assert not group.group.members
@@ -293,7 +295,7 @@ def test_what_was_deleted_in_part_is_deleted_by_the_next_coordinator() -> None:
         left = {key: value for key, value in committed.items() if key not in gone[:end]}
         restored = ConsumerGroup("g", SETTINGS).restore(left, 0)
         if restored.members:
-            restored.leave(0, Heartbeat("a", LEAVES))
+            restored.leave(0, MemberHeartbeat("a", LEAVES))
         restored.erase()
         assert left.keys() <= {key for key, value in restored.changes() if value is None}
 

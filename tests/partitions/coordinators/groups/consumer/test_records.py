@@ -11,26 +11,26 @@ import pytest
 from partitions.coordinators.groups.assigned import records as shared
 from partitions.coordinators.groups.assigned.members import (
     NOTHING,
+    AssignmentPosition,
     ClassicProtocols,
     MemberState,
-    Position,
     Subscription,
 )
 from partitions.coordinators.groups.assigned.records import (
     KINDS_WITH_NAME,
     ConsumerKey,
     GroupEpoch,
-    Kind,
+    KeyKind,
     Matches,
 )
 from partitions.coordinators.groups.consumer import records
 from partitions.coordinators.groups.records import decode, encode_key
-from partitions.coordinators.runtime.state import BadRecord, Change
+from partitions.coordinators.runtime.state import BadRecord, StateChange
 
 TOPIC = bytes([0] * 7 + [1] + [0] * 7 + [2])
 MEMBER = Subscription("i", None, "c", "/h", ("t", "u"), "x*", 5000, "range")
 CLASSIC = replace(MEMBER, classic=ClassicProtocols(6000, (("p", b"\7"),)))
-MOVING = Position(
+MOVING = AssignmentPosition(
     7, 6, MemberState.UNREVOKED_PARTITIONS, frozenset([(TOPIC, 0)]), frozenset([(TOPIC, 3)])
 )
 HEX_TOPIC = TOPIC.hex()
@@ -85,7 +85,7 @@ def test_positions() -> None:
 
 def test_a_state_of_a_newer_release() -> None:
     place = (TOPIC, 0)
-    value = Position(7, 6, assigned=frozenset([place]))
+    value = AssignmentPosition(7, 6, assigned=frozenset([place]))
     data = bytearray(records.encode_position(value, {place: 7}))
     data[10] = 99
     found, _ = records.decode_position(bytes(data))
@@ -94,8 +94,8 @@ def test_a_state_of_a_newer_release() -> None:
 
 
 def test_keys() -> None:
-    assert encode_key(ConsumerKey("g", Kind.GROUP)) == b"\0\3\0\1g"
+    assert encode_key(ConsumerKey("g", KeyKind.GROUP)) == b"\0\3\0\1g"
     for kind in KINDS_WITH_NAME:
         key = ConsumerKey("g", kind, "name")
         assert encode_key(key) == bytes([0, kind]) + b"\0\1g\0\4name"
-        assert decode(encode_key(key), b"value") == Change(key, b"value")
+        assert decode(encode_key(key), b"value") == StateChange(key, b"value")

@@ -9,13 +9,13 @@ import pytest
 
 from partitions import wire
 from partitions.coordinators.groups.assigned import reconciliation
-from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, Position
+from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, AssignmentPosition
 from partitions.coordinators.groups.assigned.records import ConsumerKey
 from partitions.coordinators.groups.assigned.requests import (
     JOINS,
     LEAVES,
     LEAVES_FOR_NOW,
-    Heartbeat,
+    MemberHeartbeat,
 )
 from partitions.coordinators.groups.classic.consumer_metadata import decode_assignment
 from partitions.coordinators.groups.classic.messages import (
@@ -26,7 +26,7 @@ from partitions.coordinators.groups.classic.messages import (
 from partitions.coordinators.groups.consumer import classic_members
 from partitions.coordinators.groups.consumer.group import ConsumerGroup
 from partitions.coordinators.groups.settings import ConsumerGroupSettings
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode, KafkaError
 from tests.partitions.coordinators.groups.consumer.topics import FakeTopics
 from tests.soak import first
@@ -59,14 +59,14 @@ class Client:
         self.says_all = True
         self.heard_us = 0
 
-    def request(self) -> Heartbeat:
+    def request(self) -> MemberHeartbeat:
         owned = NOTHING if self.epoch == JOINS else self.reads
         changes = {"topics": self.topics, "pattern": self.pattern or "", "owned": owned}
         if not self.says_all:
             changes = {"owned": owned} if owned != self.said else {}
         self.said = owned
         timeout_ms = 5 * SESSION_MS if self.says_all else -1
-        return Heartbeat(
+        return MemberHeartbeat(
             self.member_id,
             self.epoch,
             self.instance_id,
@@ -149,7 +149,7 @@ class World:
         self.born = 0
         self.faults = 0.05
 
-    def commit(self, changes: list[Change]) -> None:
+    def commit(self, changes: list[StateChange]) -> None:
         for key, value in changes:
             self.committed.pop(key, None)
             if value is not None:
@@ -201,7 +201,7 @@ class World:
             return
         epoch = LEAVES_FOR_NOW if client.instance_id else LEAVES
         try:
-            request = Heartbeat(client.member_id, epoch, client.instance_id)
+            request = MemberHeartbeat(client.member_id, epoch, client.instance_id)
             self.group.leave(self.now_us, request)
         except KafkaError as error:
             if error.code not in JOIN_AGAIN:
@@ -285,7 +285,7 @@ MISTAKES = {
         lambda owned, revoked: False,
     ),
     "partitions are free as soon as they are asked for": (
-        Position,
+        AssignmentPosition,
         "held",
         property(lambda position: position.assigned),
     ),

@@ -12,17 +12,17 @@ from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     AcknowledgeType,
     DurableState,
-    Limits,
-    Read,
     RecordState,
+    ShareLimits,
     SharePartition,
+    ShareRead,
     StateBatch,
 )
 from partitions.errors import KafkaError
 
 AVAILABLE, ACQUIRED, ACKNOWLEDGED, ARCHIVING, ARCHIVED = RecordState
 MEMBERS = ("a", "b", "c")
-LIMITS = Limits(record_locks=40, deliveries=4, lock_us=100)
+LIMITS = ShareLimits(record_locks=40, deliveries=4, lock_us=100)
 
 
 class Record(NamedTuple):
@@ -36,7 +36,7 @@ class Record(NamedTuple):
     isolated: bool = False
     renewed: bool = False
 
-    def lost(self, limits: Limits) -> Record:
+    def lost(self, limits: ShareLimits) -> Record:
         """After its member has left, or its lock has ended."""
         is_last = self.deliveries >= limits.deliveries
         if limits.dead_letters and is_last and not self.isolated:
@@ -45,13 +45,13 @@ class Record(NamedTuple):
             return Record(AVAILABLE, self.deliveries, isolated=True)
         return self.returned(limits)
 
-    def returned(self, limits: Limits) -> Record:
+    def returned(self, limits: ShareLimits) -> Record:
         """After a delivery that has failed."""
         if self.deliveries >= limits.deliveries:
             return Record(ACQUIRED, self.deliveries)
         return Record(AVAILABLE, self.deliveries)
 
-    def decided(self, limits: Limits) -> Record:
+    def decided(self, limits: ShareLimits) -> Record:
         """After it has waited for current limits."""
         if not self.rejected and self.deliveries < limits.deliveries:
             return Record(AVAILABLE, self.deliveries)
@@ -123,7 +123,9 @@ class History:
             if n not in present and self.expected(n).state is AVAILABLE:
                 self.records[n] = Record(ARCHIVED)
         member, most = self.random.choice(MEMBERS), self.random.randint(1, 20)
-        read = Read(offset, end, found, [(n, n) for n in sorted(self.gaps) if offset <= n < end])
+        read = ShareRead(
+            offset, end, found, [(n, n) for n in sorted(self.gaps) if offset <= n < end]
+        )
         exactly = self.random.random() < 0.5
         acquired = partition.acquire(member, self.now_us, read, most, exactly=exactly)
         count = 0

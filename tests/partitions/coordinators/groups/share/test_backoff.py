@@ -7,18 +7,18 @@ from random import Random
 import pytest
 
 from partitions.coordinators.groups.share import resting
-from partitions.coordinators.groups.share.backoff import Backoff
+from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     AcknowledgeType,
     DurableState,
-    Limits,
+    ShareLimits,
     SharePartition,
 )
 from partitions.coordinators.groups.share.state_records import ShareKey
 from tests.partitions.coordinators.groups.share.test_share_partition import fetch, new
 
-BACKOFF = Backoff(first_us=1000, max_us=5000, factor=2.0)
+BACKOFF = RedeliveryBackoff(first_us=1000, max_us=5000, factor=2.0)
 _, ACCEPT, RELEASE, REJECT, _, UNUSED = AcknowledgeType
 
 
@@ -38,7 +38,7 @@ def with_a_pause(**limits: int) -> SharePartition:
 def test_pauses_grow_to_their_maximum_and_jitter_only_lengthens_them() -> None:
     assert [BACKOFF.pause_us(n) for n in (1, 2, 3, 4, 25)] == [1000, 2000, 4000, 5000, 5000]
     assert [BACKOFF.pause_us(n, 1.0) for n in (1, 25)] == [1200, 6000]
-    assert Backoff(1000, 10, 2.0).pause_us(3) == 1000
+    assert RedeliveryBackoff(1000, 10, 2.0).pause_us(3) == 1000
 
 
 @pytest.mark.parametrize("how", ["released", "lock ended", "member left"])
@@ -83,13 +83,13 @@ def test_pausing_records_do() -> None:
 def test_a_new_backoff_shortens_pauses_and_lengthens_none() -> None:
     window = with_a_pause()
     for first_us, deadline in ((9000, 1000), (100, 110), (0, None)):
-        assert window.adopt(Limits(backoff=Backoff(first_us)), 10)
+        assert window.adopt(ShareLimits(backoff=RedeliveryBackoff(first_us)), 10)
         assert window.deadline == deadline
     assert window.next_offset() == 0
 
 
 def test_without_a_backoff_no_random_number_is_drawn() -> None:
-    window = SharePartition(with_a_pause().durable(), Limits(), chance=lambda: 1 / 0)
+    window = SharePartition(with_a_pause().durable(), ShareLimits(), chance=lambda: 1 / 0)
     assert fetch(window, records=1) == [(0, 0, 2)]
     end(window, 0, 0, RELEASE)
     assert window.next_offset() == 0
@@ -97,7 +97,7 @@ def test_without_a_backoff_no_random_number_is_drawn() -> None:
 
 @pytest.mark.parametrize("seed", range(10))
 def test_no_record_returns_early_or_never_whatever_leaders_come(seed: int) -> None:
-    random, limits = Random(seed), Limits(record_locks=40, deliveries=4, backoff=BACKOFF)
+    random, limits = Random(seed), ShareLimits(record_locks=40, deliveries=4, backoff=BACKOFF)
     window = SharePartition(DurableState(0), limits, chance=random.random)
     not_before: dict[int, int] = {}
     again = 0

@@ -11,10 +11,10 @@ from partitions.coordinators.groups.share.share_partition import (
     Acknowledgement,
     AcknowledgeType,
     DurableState,
-    Limits,
-    Read,
     RecordState,
+    ShareLimits,
     SharePartition,
+    ShareRead,
     StateBatch,
     _available,
 )
@@ -31,7 +31,7 @@ STEPS = 150
 
 
 def new(start: int = 0, **limits: Any) -> SharePartition:
-    return SharePartition(DurableState(start), Limits(**limits))
+    return SharePartition(DurableState(start), ShareLimits(**limits))
 
 
 def fetch(
@@ -43,7 +43,7 @@ def fetch(
         return []
     base = offset - offset % size
     batches = [(base + n * size, base + n * size + size - 1) for n in range(3)]
-    read = Read(offset, base + 3 * size, batches)
+    read = ShareRead(offset, base + 3 * size, batches)
     return list(partition.acquire(member, 0, read, records))
 
 
@@ -60,7 +60,7 @@ def test_members_get_different_batches() -> None:
 
 def test_a_part_of_a_batch_if_the_limit_is_strict() -> None:
     partition = new()
-    read = Read(0, 10, [(0, 9)])
+    read = ShareRead(0, 10, [(0, 9)])
     assert partition.acquire("a", 0, read, 3, exactly=True) == [(0, 2, 1)]
     assert partition.next_offset() == 3
 
@@ -207,7 +207,7 @@ def test_finished_records_behind_a_slow_one_take_no_space() -> None:
 
 def test_nor_do_those_that_an_earlier_release_has_stored() -> None:
     accepted = StateBatch(1, 19, RecordState.ACKNOWLEDGED, 0)
-    partition = SharePartition(DurableState(0, (accepted,)), Limits(record_locks=20))
+    partition = SharePartition(DurableState(0, (accepted,)), ShareLimits(record_locks=20))
     assert fetch(partition) == [(0, 0, 1), (20, 29, 1)]
     assert partition.done == 19
 

@@ -14,7 +14,7 @@ from partitions.coordinators.groups.share.share_partition import (
 )
 from partitions.coordinators.groups.share.state_coordinator import ShareStateCoordinator
 from partitions.coordinators.groups.share.state_records import NO_OFFSET, ShareKey, ShareSnapshot
-from partitions.coordinators.runtime.state import BadRecord, Change
+from partitions.coordinators.runtime.state import BadRecord, StateChange
 from partitions.errors import ErrorCode
 from partitions.internal_topics import SHARE_GROUP_STATE
 from partitions.records import build_batch, parse_header
@@ -42,7 +42,7 @@ SNAPSHOTS = st.builds(
 def test_a_record_is_read_as_it_was_written(
     group: str, topic_id: bytes, partition: int, value: ShareSnapshot
 ) -> None:
-    change = Change(ShareKey(group, topic_id, partition), value)
+    change = StateChange(ShareKey(group, topic_id, partition), value)
     key, data = records.encode_key(change.key), records.encode_value(value)
     assert records.decode(key, data) == change
     assert records.is_as_written(key)

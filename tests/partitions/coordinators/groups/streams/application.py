@@ -6,7 +6,7 @@ from typing import Any
 
 from partitions.coordinators.groups.assigned.requests import JOINS
 from partitions.coordinators.groups.streams.requests import StreamsHeartbeat
-from partitions.coordinators.groups.streams.tasks import Role, Tasks, Work
+from partitions.coordinators.groups.streams.tasks import SubtopologyRole, TaskRole, Tasks
 from partitions.coordinators.groups.streams.topology import InternalTopic, Subtopology, Topology
 
 SPLIT = Subtopology("0", source_topics=("lines",), repartition_sinks=("words",))
@@ -19,12 +19,12 @@ WORD_COUNT = Topology(0, (SPLIT, COUNT))
 NO_TASKS: Tasks = frozenset()
 
 
-def tasks(role: Role, subtopology: str, *partitions: int) -> Tasks:
-    return frozenset([(Work(role, subtopology), number) for number in partitions])
+def tasks(role: TaskRole, subtopology: str, *partitions: int) -> Tasks:
+    return frozenset([(SubtopologyRole(role, subtopology), number) for number in partitions])
 
 
 def active(subtopology: str, *partitions: int) -> Tasks:
-    return tasks(Role.ACTIVE, subtopology, *partitions)
+    return tasks(TaskRole.ACTIVE, subtopology, *partitions)
 
 
 def joining(member_id: str, **fields: Any) -> StreamsHeartbeat:

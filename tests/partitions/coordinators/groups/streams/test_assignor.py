@@ -2,21 +2,21 @@ from __future__ import annotations
 
 from collections import Counter
 
-from partitions.coordinators.groups.streams.assignor import Worker, assign_sticky
-from partitions.coordinators.groups.streams.tasks import Role, Tasks, claims
+from partitions.coordinators.groups.streams.assignor import StreamsWorker, assign_sticky
+from partitions.coordinators.groups.streams.tasks import TaskRole, Tasks, claims
 from tests.partitions.coordinators.groups.streams.application import active, tasks
 
 
-def workers(*processes: int, **before: Tasks) -> list[Worker]:
+def workers(*processes: int, **before: Tasks) -> list[StreamsWorker]:
     """Processes with so many members each, called a0, a1, b0 and so on."""
     return [
-        Worker(f"{process}{number}", process, before.get(f"{process}{number}", frozenset()))
+        StreamsWorker(f"{process}{number}", process, before.get(f"{process}{number}", frozenset()))
         for process, members in zip("abcdefgh", processes, strict=False)
         for number in range(members)
     ]
 
 
-def numbers(found: dict[str, Tasks], role: Role) -> dict[str, int]:
+def numbers(found: dict[str, Tasks], role: TaskRole) -> dict[str, int]:
     return {
         member_id: sum(work.role is role for work, _ in each) for member_id, each in found.items()
     }
@@ -24,7 +24,7 @@ def numbers(found: dict[str, Tasks], role: Role) -> dict[str, int]:
 
 def test_members_get_equal_numbers_of_tasks() -> None:
     found = assign_sticky(workers(1, 2), {"0": 4, "1": 3}, (), 0)
-    assert sorted(numbers(found, Role.ACTIVE).values()) == [2, 2, 3]
+    assert sorted(numbers(found, TaskRole.ACTIVE).values()) == [2, 2, 3]
     assert frozenset().union(*found.values()) == active("0", 0, 1, 2, 3) | active("1", 0, 1, 2)
 
 
@@ -33,22 +33,22 @@ def test_tasks_stay_where_they_are() -> None:
     before = assign_sticky(workers(1, 1, 1), sizes, ("1",), 1)
     assert assign_sticky(workers(1, 1, 1, **before), sizes, ("1",), 1) == before
     after = assign_sticky(workers(1, 1, 1, 1, **before), sizes, ("1",), 1)
-    assert set(numbers(after, Role.ACTIVE).values()) == {4}
+    assert set(numbers(after, TaskRole.ACTIVE).values()) == {4}
     for member_id, had in before.items():
-        kept = {task for task in after[member_id] if task[0].role is Role.ACTIVE}
+        kept = {task for task in after[member_id] if task[0].role is TaskRole.ACTIVE}
         assert kept <= had, "only the new member gets tasks"
 
 
 def test_a_member_with_a_copy_of_the_state_takes_over() -> None:
-    copy = tasks(Role.STANDBY, "0", 1)
+    copy = tasks(TaskRole.STANDBY, "0", 1)
     found = assign_sticky(workers(1, 1, b0=copy), {"0": 2}, ("0",), 0)
     assert found == {"a0": active("0", 0), "b0": active("0", 1)}
 
 
 def test_copies_are_in_other_processes() -> None:
     found = assign_sticky(workers(2, 2, 1), {"0": 4, "1": 5}, ("0",), 2)
-    assert numbers(found, Role.STANDBY).values()
-    assert sum(numbers(found, Role.STANDBY).values()) == 2 * 4, "only of tasks with state"
+    assert numbers(found, TaskRole.STANDBY).values()
+    assert sum(numbers(found, TaskRole.STANDBY).values()) == 2 * 4, "only of tasks with state"
     processes = Counter(
         claim
         for member_id, each in found.items()
@@ -61,5 +61,5 @@ def test_copies_are_in_other_processes() -> None:
 
 def test_there_are_no_more_copies_than_other_processes() -> None:
     found = assign_sticky(workers(3, 1), {"0": 4}, ("0",), 2)
-    assert sum(numbers(found, Role.STANDBY).values()) == 4
+    assert sum(numbers(found, TaskRole.STANDBY).values()) == 4
     assert assign_sticky([], {"0": 4}, ("0",), 2) == {}

@@ -15,7 +15,7 @@ from partitions.coordinators.groups.streams.requests import (
     StreamsAnswer,
     StreamsHeartbeat,
 )
-from partitions.coordinators.groups.streams.tasks import Role
+from partitions.coordinators.groups.streams.tasks import TaskRole
 from partitions.coordinators.groups.streams.topology import Subtopology, Topology
 from partitions.errors import ErrorCode, KafkaError
 from tests.partitions.coordinators.groups.consumer.topics import FakeTopics
@@ -186,7 +186,7 @@ def test_another_number_of_copies_begins_an_epoch() -> None:
     group.group.settings = replace(SETTINGS, standby_replicas=1)
     group.beat("b", 3)
     target = frozenset().union(*map(group.group.target, group.group.members.values()))
-    assert tasks(Role.STANDBY, "1", 0, 1) <= target
+    assert tasks(TaskRole.STANDBY, "1", 0, 1) <= target
 
 
 def test_tasks_that_a_member_cannot_have_are_not_remembered() -> None:

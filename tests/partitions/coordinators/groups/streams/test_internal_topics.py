@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from partitions.coordinators.groups.streams import internal_topics
-from partitions.coordinators.groups.streams.internal_topics import Plan, check, plan
+from partitions.coordinators.groups.streams.internal_topics import InternalTopicsPlan, check, plan
 from partitions.coordinators.groups.streams.requests import StatusCode
 from partitions.coordinators.groups.streams.topology import (
     Copartitioned,
@@ -19,7 +19,7 @@ def topology(*parts: Subtopology) -> Topology:
     return Topology(0, parts)
 
 
-def code(found: Plan) -> StatusCode | None:
+def code(found: InternalTopicsPlan) -> StatusCode | None:
     return None if found.problem is None else found.problem.code
 
 
@@ -31,7 +31,9 @@ def test_internal_topics_follow_from_the_sources() -> None:
         COUNT.changelogs[0]._replace(partitions=6),
         InternalTopic("words", 6),
     )
-    assert plan(WORD_COUNT, {"lines": 6, "words": 6, "counts": 6}) == Plan({"0": 6, "1": 6})
+    assert plan(WORD_COUNT, {"lines": 6, "words": 6, "counts": 6}) == InternalTopicsPlan(
+        {"0": 6, "1": 6}
+    )
 
 
 def test_topics_of_another_size_are_a_problem() -> None:

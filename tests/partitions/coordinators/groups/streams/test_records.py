@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
-from partitions.coordinators.groups.assigned.members import MemberState, Position
+from partitions.coordinators.groups.assigned.members import AssignmentPosition, MemberState
 from partitions.coordinators.groups.assigned.records import GroupEpoch
 from partitions.coordinators.groups.streams import records
 from partitions.coordinators.groups.streams.records import Assessed
 from partitions.coordinators.groups.streams.requests import Instance
-from partitions.coordinators.groups.streams.tasks import Role, Work
+from partitions.coordinators.groups.streams.tasks import SubtopologyRole, TaskRole
 from partitions.coordinators.groups.streams.topology import (
     Copartitioned,
     InternalTopic,
@@ -40,10 +40,13 @@ PLAIN_MEMBER = Instance(
     process_id="p",
     topology_epoch=3,
 )
-ASSIGNED = active("0", 1, 2) | tasks(Role.STANDBY, "1", 3)
-MOVING = Position(7, 6, MemberState.UNREVOKED_PARTITIONS, ASSIGNED, active("0", 4))
-SINCE = {(Work(Role.ACTIVE, "0"), 1): 5, (Work(Role.ACTIVE, "0"), 2): 6}
-SINCE[Work(Role.ACTIVE, "0"), 4] = 3
+ASSIGNED = active("0", 1, 2) | tasks(TaskRole.STANDBY, "1", 3)
+MOVING = AssignmentPosition(7, 6, MemberState.UNREVOKED_PARTITIONS, ASSIGNED, active("0", 4))
+SINCE = {
+    (SubtopologyRole(TaskRole.ACTIVE, "0"), 1): 5,
+    (SubtopologyRole(TaskRole.ACTIVE, "0"), 2): 6,
+}
+SINCE[SubtopologyRole(TaskRole.ACTIVE, "0"), 4] = 3
 TOPOLOGY = Topology(
     2,
     (

@@ -16,8 +16,8 @@ from partitions.coordinators.groups.settings import StreamsGroupSettings
 from partitions.coordinators.groups.streams import group as streams_group
 from partitions.coordinators.groups.streams.group import StreamsGroup
 from partitions.coordinators.groups.streams.requests import StreamsAnswer, StreamsHeartbeat
-from partitions.coordinators.groups.streams.tasks import Role, Tasks
-from partitions.coordinators.runtime.state import Change
+from partitions.coordinators.groups.streams.tasks import TaskRole, Tasks
+from partitions.coordinators.runtime.state import StateChange
 from partitions.errors import ErrorCode, KafkaError
 from tests.partitions.coordinators.groups.consumer.topics import FakeTopics
 from tests.partitions.coordinators.groups.streams.application import NO_TASKS, joining
@@ -74,7 +74,7 @@ class World:
         self.born = 0
         self.faults = 0.05
 
-    def commit(self, changes: list[Change]) -> None:
+    def commit(self, changes: list[StateChange]) -> None:
         for key, value in changes:
             self.committed.pop(key, None)
             if value is not None:
@@ -176,7 +176,9 @@ class World:
 
     def check_owners(self) -> None:
         tasks = [(client, work, number) for client in self.clients for work, number in client.has]
-        active = Counter((work, number) for _, work, number in tasks if work.role is Role.ACTIVE)
+        active = Counter(
+            (work, number) for _, work, number in tasks if work.role is TaskRole.ACTIVE
+        )
         assert max(active.values(), default=0) <= 1, "a task is active twice"
         states = Counter((client.process_id, work[1], number) for client, work, number in tasks)
         assert max(states.values(), default=0) <= 1, "a process has a task twice"
@@ -194,8 +196,8 @@ class World:
         copies = self.settings.standby_replicas
         copies = min(copies, len({client.process_id for client in self.clients}) - 1)
         found = Counter(work for client in self.clients for work, _ in client.has)
-        wanted = {(Role.ACTIVE, "0"): size, (Role.ACTIVE, "1"): size}
-        assert found == Counter({**wanted, (Role.STANDBY, "1"): size * copies})
+        wanted = {(TaskRole.ACTIVE, "0"): size, (TaskRole.ACTIVE, "1"): size}
+        assert found == Counter({**wanted, (TaskRole.STANDBY, "1"): size * copies})
         assert len(self.group.members) == len(self.clients)
 
 
