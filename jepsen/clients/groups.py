@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.members import Identity, TestedGroup, TestedMember
+from jepsen.clients.members import Identity, WorkloadGroup, WorkloadMember
 from jepsen.clients.protocol import name_of, outcome
 from partitions.client import ClientError, FailureStage
 from partitions.errors import ErrorCode
@@ -32,10 +32,10 @@ def static_name(node: int, nodes: Sequence[int]) -> str | None:
 class GroupClient:
     """See `AsyncClient`. It commits as a member of the group, or `late`, as its former member."""
 
-    def __init__(self, group: TestedGroup, instance: str | None = None) -> None:
-        """`instance`: see `TestedMember`."""
+    def __init__(self, group: WorkloadGroup, instance: str | None = None) -> None:
+        """`instance`: see `WorkloadMember`."""
         self._keys = list(group.partitions)
-        self._member = TestedMember(group, instance)
+        self._member = WorkloadMember(group, instance)
         self._lives = [Identity(), Identity()]
         """Its identities before and after its last join."""
 

@@ -33,7 +33,7 @@ OVER: Final = GONE | {ErrorCode.ILLEGAL_GENERATION, ErrorCode.REBALANCE_IN_PROGR
 """Errors after which the member has to join again."""
 
 
-class TestedGroup(NamedTuple):
+class WorkloadGroup(NamedTuple):
     """A consumer group, its brokers, and the partitions to assign."""
 
     name: str
@@ -54,10 +54,10 @@ class Identity(NamedTuple):
     generation: int = -1
 
 
-class TestedMember:
+class WorkloadMember:
     """A group member. No request is repeated, and its methods raise ClientError."""
 
-    def __init__(self, group: TestedGroup, instance: str | None = None) -> None:
+    def __init__(self, group: WorkloadGroup, instance: str | None = None) -> None:
         """`instance` is the name of a static member. A new client with the same name replaces the
         old one, in the same generation."""
         self.instance = instance

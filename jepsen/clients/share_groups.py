@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from jepsen.checkers.deliveries import REPLACED
 from jepsen.clients.client import Failed, Unknown, number_in
-from jepsen.clients.members import TestedGroup
+from jepsen.clients.members import WorkloadGroup
 from jepsen.clients.protocol import name_of, outcome
 from partitions.client import (
     Client,
@@ -60,7 +60,7 @@ class ShareClient:
 
     def __init__(
         self,
-        group: TestedGroup,
+        group: WorkloadGroup,
         member: str,
         *,
         compacted: bool = False,

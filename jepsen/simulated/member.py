@@ -7,7 +7,7 @@ from contextlib import suppress
 from typing import Any
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.members import OVER, TestedGroup, TestedMember
+from jepsen.clients.members import OVER, WorkloadGroup, WorkloadMember
 from jepsen.simulated.client import PARTITIONS, TOPIC, QueueClient
 from partitions.client import ClientError
 from partitions.testing.consumer import SimConsumer
@@ -17,11 +17,11 @@ from partitions.testing.tasks import Promise
 class MemberClient(QueueClient):
     """See `AsyncClient`. It commits polled or copied records for the next owner of the keys."""
 
-    def __init__(self, group: TestedGroup, *how: Any) -> None:
+    def __init__(self, group: WorkloadGroup, *how: Any) -> None:
         """`how`: the arguments of `QueueClient`."""
         super().__init__(*how)
         self._group = group
-        self._member: TestedMember | None = None
+        self._member: WorkloadMember | None = None
         self._left: Promise[None] = Promise()
         self._subscribed: list[int] = []
         self._joined = False
@@ -30,14 +30,18 @@ class MemberClient(QueueClient):
         if f in ("assign", "subscribe"):
             self._leave()
         if f == "subscribe":
-            self._member, self._left, self._subscribed = TestedMember(self._group), Promise(), value
+            self._member, self._left, self._subscribed = (
+                WorkloadMember(self._group),
+                Promise(),
+                value,
+            )
             self._cluster.spawn(_stay(self._member, self._left))
             return value
         if self._member is None or f not in ("poll", "copy"):
             return await super().invoke(f, value)
         return await self._work(self._member, value if f == "copy" else None)
 
-    async def _work(self, member: TestedMember, shift: int | None) -> list[Any]:
+    async def _work(self, member: WorkloadMember, shift: int | None) -> list[Any]:
         """Poll, and copy the records to the keys plus `shift`, if given."""
         moved = await self._keep_up(member)
         polled = await self._poll()
@@ -52,12 +56,12 @@ class MemberClient(QueueClient):
             await self._commit(member, {key: len(self._consumer.values[key]) for key in polled[1]})
         return done
 
-    async def _commit(self, member: TestedMember, ends: Mapping[int, int]) -> None:
+    async def _commit(self, member: WorkloadMember, ends: Mapping[int, int]) -> None:
         """Commit the offsets that the member has reached."""
         with suppress(ClientError):  # otherwise the records are read again
             await member.commit(ends)
 
-    async def _keep_up(self, member: TestedMember) -> list[Any]:
+    async def _keep_up(self, member: WorkloadMember) -> list[Any]:
         """Rejoin the group if necessary. Returns the revoked and assigned keys."""
         if self._joined and await _belongs(member):
             return []
@@ -69,7 +73,7 @@ class MemberClient(QueueClient):
         moved = sorted({*before, *self._keys})
         return [["rebalance", moved]] if moved else []
 
-    async def _committed(self, member: TestedMember, keys: list[int]) -> dict[int, int]:
+    async def _committed(self, member: WorkloadMember, keys: list[int]) -> dict[int, int]:
         return await member.fetch(keys)
 
     def _seek(self, committed: Mapping[int, int]) -> None:
@@ -91,7 +95,7 @@ class MemberClient(QueueClient):
         await super().close()
 
 
-async def _belongs(member: TestedMember) -> bool:
+async def _belongs(member: WorkloadMember) -> bool:
     """False if the group says that the member has to rejoin."""
     try:
         await member.beat()
@@ -100,7 +104,7 @@ async def _belongs(member: TestedMember) -> bool:
     return True
 
 
-async def _stay(member: TestedMember, left: Promise[None]) -> None:
+async def _stay(member: WorkloadMember, left: Promise[None]) -> None:
     """Leave the group in the background, as nobody waits for the response."""
     await left
     with suppress(ClientError):

@@ -10,7 +10,7 @@ from typing import Any, Final
 from jepsen.clients.client import AsyncClient
 from jepsen.clients.delays import DELAY_TOPIC, TARGET, DelayClient
 from jepsen.clients.groups import GroupClient, static_name
-from jepsen.clients.members import TestedGroup
+from jepsen.clients.members import WorkloadGroup
 from jepsen.clients.share_groups import DEAD_LETTER_TOPIC, ShareClient
 from jepsen.clients.tables import TableClient
 from jepsen.clients.topics import TopicsClient
@@ -119,7 +119,7 @@ class SimSystem:
         if kind == "delay":
             return DelayClient(network, brokers, len(nodes), f"delay-{number}")
         partitions = self.share_partitions if kind == "share" else PARTITION_OF_KEY
-        group = TestedGroup(f"jepsen-{kind}", network, brokers, partitions)
+        group = WorkloadGroup(f"jepsen-{kind}", network, brokers, partitions)
         if kind == "share":
             return ShareClient(group, f"member-{network.address}", compacted=self.compacted)
         if kind == "group":

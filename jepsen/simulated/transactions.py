@@ -9,7 +9,7 @@ from random import Random
 from typing import Any, Final, NamedTuple
 
 from jepsen.clients.client import Failed, Unknown
-from jepsen.clients.members import TestedGroup, TestedMember
+from jepsen.clients.members import WorkloadGroup, WorkloadMember
 from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, SEND_US, raise_refusal
 from jepsen.simulated.member import MemberClient
 from partitions.client import ClientError
@@ -67,7 +67,7 @@ class SimTransactionClient(MemberClient):
 
     _producer: TransactionalProducer
 
-    def __init__(self, group: TestedGroup, *how: Any) -> None:
+    def __init__(self, group: WorkloadGroup, *how: Any) -> None:
         """`how`: the arguments of `QueueClient`."""
         super().__init__(group, *how)
         self._idempotent, self._producer.patience_us = True, SEND_US
@@ -157,11 +157,11 @@ class SimTransactionClient(MemberClient):
             return [-1] * len(values)
         return offsets
 
-    async def _commit(self, member: TestedMember, ends: Mapping[int, int]) -> None:
+    async def _commit(self, member: WorkloadMember, ends: Mapping[int, int]) -> None:
         who = SimCommitter(self._group.name, *member.identity)
         self._offsets = _Offsets(who, {PARTITION_OF_KEY[key]: end for key, end in ends.items()})
 
-    async def _committed(self, member: TestedMember, keys: list[int]) -> dict[int, int]:
+    async def _committed(self, member: WorkloadMember, keys: list[int]) -> dict[int, int]:
         """Wait until the transactions of former owners are decided."""
         for _ in range(STABLE_TIMES_MAX):
             try:

@@ -13,7 +13,7 @@ from jepsen.clients import kafka, tables
 from jepsen.clients.blocking import BlockingClientAdapter, sockets
 from jepsen.clients.client import Client
 from jepsen.clients.groups import GroupClient
-from jepsen.clients.members import TestedGroup
+from jepsen.clients.members import WorkloadGroup
 from jepsen.clients.share_groups import ShareClient
 from jepsen.clients.subprocess_client import SubprocessClient
 from jepsen.clients.topics import TopicsClient
@@ -69,7 +69,7 @@ class KafkaClients:
         addresses, network = [Address(*each) for each in brokers], sockets(self.security)
         if kind in ("offsets", "share"):
             partitions = {key: kafka.place(key, self.name) for key in KEYS}
-            group = TestedGroup(f"{self.name}-{kind}", network, addresses, partitions)
+            group = WorkloadGroup(f"{self.name}-{kind}", network, addresses, partitions)
             if kind == "share":
                 return BlockingClientAdapter(
                     ShareClient(

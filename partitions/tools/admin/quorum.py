@@ -19,7 +19,7 @@ from raftlog.addresses import join
 _UNKNOWN = -1
 
 
-class QuorumMember(TypedDict):
+class QuorumMemberRow(TypedDict):
     """A voter or an observer. A number is None if the leader does not know it."""
 
     id: int
@@ -38,7 +38,7 @@ class QuorumStatus(TypedDict):
     leader: int
     epoch: int
     high_watermark: int
-    members: list[QuorumMember]
+    members: list[QuorumMemberRow]
 
 
 async def describe(client: Client, to: Destination = ANY) -> QuorumStatus:

@@ -63,7 +63,7 @@ MUTANTS = [
     (BackupRestore._check_names, "topic.name in present", "False", "nothing_is_overwritten"),
     (BackupRestore._exceeded, "age_ms >= 0 and is_old", "False", "old_records"),
     (BackupRestore._history, "is_later and", "False and", "a_time_keeps"),
-    (BackupRestore._begun_with, "if copy_state and", "if False and", "an_interrupted_restore"),
+    (BackupRestore._begun_with, "and copy_state.restore", "and False", "an_interrupted_restore"),
     (schemas.Additions.check, "not is_same(first, each.schema)", "False", "schemas_are_added"),
     (BackupRestore._plan_schemas, "history.clashes_with(self._registry)", "False", "the_id_of"),
     (settings.accepted, "known.side_effects", "False", "inherited_settings"),

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from jepsen.clients.client import AsyncClient, Failed
-from jepsen.clients.members import TestedGroup
-from jepsen.simulated.client import PARTITIONS, PLACES, TOPIC
+from jepsen.clients.members import WorkloadGroup
+from jepsen.simulated.client import PARTITION_OF_KEY, PARTITIONS, TOPIC
 from jepsen.simulated.system import SimSystem
 from metadata.quorum import position
 from partitions import wire
@@ -27,8 +27,8 @@ async def insist(cluster: SimCluster, client: AsyncClient, f: str, value: Any) -
             await cluster.sleep(50_000)
 
 
-def group_in(cluster: SimCluster) -> TestedGroup:
-    return TestedGroup("other", cluster.network(), cluster.bootstrap, PLACES)
+def group_in(cluster: SimCluster) -> WorkloadGroup:
+    return WorkloadGroup("other", cluster.network(), cluster.bootstrap, PARTITION_OF_KEY)
 
 
 async def ask(cluster: SimCluster, body: Any) -> Any:
