@@ -23,9 +23,9 @@ from raftlog.thresholds import threshold
 
 SMALL_TABLE = threshold(64, tiny=(0, 1))
 """So many producers are encoded in about half a millisecond."""
-BATCHES_PER_PRODUCER = threshold(2, tiny=(0, 20))
+BATCHES_PER_PRODUCER = 2
 """Reading the header of a batch takes about as long as encoding a producer."""
-BATCHES_PER_SEGMENT = 16
+BATCHES_PER_SEGMENT = threshold(16, tiny=(0,))
 BYTES_PER_BATCH = 8 * 1024
 """What a start spends on opening a segment, and on passing bytes, counts in batches too."""
 WAITING_MAX = 4
