@@ -1,25 +1,40 @@
-"""The Raft core: a deterministic state machine without I/O or a clock.
+"""Implements Raft for one replica of one group, as a deterministic state machine without I/O.
 
-A `Node` is one replica of one group. Its host feeds it events (a message, a deadline that passed, a
-finished write, a proposal), then takes a `Ready`: messages to send, entries and hard state to make
-durable, the commit index. The time is an argument of the events, the random generator one of the
-constructor: the same events in the same order give the same decisions.
+A `Node` is one replica. Its host feeds it events (a message, a deadline that passed, a finished
+write, a proposal), then takes a `Ready`: messages to send, entries and hard state to make durable,
+and the commit index. The time is an argument of the events, and the random generator is an argument
+of the constructor, so the same events in the same order give the same decisions.
 
-Rules of the package:
+The package keeps these rules:
 
-- it imports neither trio nor time, random, os, socket, and reads the log only by `LogReader`;
-- a Ready never contains a message that claims more than what is durable: acks, votes and all
-  messages of a new term wait inside until `Node.stored`;
-- a write is identified by its Ready's number, minus the entries truncated since, so that a late
-  completion never confirms entries that replaced them;
-- the cost of handling a message does not depend on the length of the log.
+- It imports none of trio, time, random, os and socket, and reads the log only through `LogReader`.
+- A Ready never contains a message that claims more than what is durable. Acks, votes and all
+  messages of a new term are held back until `Node.stored`.
+- A write is identified by its Ready's number, and excludes the entries truncated since. So a late
+  completion never confirms the entries that replaced them.
+- The cost of handling a message does not depend on the length of the log.
 
-Where to start: `raftlog.ready` for the host's loop; `node` for the facade; `roles` for the
-table of role changes; then one protocol per file: `election`, `replication` (leader),
-`following` (follower), `heartbeats`, `reads`, `snapshots`, `transfer`, `changes` (of members).
-`replica` is the state they share, `log` the log's view, `progress` a follower as seen by the
-leader, `quorum` the arithmetic, `membership` the configuration in force. `invariants` says what
-always holds, and `divergence` what a replica does if its leader breaks that.
+Read `raftlog.ready` first, for the host's loop, and then the modules in this order:
+
+    node         the public interface, which dispatches events to the protocols
+    roles        the state of each role, and the table of role changes
+    replica      the state that all protocols share
+    log          the log's positions, and its tail in memory
+    election     pre-votes and votes
+    replication  the leader's side of replication, and the commit rule
+    progress     what the leader knows about one follower
+    following    the follower's side of replication
+    heartbeats   heartbeats, check-quorum and hibernation
+    reads        linearizable reads
+    snapshots    sending and receiving snapshots
+    transfer     leadership transfer
+    changes      membership changes by joint consensus
+    membership   the active configuration, and its encoding
+    quorum       the arithmetic of majorities
+    throttle     the rate limit for learners
+    timing       timeouts and limits
+    invariants   the checks that run before each Ready
+    divergence   what a replica does if its leader contradicts committed entries
 """
 
 from __future__ import annotations

@@ -35,7 +35,11 @@ from raftlog.types import Configuration, Entry, EntryKind, ReplicaId
 def propose(
     replica: RaftReplica, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...]
 ) -> Entry:
-    """Append the first (or only) entry of a change to the given members."""
+    """Append the entry that starts a change to these voters and learners, and return it.
+
+    A change of only the learners needs no second entry. Raises NotLeader, Misconfigured, or
+    ChangeRefused if the caller should retry later.
+    """
     leader = replica.state
     if type(leader) is not RaftLeader or not replica.confirmed:
         raise NotLeader(
@@ -92,11 +96,12 @@ def _check_caught_up(
 
 
 def caught_up(replica: RaftReplica, progress: Progress) -> bool:
-    """True if the follower is heard from and lacks at most one window of flow control: few entries,
-    and all of them are on their way, so that they are few bytes too.
+    """Return whether a follower is close enough to the leader's log to become a voter.
 
-    It must also have an entry of this term. A snapshot may be older than that, and a replica that
-    has no more refuses every vote (`RaftReplica.is_joining`).
+    The follower must be responsive, and lack at most one window of flow control. All committed
+    entries that it lacks must already be in flight, which also bounds their bytes. It must have an
+    entry of the current term too: a snapshot may be older than that, and a replica with no later
+    entry refuses every vote (`RaftReplica.is_joining`).
     """
     leader, lag = replica.state, replica.log.commit - progress.match
     return (
@@ -123,12 +128,15 @@ def _append(replica: RaftReplica, leader: RaftLeader, configuration: Configurati
 def _reconfigure(
     replica: RaftReplica, leader: RaftLeader, log: RaftLog, configuration: Configuration
 ) -> None:
-    """Update the leader's progress table to the configuration now in force."""
+    """Update the leader's table of followers and its quorums to the configuration that is now
+    active."""
     peers, own = leader.peers, leader.own
     members = members_of(configuration)
     for member in members:
         if member != replica.me and member not in peers:
             peers[member] = Progress(member, log.last_index, replica.now_us)
+    # Removed members stay in `peers`, so that they are still sent their removal (see `dismiss`).
+    # They no longer count towards a quorum.
     leader.departing = [member for member in peers if member not in members]
     counted = {**peers, replica.me: own}
     leader.voters = tuple(counted[voter] for voter in configuration.voters)
@@ -138,7 +146,14 @@ def _reconfigure(
 
 
 def committed(replica: RaftReplica, leader: RaftLeader) -> None:
-    """An entry of the leader's own term was committed: continue the change that it completes."""
+    """Take the next step of a membership change, after the leader has advanced its commit index.
+
+    Active configuration                    Step
+    -------------------------------------   ---------------------------------
+    not committed yet                       none
+    committed, and joint                    append the final configuration
+    committed, and this leader is no voter  step down, and name a successor
+    """
     membership = replica.membership
     active = membership.active
     if membership.index > replica.log.commit:
@@ -150,7 +165,8 @@ def committed(replica: RaftReplica, leader: RaftLeader) -> None:
 
 
 def _retire(replica: RaftReplica, leader: RaftLeader, active: Configuration) -> None:
-    """This leader's removal is committed: hand over to the voter with the longest log."""
+    """Step down because this leader's removal is committed, and ask the voter with the longest log
+    to campaign at once."""
     successor = max(active.voters, key=lambda voter: leader.peers[voter].match)
     term = replica.term
     replica.become_follower(RoleEvent.REMOVED, term, None)
@@ -158,7 +174,8 @@ def _retire(replica: RaftReplica, leader: RaftLeader, active: Configuration) -> 
 
 
 def dismiss(replica: RaftReplica, leader: RaftLeader) -> None:
-    """Drop removed members that know of their removal, or that are unreachable."""
+    """Stop replicating to removed members that know that their removal is committed, are
+    unreachable, or would need a snapshot."""
     last = replica.membership.index
     for member in list(leader.departing):
         progress = leader.peers[member]

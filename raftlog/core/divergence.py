@@ -1,4 +1,4 @@
-"""Notices a leader whose log contradicts what this replica knows to be committed.
+"""Detects a leader whose log contradicts what this replica knows to be committed.
 
 Raft rules that out, unless a majority has forgotten entries. That happens when a cluster is
 restored from snapshots of different moments, and the leader is elected without the latest one:
@@ -7,9 +7,9 @@ restored from snapshots of different moments, and the leader is elected without 
     this replica 3   3   3          terms; committed up to index 9
     leader       3   N              N is the first term after the restore
 
-The replica must not acknowledge index 9, nor can it cut off committed entries. So it goes offline,
-but only once the leader has committed its own entry at that place: then a majority has continued
-without this replica, and needs nothing of it.
+The replica must not acknowledge index 9, nor can it truncate committed entries. So it goes offline,
+but only once the leader has committed its own entry at the conflicting index: then a majority has
+continued without this replica, and needs nothing from it.
 """
 
 from __future__ import annotations
@@ -21,11 +21,17 @@ from raftlog.types import LogPosition, is_later_history
 
 
 def refuses_append(replica: RaftReplica, request: AppendRequest) -> bool:
-    """Check an append that begins within the committed entries.
+    """Check an append that starts within the committed entries, and return whether to ignore it.
 
-    Raises Diverged if the leader has committed other ones. If it only has other ones so far, the
-    append is ignored after a restore (True), and is a PeerFault otherwise.
+    The leader's entries                          Result
+    -------------------------------------------   ---------------------
+    agree with the committed ones                 False
+    differ, and the leader has committed them     raises Diverged
+    differ, not committed yet, after a restore    True
+    differ, not committed yet, with no restore    raises PeerFault
     """
+    # One comparison is enough, at the last index that both the append and the committed log reach.
+    # By Raft's log matching property, equal terms there imply equal entries before.
     within = min(replica.log.commit - request.prev_index, len(request.entries))
     index = request.prev_index + within
     term = request.entries[within - 1].term if within else request.prev_term
@@ -41,13 +47,17 @@ def refuses_append(replica: RaftReplica, request: AppendRequest) -> bool:
 
 
 def check_snapshot(replica: RaftReplica, position: LogPosition) -> None:
-    """Raise Diverged if a snapshot that ends within the committed entries has other ones."""
+    """Raise Diverged if the leader's snapshot, which ends at a committed `position`, has another
+    term there than this replica's log."""
     if _contradicts(replica, position.index, position.term):
         raise _diverged(replica, position.index)
 
 
 def _contradicts(replica: RaftReplica, index: int, term: int) -> bool:
-    """Terms never fall along a log, which is all that can be checked below its start."""
+    """Return whether an entry of `term` at `index` conflicts with this replica's log.
+
+    Below the log's start the entry is compacted, so the only check left is that terms never fall.
+    """
     log = replica.log
     return term > log.start.term if index < log.start.index else term != log.term(index)
 

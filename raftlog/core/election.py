@@ -1,14 +1,15 @@
-"""Elections: pre-vote, vote, and the reasons to refuse one.
+"""Runs elections: the pre-vote, the vote, and the rules for refusing either.
 
-Raft paper 5.2 and 5.4.1; pre-vote and leader stickiness from the dissertation, 9.6 and 4.2.3.
+See the Raft paper, 5.2 and 5.4.1. Pre-vote and leader stickiness are from the dissertation, 9.6 and
+4.2.3.
 
-- A vote is sent only once (term, vote) is durable. The same holds for a candidate's requests, and
+- A vote is sent only once (term, vote) is durable. A candidate's requests wait for that too, and
   its own vote counts only then. `RaftReplica.send` and `vote_durable` ensure that.
 - A replica that hears a leader refuses to vote for others, unless that leader hands over.
 - A refusal carries the voter's term, so that a candidate with an old term and the better log
-  catches up with the terms of those it needs (without this, pre-vote can deadlock).
-- A later member does not vote before it has the entries that made it one
-  (`RaftReplica.is_joining`).
+  catches up with the terms of the voters it needs. Without this, pre-vote can deadlock.
+- A replica that was added to an existing group does not vote before it has the entries that made it
+  a member (`RaftReplica.is_joining`).
 """
 
 from __future__ import annotations
@@ -31,13 +32,17 @@ def campaign(replica: RaftReplica) -> None:
 
 
 def leader_lost(replica: RaftReplica, state: Follower, *, first: bool) -> None:
-    """Act as if the leader had been silent for an election time-out: vote for others from now on.
+    """Act as if the leader had been silent for an election timeout, and grant votes to others from
+    now on.
 
-    If the leader is alive after all, it is heard again soon, or the others refuse to replace it.
-    Pledges to it for lease reads are still kept.
+    With `first`, this replica campaigns at its next tick; otherwise it waits for an election
+    timeout. If the leader is alive after all, it is heard again soon, or the other voters refuse to
+    replace it. A pledge not to vote during the leader's read lease is still kept.
     """
     timing, wait = replica.timing, replica.draw_timeout()
     state.covered = False
+    # Backdate the timer. The election is due at `since_us + timeout_us`, and votes are refused
+    # until `since_us + election_min_us`.
     if first:
         state.timeout_us = wait
         state.since_us = max(replica.now_us, replica.pledged_until_us) - wait
@@ -53,7 +58,7 @@ def campaign_now(replica: RaftReplica, event: RoleEvent) -> None:
 
 
 def vote_durable(replica: RaftReplica) -> None:
-    """The candidate's (term, vote) is on disk: its own vote counts."""
+    """Count a candidate's vote for itself, now that its term and vote are durable."""
     state = replica.state
     if replica.role is Role.CANDIDATE and type(state) is Candidate:
         state.votes[replica.me] = True
@@ -61,7 +66,8 @@ def vote_durable(replica: RaftReplica) -> None:
 
 
 def tick(replica: RaftReplica, state: Candidate) -> None:
-    """Resend requests to voters that have not answered, or start over."""
+    """Handle a candidate's deadlines: resend requests to voters that have not replied, or start a
+    new pre-vote when the attempt has timed out."""
     if replica.now_us >= state.due_us and not replica.promise_open:
         state.due_us = replica.now_us + replica.draw_vote_timeout()  # a slow disk costs no terms
     elif replica.now_us >= state.due_us:
@@ -83,6 +89,8 @@ def on_request(replica: RaftReplica, sender: ReplicaId, request: VoteRequest) ->
     candidate's counts (Raft paper, section 6). A removed replica cannot win: voters that hear a
     leader refuse it, and the others have a longer log.
     """
+    # Leader stickiness comes before the term is adopted. Otherwise any replica with a higher term
+    # could depose a working leader. A pre-vote never changes the voter's term.
     if request.term > replica.term:
         if not request.forced and (_sticks_to_leader(replica) or pledged(replica)):
             _show_leadership(replica, sender)
@@ -98,8 +106,11 @@ def on_request(replica: RaftReplica, sender: ReplicaId, request: VoteRequest) ->
 
 
 def _show_leadership(replica: RaftReplica, sender: ReplicaId) -> None:
-    """A replica that asks the leader for votes does not hear it, so send it a heartbeat soon. That
-    it was heard does not count towards the quorum."""
+    """If this replica leads, send a heartbeat soon to a silent member that has requested its vote.
+
+    The request shows that the member does not hear the leader, so it does not count as contact for
+    check-quorum.
+    """
     leader = replica.state
     progress = leader.peers.get(sender) if type(leader) is RaftLeader else None
     if type(leader) is RaftLeader and progress is not None and heartbeats.silent(replica, progress):
@@ -110,6 +121,7 @@ def _vote(replica: RaftReplica, sender: ReplicaId, request: VoteRequest) -> bool
     state = replica.state
     if request.term < replica.term or type(state) is not Follower:
         return False
+    # A repeated request gets the same reply, because the first reply may have been lost.
     if replica.vote == sender:
         return True
     if replica.vote is not None or replica.leader is not None:
@@ -124,9 +136,11 @@ def _vote(replica: RaftReplica, sender: ReplicaId, request: VoteRequest) -> bool
 
 
 def on_reply(replica: RaftReplica, sender: ReplicaId, reply: VoteReply) -> None:
-    """Count a voter's answer, or adopt a later term from a refusal."""
+    """Count a voter's reply in the current campaign, or adopt a later term from a refusal."""
     if sender not in voters_of(replica.membership.active):
         return
+    # A granted pre-vote echoes the term that this replica proposed. Nobody has entered that term
+    # yet, so it is no reason to step down.
     if reply.term > replica.term and not (reply.pre_vote and reply.granted):
         replica.become_follower(RoleEvent.HIGHER_TERM, reply.term, None)
         return
@@ -178,7 +192,8 @@ def _up_to_date(replica: RaftReplica, request: VoteRequest) -> bool:
 
 
 def pledged(replica: RaftReplica) -> bool:
-    """True while a leader may rely on a lease from this replica (lease reads only)."""
+    """Return whether this replica must still refuse to vote, because a leader may hold a read lease
+    that relies on it. This is always false without `Timing.lease_reads`."""
     return replica.now_us < replica.pledged_until_us
 
 

@@ -1,10 +1,10 @@
-"""The follower's side of log replication (Raft paper, 5.3).
+"""Implements the follower's side of log replication (Raft paper, 5.3).
 
 - An append is accepted only if its previous entry matches. It truncates the log only at a conflict
   of terms, so a late or repeated append never removes matching entries.
 - The commit index follows the leader's, but never past the entries that are known to match.
-- The ack is sent by `Node.ready` once what it claims is durable: see `ack`.
-- A truncation or a commit that has to read from the disk is put off, as if the message were late.
+- `Node.ready` sends the ack only once the entries are durable: see `ack`.
+- A truncation or a commit that has to read from the disk is postponed, as if the message were late.
 """
 
 from __future__ import annotations
@@ -22,7 +22,11 @@ from raftlog.types import Configuration, Entry, EntryKind, LogPosition, ReplicaI
 
 
 def hear_leader(replica: RaftReplica, sender: ReplicaId) -> Follower:
-    """Follow `sender`, which leads the current term. PeerFault if another replica leads it."""
+    """Record a message from `sender`, the leader of the current term, and restart the election
+    timer.
+
+    A candidate becomes a follower. Raises PeerFault if another replica leads this term.
+    """
     state = replica.state
     replica.pledge()
     if type(state) is Follower and replica.leader == sender:
@@ -47,7 +51,18 @@ def hear_leader(replica: RaftReplica, sender: ReplicaId) -> Follower:
 def on_append(
     replica: RaftReplica, state: Follower, sender: ReplicaId, request: AppendRequest
 ) -> None:
-    """Append the leader's entries, or reject them with a hint where the logs may match."""
+    """Append the leader's entries, or reject them with a hint where the two logs may match.
+
+    For example, this log has the terms 1 1 2 2 at indexes 1 to 4, and index 2 is committed:
+
+        Previous entry    New entries' terms   Result
+        ---------------   ------------------   ------------------------------------------------
+        index 4, term 2   3                    entry 5 is appended
+        index 2, term 1   2                    nothing changes: entry 4 stays, but 3 is acked
+        index 2, term 1   3                    entries 3 and 4 are truncated, the new 3 appended
+        index 4, term 3   3                    rejected: the terms at index 4 differ
+        index 6, term 3   3                    rejected: the log ends at index 4
+    """
     log = replica.log
     previous, entries = request.prev_index, request.entries
     if replica.installing is not None or (
@@ -55,6 +70,8 @@ def on_append(
     ):
         return
     _check_entries(request)
+    # `verified` is the index up to which this append proves that both logs are equal. An append
+    # that starts below the commit index is not rejected: every leader has the committed entries.
     verified = previous + len(entries)
     if previous < log.commit:
         entries = _above_commit(replica, request)
@@ -74,15 +91,20 @@ def on_append(
             replica.inbound.take(replica.now_us, size, replica.group)
     if verified > state.matched:
         state.matched = verified
+    # Entries after `verified` may be left over from an earlier leader. They must not be committed
+    # just because the leader's commit index is higher.
     commit = min(request.commit, verified)
     if commit > log.commit:
         replica.learn_commit(state, commit)
+    # Entries that are already durable, as in a repeated append, are acked at once. For the others,
+    # `own_durable` schedules the ack after the sync.
     if log.stable >= verified:
         state.ack_due = True
 
 
 def resume(replica: RaftReplica, state: Follower) -> None:
-    """The host's read has ended: try again what was put off."""
+    """Retry the commit or the append that this follower postponed, now that the host's read from
+    the disk has finished."""
     request, state.paused_append, state.paused = state.paused_append, None, False
     commit = min(state.paused_commit, replica.log.last_index)
     if commit > replica.log.commit and replica.installing is None:
@@ -93,7 +115,8 @@ def resume(replica: RaftReplica, state: Follower) -> None:
 
 
 def ack(replica: RaftReplica, state: Follower) -> None:
-    """Tell the leader up to which index this log is durable and matches its own."""
+    """Send the leader the index up to which this log is both durable and known to match the
+    leader's."""
     state.ack_due = False
     if replica.leader is not None:
         state.acked = min(replica.log.stable, state.matched)
@@ -101,14 +124,18 @@ def ack(replica: RaftReplica, state: Follower) -> None:
 
 
 def may_answer(replica: RaftReplica, state: Follower) -> bool:
-    """Is an answer to the leader's data due, and does the limit for learners allow it?"""
+    """Return whether a reply to the leader's entries or snapshot chunk is due and may be sent now.
+
+    The current term must be durable, and a learner must be within its replication throttle.
+    """
     incoming = state.incoming
     is_due = state.ack_due or (incoming is not None and incoming.reply_due)
     return is_due and replica.promise_open and replica.may_acknowledge
 
 
 def answer(replica: RaftReplica, state: Follower) -> None:
-    """Acknowledge entries, or chunks of a snapshot, if `may_answer`."""
+    """Acknowledge the leader's entries or request its next snapshot chunk, if such a reply is due
+    and `may_answer` allows it."""
     if not may_answer(replica, state):
         return
     if state.ack_due:
@@ -118,19 +145,25 @@ def answer(replica: RaftReplica, state: Follower) -> None:
 
 
 def own_durable(replica: RaftReplica, state: Follower) -> None:
-    """More of the log is durable: send an ack if the leader does not know that yet."""
+    """Schedule an ack if a finished sync has made matching entries durable that the leader has not
+    been told about."""
     if min(replica.log.stable, state.matched) > state.acked:
         state.ack_due = True
 
 
 def on_heartbeat(replica: RaftReplica, sender: ReplicaId, heartbeat: Heartbeat) -> None:
-    """Adopt the commit index, which the leader limits to matching entries, and answer."""
+    """Adopt a heartbeat's commit index, which the leader has limited to matching entries, and
+    reply."""
     on_commit(replica, heartbeat.commit)
     replica.send(sender, HeartbeatReply(replica.term, heartbeat.context, replica.log.commit))
 
 
 def on_commit(replica: RaftReplica, commit: int) -> None:
-    """The leader says that this log matches its own, and is committed, up to `commit`."""
+    """Advance a follower's commit index to `commit`.
+
+    There is no check of terms here, so the leader must have limited `commit` to entries that this
+    follower has acknowledged.
+    """
     log = replica.log
     commit = min(commit, log.last_index)
     if commit > log.commit and replica.installing is None:
@@ -150,7 +183,8 @@ def _check_entries(request: AppendRequest) -> None:
 
 
 def _above_commit(replica: RaftReplica, request: AppendRequest) -> tuple[Entry, ...]:
-    """The entries above this replica's commit index; those below are known to match."""
+    """Return the request's entries above this replica's commit index. The earlier ones are known to
+    match."""
     return request.entries[replica.log.commit - request.prev_index :]
 
 
@@ -168,10 +202,14 @@ def _store(replica: RaftReplica, state: Follower, entries: tuple[Entry, ...]) ->
     if first == len(entries):
         return
     fresh = entries[first:] if first else entries
+    # Decode before changing anything, so that a malformed entry cannot leave the log truncated or
+    # half appended.
     configurations: dict[int, Configuration] = {}
     for entry in fresh:
         if entry.kind == EntryKind.CONFIG:
             configurations[entry.index] = configuration_from_peer(entry.index, entry.payload)
+    # The first new entry conflicts with an existing one, so that entry and all later ones are
+    # deleted. Entries up to `matched` came from this same leader, which never rewrites its log.
     if fresh[0].index <= log.last_index:
         if fresh[0].index <= state.matched:
             raise PeerFault(f"group {replica.group}: the leader contradicts its own appends")
@@ -184,7 +222,8 @@ def _store(replica: RaftReplica, state: Follower, entries: tuple[Entry, ...]) ->
 
 
 def _first_new(replica: RaftReplica, entries: tuple[Entry, ...]) -> int:
-    """Position in `entries` of the first one the log does not hold."""
+    """Return the position in `entries` of the first entry that the log lacks or has with another
+    term, or `len(entries)` if the log has them all."""
     log = replica.log
     overlap = min(log.last_index, entries[-1].index) - entries[0].index + 1
     if overlap <= 0:

@@ -1,19 +1,25 @@
-"""The leader's timers: heartbeats, check-quorum and hibernation.
+"""Runs the leader's timers: heartbeats, check-quorum and hibernation.
 
-A follower is *covered* while the host's single heartbeat per peer process includes this group. A
-covered follower that has all entries and knows the commit index needs no messages of the group
-itself. If that is true of all followers, the leader hibernates: it has no deadline. A host may also
-take over telling a covered follower the commit index (*delegated*). Then the leader hibernates as
-soon as its entries are acknowledged, and sends heartbeats only when acks are overdue.
+An idle group should cost nothing, so the host sends one heartbeat per peer process for all groups.
+These words describe a follower:
+
+    covered     the host's heartbeat to the follower's process includes this group
+    delegated   it is covered, and that heartbeat also carries the group's commit index
+    silent      it is not covered, and has not been heard for an election timeout
+    absent      the host has reported that it has no connection to the follower
+
+A covered follower that has all entries and knows the commit index needs no messages from the group
+itself. If that is true of all followers, the leader *hibernates*: it has no deadline. With
+delegated followers, the leader hibernates as soon as its entries are acknowledged, and sends
+heartbeats only when acks are overdue.
 
 A covered follower needs no heartbeats for its election timer, so it gets the next one only when it
-has answered. Otherwise a process that is behind would get more messages the further it is behind.
+has replied. Otherwise a process that is behind would get more messages the further it is behind.
 
-A follower that has not been heard for an election timeout is *silent*: it gets heartbeats at that
-interval only, so that the loss of one process does not keep every group busy. The full rate resumes
-as soon as it answers or asks for votes. If the host says that it has no connection to a follower
-(*absent*), that one gets no heartbeats at all. Once it is silent too, a leader with a covered
-majority hibernates without it.
+A silent follower gets only one heartbeat per election timeout, so that the loss of one process does
+not keep every group busy. The full rate resumes as soon as it replies or requests votes. An absent
+follower gets no heartbeats at all. Once it is silent too, a leader with a covered majority
+hibernates without it.
 """
 
 from __future__ import annotations
@@ -26,7 +32,8 @@ from raftlog.messages import Heartbeat
 
 
 def quiet(replica: RaftReplica, leader: RaftLeader) -> bool:
-    """True if no follower needs anything, so that the leader may hibernate."""
+    """Return whether the leader may hibernate, that is, run without a timer: no read or leadership
+    transfer is pending, and no follower needs a message."""
     if leader.reads.waiting:
         return False
     log = replica.log
@@ -38,14 +45,18 @@ def quiet(replica: RaftReplica, leader: RaftLeader) -> bool:
 
 
 def _may_rest_without(replica: RaftReplica, leader: RaftLeader, absent: Progress) -> bool:
-    """A leader without a majority needs its timer, to step down."""
+    """Return whether the leader may hibernate although one follower is disconnected.
+
+    A leader without a connected majority needs its timer, in order to step down.
+    """
     if leader.departing or leader.outgoing or not silent(replica, absent):
         return False
     return agreed([int(not progress.absent) for progress in leader.voters]) == 1
 
 
 def silent(replica: RaftReplica, progress: Progress) -> bool:
-    """True when the follower has not been heard for an election timeout."""
+    """Return whether the follower has not been heard for an election timeout. A follower that the
+    host's heartbeat covers is never silent."""
     heard = progress.heard_us
     return (
         heard >= 0
@@ -55,7 +66,11 @@ def silent(replica: RaftReplica, progress: Progress) -> bool:
 
 
 def knows_leader(replica: RaftReplica, progress: Progress) -> bool:
-    """True if a heartbeat has left for the follower; after an uncovering, if it has answered."""
+    """Return whether the follower can be assumed to know who leads.
+
+    That holds once a heartbeat has been sent to it. If the host's heartbeat has covered it before
+    and stopped, the follower may have restarted, so it must have replied since.
+    """
     if progress.was_covered:
         return progress.known_commit >= 0
     unsent = 1 if replica.outbox else 0
@@ -63,21 +78,24 @@ def knows_leader(replica: RaftReplica, progress: Progress) -> bool:
 
 
 def wake(replica: RaftReplica, leader: RaftLeader) -> None:
-    """Called before an event that may end hibernation, to reset the outdated due time."""
+    """Discard a hibernating leader's outdated heartbeat deadline, so that the next tick sets a new
+    one. Call this before any event that may end hibernation."""
     if leader.heartbeat_us is not None and _resting(replica, leader):
         leader.silent_us = None if quiet(replica, leader) else leader.heartbeat_us
         leader.heartbeat_us = None
 
 
 def hurry(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    """A silent follower was heard again: send it a heartbeat at the next tick."""
+    """Make a heartbeat due at the next tick, for a silent follower that has just been heard
+    again."""
     progress.beat_us = 0
     if leader.heartbeat_us is not None:
         leader.heartbeat_us = min(leader.heartbeat_us, replica.now_us)
 
 
 def _resting(replica: RaftReplica, leader: RaftLeader) -> bool:
-    """True if only silent or absent followers need messages."""
+    """Return whether no read or transfer is pending, and only silent or disconnected followers need
+    messages."""
     if leader.reads.waiting:
         return False
     log = replica.log
@@ -90,7 +108,10 @@ def _resting(replica: RaftReplica, leader: RaftLeader) -> bool:
 
 
 def beat(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    """Send one heartbeat, which carries the newest ReadIndex round while one is open."""
+    """Send one heartbeat to a follower. It carries the newest ReadIndex round while a round is
+    open."""
+    # A heartbeat has no previous entry for the follower to check. So its commit index must not
+    # exceed `match`, or the follower could commit entries that differ from the leader's.
     commit = min(progress.match, replica.log.commit)
     context = leader.reads.last_round if leader.reads.rounds else 0
     progress.told_commit = max(progress.told_commit, commit)
@@ -100,7 +121,8 @@ def beat(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
 
 
 def tick(replica: RaftReplica, leader: RaftLeader) -> bool:
-    """Send due heartbeats and check the quorum; returns True at each heartbeat interval."""
+    """Send the heartbeats that are due, and step down if no quorum has been heard in time. Return
+    True once in each heartbeat interval."""
     now = replica.now_us
     if leader.heartbeat_us is None:
         leader.heartbeat_us = now + replica.timing.heartbeat_us
@@ -134,7 +156,8 @@ def _needs_heartbeat(replica: RaftReplica, leader: RaftLeader, progress: Progres
 
 
 def _is_flowing(replica: RaftReplica, progress: Progress) -> bool:
-    """True if a heartbeat would tell the follower nothing, and its answer would change nothing."""
+    """Return whether appends are flowing to the follower and the host carries its commit index, so
+    that a heartbeat would add nothing."""
     return (
         progress.delegated
         and progress.state is ProgressState.REPLICATE
@@ -143,7 +166,8 @@ def _is_flowing(replica: RaftReplica, progress: Progress) -> bool:
 
 
 def delegate(replica: RaftReplica, progress: Progress) -> int:
-    """The commit index that the host shall tell a covered follower; 0 if it knows that one."""
+    """Leave it to the host to send commit indexes to this follower. Return the index to send now,
+    or 0 if the follower already knows it."""
     progress.delegated = True
     commit = min(progress.match, replica.log.commit)
     return commit if commit > progress.known_commit else 0
@@ -163,7 +187,8 @@ def _check_quorum(replica: RaftReplica, leader: RaftLeader) -> None:
 def _heard_by_majority(
     replica: RaftReplica, leader: RaftLeader, voters: tuple[Progress, ...]
 ) -> int:
-    """The latest time since which a majority of `voters` has been heard."""
+    """Return the latest time since which a majority of `voters` has been heard. The leader itself,
+    and followers that the host's heartbeat covers, count as heard now."""
     now = replica.now_us
     for progress in voters:
         if progress.covered or progress is leader.own or progress.heard_us < 0:

@@ -1,8 +1,8 @@
-"""What always holds for a replica. It is checked before a Ready is handed out, in production too.
+"""Checks a replica's invariants before each Ready is handed out, in production too.
 
 So a replica whose state is broken neither stores nor sends anything: the engine stops, and the
-process ends. The checks take constant time. No message can make one fail, because the protocols
-refuse or ignore what would break it.
+process exits. The checks take constant time. No message can make one fail, because the protocols
+refuse or ignore whatever would break it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from raftlog.core.roles import Follower, RaftLeader
 
 
 def check(replica: RaftReplica) -> None:
-    """Raises AssertionError, also under `python -O`."""
+    """Raise AssertionError if the replica's log or role breaks an invariant, even under
+    `python -O`."""
     if broken := _of_log(replica) or _of_role(replica):
         log = replica.log
         raise AssertionError(

@@ -1,8 +1,9 @@
-"""The core's view of the log: a short tail in memory on top of the entries stored by the host.
+"""Gives the core its view of the log: a short tail in memory, on top of the host's stored entries.
 
-Positions, in order: start <= commit <= last, and start <= stable <= handed <= last.
+The positions are ordered: start <= commit <= last, and start <= stable <= handed <= last.
 
-    start    the snapshot's position; entries up to it may be gone
+    start    the snapshot's position; entries up to it may be deleted
+    commit   known to be committed; entries up to it are never truncated
     stable   durable here; entries up to it are dropped from memory and read back if needed
     handed   given to the host in a Ready, so `LogReader` holds them
     last     the end; entries after `handed` exist in memory only
@@ -17,11 +18,15 @@ from raftlog.storage import LogReader
 from raftlog.types import Entry, EntryKind, LogPosition
 
 MAX_APPEND_ENTRIES = 1024
-"""The most entries in one append, even if they are small."""
+"""One append carries at most this many entries, however small they are."""
 
 
 class RaftLog:
-    """One replica's log. Indexes are Raft indexes; offsets are the application's."""
+    """Tracks the positions of one replica's Raft log, and keeps the entries that are not durable
+    yet.
+
+    An index counts Raft entries. An offset counts the application's items, such as Kafka records.
+    """
 
     __slots__ = (
         "_open",
@@ -45,10 +50,13 @@ class RaftLog:
         self._reader = reader
         self.start = reader.snapshot().position
         self._begin(reader.last())
+        # The commit index is not stored. After a restart only the snapshot is known to be
+        # committed, until a leader reports more.
         self.commit = self.start.index
         self.commit_offset = self.start.offset
 
     def _begin(self, last: LogPosition) -> None:
+        # `_tail` holds the entries after index `_tail_base`.
         self._tail: list[Entry] = []
         self._tail_base = last.index
         self.handed = self.stable = self.last_index = last.index
@@ -56,13 +64,16 @@ class RaftLog:
         self._run_first = last.index  # every entry from here to the end has the last term
         self.next_offset = last.offset
         self.truncate_from = 0
+        # `_open` has (index, end offset, payload bytes) for each uncommitted entry appended since
+        # the log was opened, so that a commit finds its offset without reading from the disk.
         self._open: list[tuple[int, int, int]] = []  # an empty deque takes 760 bytes
         self.uncommitted_bytes = 0
 
     # -- reading
 
     def term(self, index: int) -> int:
-        """Term of `index`; Compacted below the snapshot, IndexError after the end."""
+        """Return the term of entry `index`. Raises Compacted below the snapshot, and IndexError
+        after the end."""
         if index >= self._run_first:
             if index > self.last_index:
                 raise IndexError(f"index {index} is after the log's end {self.last_index}")
@@ -76,11 +87,13 @@ class RaftLog:
         return self._reader.term(index)
 
     def matches(self, index: int, term: int) -> bool:
-        """True when the log holds an entry of `term` at `index` (or its snapshot ends there)."""
+        """Return whether the log has an entry of `term` at `index`, or its snapshot ends with
+        one."""
         return self.start.index <= index <= self.last_index and self.term(index) == term
 
     def entries(self, low: int, max_bytes: int) -> tuple[Entry, ...]:
-        """Entries from `low` on, cut after `max_bytes` of payload but at least one. WouldBlock."""
+        """Return entries from index `low` on: at least one, and otherwise at most `max_bytes` of
+        payload. Raises WouldBlock if they must first be read from the disk."""
         if low <= self._tail_base:
             high = min(self._tail_base + 1, low + MAX_APPEND_ENTRIES)
             return tuple(self._reader.read(low, high, max_bytes))
@@ -99,10 +112,12 @@ class RaftLog:
         return tuple(tail[first:end])
 
     def conflict_search(self, index: int, term: int) -> tuple[int, int]:
-        """The largest position at or below `index` whose term is at most `term`.
+        """Return the index and term of the last entry at or below `index` whose term is at most
+        `term`.
 
-        Both sides of a rejected append use it to skip whole terms (etcd's
-        findConflictByTerm); terms never fall along a log, so it bisects.
+        Both sides of a rejected append use it to skip whole terms (etcd's findConflictByTerm).
+        Terms never fall along a log, so it bisects. The search stops at the snapshot; for an
+        `index` below the snapshot the result is (`index`, 0).
         """
         low, high = self.start.index, min(index, self.last_index)
         if high < low:
@@ -120,7 +135,8 @@ class RaftLog:
     # -- changing
 
     def append(self, entry: Entry) -> None:
-        """Put `entry` at the end; the caller has checked that it follows."""
+        """Add `entry` at the end of the log, in memory. The caller has checked that its index, term
+        and offset continue the log."""
         if entry.term != self.last_term:
             self.last_term = entry.term
             self._run_first = entry.index
@@ -132,13 +148,14 @@ class RaftLog:
         self._open.append((entry.index, end, size))
 
     def truncate(self, first: int) -> None:
-        """Cut off `first` and everything after it; a committed entry is never cut.
+        """Delete entry `first` and all later ones, none of which may be committed.
 
-        Raises WouldBlock before anything is changed.
+        If WouldBlock is raised, nothing has changed yet.
         """
         if first <= self.commit:
             raise AssertionError(f"cut at {first} although {self.commit} is committed")
         last = first - 1
+        # Both reads that may raise WouldBlock come first, so that the caller can simply retry.
         if last < self.handed and (prepare := getattr(self._reader, "prepare_truncate", None)):
             prepare(first)
         is_open = bool(self._open) and self._open[0][0] <= last
@@ -148,6 +165,8 @@ class RaftLog:
         else:
             self._tail.clear()
             self._tail_base = last
+        # The host has only the entries up to `handed`, and is told to truncate only if it has some
+        # of the deleted ones. Of several truncations before one Ready, the lowest counts.
         if last < self.handed:
             self.truncate_from = min(self.truncate_from or first, first)
             self.handed = last
@@ -161,9 +180,11 @@ class RaftLog:
         self.next_offset = end
 
     def commit_to(self, index: int) -> None:
-        """Everything up to `index` is committed; `index` is above the present commit.
+        """Raise the commit index to `index`, and the high watermark to the offset after that entry.
 
-        For an entry that was stored before the start, it may raise WouldBlock and change nothing.
+        `index` must be above the current commit index. If the entry was stored before the log was
+        opened, its offset may have to be read from the disk: then WouldBlock is raised, and nothing
+        changes.
         """
         if not self.commit < index <= self.last_index:
             raise AssertionError(f"commit {index} outside {self.commit}..{self.last_index}")
@@ -179,13 +200,15 @@ class RaftLog:
         self.commit = index
 
     def take(self) -> list[Entry]:
-        """Take the entries that were in no Ready yet; from now on `LogReader` has them."""
+        """Return the entries that no Ready has carried yet. The host must make them readable
+        through `LogReader`."""
         fresh = self._tail[self.handed - self._tail_base :]
         self.handed = self.last_index
         return fresh
 
     def stable_to(self, index: int) -> None:
-        """Everything up to `index` is durable here: drop it from memory."""
+        """Record that the entries up to `index` are durable on this replica, and drop them from
+        memory."""
         if index <= self.stable:
             return
         self.stable = index
@@ -196,14 +219,16 @@ class RaftLog:
         self._tail_base = index
 
     def compact(self, position: LogPosition) -> None:
-        """A snapshot was taken at `position`: entries up to it may be gone from now on."""
+        """Move the log's start to a snapshot at the committed `position`. The host may delete the
+        entries up to there."""
         if position.index > self.commit:
             raise AssertionError(f"snapshot {position.index} above commit {self.commit}")
         if position.index > self.start.index:
             self.start = position
 
     def restart(self, position: LogPosition) -> None:
-        """A leader's snapshot replaced the whole log."""
+        """Reset the log to an empty one that starts at `position`, after the leader's snapshot has
+        replaced it."""
         if position.index <= self.commit:
             raise AssertionError(f"snapshot {position.index} not above commit {self.commit}")
         self._begin(position)
@@ -222,7 +247,10 @@ class RaftLog:
 
 
 def check_chain(previous: LogPosition, entries: tuple[Entry, ...]) -> str:
-    """The reason why `entries` cannot follow `previous`; empty if they can."""
+    """Return why `entries` cannot follow the position `previous`, or an empty string if they can.
+
+    The first entry's offset is not checked here: see `check_offset`.
+    """
     index, term, _ = previous
     end = -1
     for entry in entries:
@@ -241,7 +269,7 @@ def check_chain(previous: LogPosition, entries: tuple[Entry, ...]) -> str:
 
 
 def check_offset(log: RaftLog, entry: Entry) -> None:
-    """Raise CorruptLog if the entry's offset is not the log's next one: the log has diverged."""
+    """Raise Diverged if the leader's `entry` does not start at the offset where this log ends."""
     if entry.base != log.next_offset:
         raise Diverged(
             f"the leader's entry {entry.index} starts at offset {entry.base}, but this replica's "

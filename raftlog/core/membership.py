@@ -1,7 +1,7 @@
-"""The configuration in force.
+"""Tracks which configuration of voters and learners is active, and encodes configurations.
 
-A configuration is active as soon as its entry is appended, committed or not, and an entry
-that is cut off takes its configuration with it (Raft paper, section 6; dissertation, 4.1).
+A configuration is active as soon as its entry is appended, committed or not. If the entry is
+truncated, the previous configuration is active again (Raft paper, section 6; dissertation, 4.1).
 """
 
 from __future__ import annotations
@@ -14,17 +14,19 @@ from raftlog.errors import CorruptLog, PeerFault
 from raftlog.types import Configuration, ReplicaId, shared_replica_id
 
 MAX_MEMBERS = 255
-"""The most replicas in one list of a configuration, a limit of the encoding."""
+"""The encoding allows at most this many replicas in each list of a configuration."""
 
 SHARED_MAX = 256
-"""Configurations that are kept, because thousands of groups may have the same one."""
+"""This many encoded and decoded configurations are cached, because thousands of groups may have the
+same one."""
 
 _VERSION = 1
 _MEMBER = struct.Struct(">IB")
 
 
 class RaftMembership:
-    """The configurations of one log, from its snapshot's on, newest last."""
+    """Holds the configuration of a log's snapshot, and those of all later CONFIG entries. The
+    newest one is active."""
 
     __slots__ = ("_history", "active", "index")
 
@@ -32,53 +34,60 @@ class RaftMembership:
         self._history: list[tuple[int, Configuration]] = [(0, base), *later]
         self.active = self._history[-1][1]
         self.index = self._history[-1][0]
-        """Index of the entry with the active configuration; 0 if no entry of the log has it."""
+        """The entry at this index holds the active configuration. It is 0 if the configuration
+        comes from the snapshot or from the group's creation."""
 
     def append(self, index: int, configuration: Configuration) -> None:
-        """The entry at `index` holds `configuration`, which is now in force."""
+        """Activate `configuration`, whose entry was just appended at `index`."""
         self._history.append((index, configuration))
         self.index, self.active = index, configuration
 
     @property
     def previous(self) -> Configuration:
-        """The configuration before the active one if the log still has it, else the active one."""
+        """Return the configuration before the active one, or the active one if the earlier one is
+        compacted."""
         return self._history[max(0, len(self._history) - 2)][1]
 
     def at(self, index: int) -> Configuration:
-        """The configuration in force at `index`, which is not below the snapshot."""
+        """Return the configuration that was active at `index`, which must not be below the
+        snapshot."""
         for first, configuration in reversed(self._history):
             if first <= index:
                 return configuration
         return self._history[0][1]
 
     def truncate(self, first: int) -> None:
-        """The log was cut at `first`: fall back to the configuration before it."""
+        """Forget the configurations of entry `first` and later entries, which were truncated, and
+        activate the one before them."""
         while len(self._history) > 1 and self._history[-1][0] >= first:
             self._history.pop()
         self.index, self.active = self._history[-1]
 
     def compact(self, index: int, configuration: Configuration) -> None:
-        """The log up to `index` became a snapshot that holds `configuration`."""
+        """Replace the configurations up to `index` by `configuration`, which a snapshot at that
+        index holds."""
         later = [item for item in self._history[1:] if item[0] > index]
         self._history = [(0, configuration), *later]
         self.index, self.active = self._history[-1]
 
 
 def voters_of(configuration: Configuration) -> tuple[ReplicaId, ...]:
-    """All voters, incoming and outgoing, once each, in a fixed order."""
+    """Return all voters, including the outgoing ones of a joint configuration, once each and in a
+    fixed order."""
     if not configuration.outgoing:
         return configuration.voters
     return tuple(dict.fromkeys(configuration.voters + configuration.outgoing))
 
 
 def members_of(configuration: Configuration) -> tuple[ReplicaId, ...]:
-    """All voters and learners, once each, in a fixed order."""
+    """Return all voters and learners, once each and in a fixed order."""
     return tuple(dict.fromkeys(voters_of(configuration) + configuration.learners))
 
 
 @lru_cache(maxsize=SHARED_MAX)
 def encode_configuration(configuration: Configuration) -> bytes:
-    """The payload of a CONFIG entry: version, then voters, outgoing and learners."""
+    """Encode the payload of a CONFIG entry: a version byte, then the lists of voters, outgoing
+    voters and learners."""
     parts = [bytes((_VERSION,))]
     for members in configuration:
         if len(members) > MAX_MEMBERS:
@@ -91,7 +100,7 @@ def encode_configuration(configuration: Configuration) -> bytes:
 
 @lru_cache(maxsize=SHARED_MAX)
 def decode_configuration(payload: bytes) -> Configuration:
-    """The configuration in a CONFIG entry's payload; ValueError when it holds none."""
+    """Decode the payload of a CONFIG entry. Raises ValueError if it is malformed."""
     if payload[:1] != bytes((_VERSION,)):
         raise ValueError("not a configuration of a known version")
     try:
@@ -122,7 +131,8 @@ def _decode_members(payload: bytes, at: int) -> tuple[tuple[ReplicaId, ...], int
 
 
 def configuration_from_peer(index: int, payload: bytes) -> Configuration:
-    """Like `decode_configuration`, for an entry that a leader sent: PeerFault."""
+    """Decode the CONFIG entry at `index` that a leader has sent. Raises PeerFault if it is
+    malformed."""
     try:
         return decode_configuration(payload)
     except ValueError as error:
@@ -130,7 +140,8 @@ def configuration_from_peer(index: int, payload: bytes) -> Configuration:
 
 
 def configuration_from_disk(index: int, payload: bytes) -> Configuration:
-    """Like `decode_configuration`, for an entry of this machine's log: CorruptLog."""
+    """Decode the CONFIG entry at `index` of this node's own log. Raises CorruptLog if it is
+    malformed."""
     try:
         return decode_configuration(payload)
     except ValueError as error:

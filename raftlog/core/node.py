@@ -1,4 +1,7 @@
-"""The facade: one replica of one group. The package's docstring tells how to drive it."""
+"""Provides `Node`, the public interface to the Raft algorithm for one replica of one group.
+
+`raftlog.ready` describes the loop with which a host drives it.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +53,7 @@ from raftlog.types import (
 
 
 class NodeStatistics(NamedTuple):
-    """The metrics of one replica."""
+    """This is a sample of one Raft replica's role and log positions, for metrics."""
 
     role: Role
     term: int
@@ -62,17 +65,21 @@ class NodeStatistics(NamedTuple):
     uncommitted_bytes: int
     waiting_reads: int
     held_messages: int
-    """Messages that are held until the current term is durable."""
+    """This many messages are held back until the current term and vote are durable."""
     unstored_writes: int
-    """Readies for which `stored` was not called yet."""
+    """This many Readies have a write that the host has not yet reported as durable."""
 
 
 class Node:
-    """One replica of a group: takes events, returns `Ready`. No method blocks or does I/O.
+    """Runs Raft for one replica of a group: it takes events, and returns its decisions as a
+    `Ready`.
 
-    Every `now_us` is microseconds of one monotonic clock. Errors: PeerFault (a message broke
-    the protocol; nothing was changed by it beyond the term), CorruptLog (this replica's log
-    cannot be trusted), AssertionError (an invariant of this implementation is broken).
+    No method blocks or does I/O. Every `now_us` is in microseconds of one monotonic clock. Methods
+    may raise:
+
+    - PeerFault: a message broke the protocol. It has changed nothing but possibly the term.
+    - CorruptLog: this replica's log cannot be trusted.
+    - AssertionError: an invariant of this implementation is broken.
     """
 
     __slots__ = ("_replica", "_reported_commit", "_reported_configuration", "_reported_soft")
@@ -95,18 +102,25 @@ class Node:
             self.leader_lost(now_us, first=True)  # the only voter need not wait for a leader
 
     def joined(self, after_term: int) -> None:
-        """This replica was added to an existing group, after its members were last changed in
-        `after_term`. To be called before any event."""
+        """Declare that this replica was added to an existing group, whose members had last changed
+        in `after_term`. Call this before any event.
+
+        The replica neither votes nor campaigns until it has an entry of a later term.
+        """
         self._replica.joined_after = after_term
 
     def catch_up_before_voting(self) -> None:
-        """A clone of this replica has voted and acknowledged in its name, so this one must not rely
-        on its own log, and no leader on what it knows about that log.
+        """Stop trusting this replica's log, because a clone has voted and acknowledged in its name.
 
-        The replica ends its term, and then that of the first leader that it hears. The next leader
-        knows nothing of the clone, and is elected by the other voters alone. As soon as the replica
-        has an entry of that leader, it has all committed entries, and votes again. With two voters
-        it need not wait: the other one has every committed entry, and decides every election.
+        No leader may rely on what it knows about this log either. So the replica:
+
+        1. moves to the next term, and stops voting;
+        2. deposes the first leader that it hears, which may have counted the clone's acks;
+        3. votes again once it has an entry of a later leader. The other voters alone elected that
+           leader, and it knows nothing of the clone, so by then this log has all committed entries.
+
+        With two voters, the replica keeps voting: the other voter has every committed entry, and
+        decides every election.
         """
         replica, voters = self._replica, voters_of(self.configuration)
         if voters == (replica.me,) or replica.term >= MAX_TERM - 1:
@@ -117,7 +131,8 @@ class Node:
         replica.become_follower(RoleEvent.HIGHER_TERM, replica.term + 1, None)
 
     def limit_learners(self, outbound: ReplicationThrottle, inbound: ReplicationThrottle) -> None:
-        """Limit what learners are sent here, and what this replica receives as a learner."""
+        """Set the throttles for what this replica sends to learners, and for what it receives while
+        it is a learner itself."""
         self._replica.outbound = outbound
         self._replica.inbound = inbound
 
@@ -137,6 +152,7 @@ class Node:
             self._receive_vote(sender, message)
         elif isinstance(message, (AppendReply, HeartbeatReply, SnapshotReply)):
             self._receive_reply(sender, message)
+        # What remains is a message from a leader.
         elif term < replica.term:
             # the sender was deposed and does not know it
             replica.send(sender, AppendReply(replica.term, False, 0))
@@ -219,15 +235,23 @@ class Node:
                 election.campaign(replica)
 
     def stored(self, number: int) -> None:
-        """Ready `number` and all before it are durable."""
+        """Report that the writes of Ready `number` and all earlier Readies are durable.
+
+        This releases the votes and acks that waited for them, and lets a leader count its own
+        entries towards a commit.
+        """
         replica = self._replica
         if number > replica.number:
             raise ValueError(f"Ready {number} was never handed out")
+        # `writes` is ordered by Ready number. A truncation has lowered each write's `last_index`,
+        # so a sync that began before it cannot confirm the entries that were appended after it.
         last = -1
         opened = False
         while replica.writes and replica.writes[0].number <= number:
             write = replica.writes.pop(0)
             last = write.last_index
+            # Only the write of the newest term and vote releases held messages, and only if neither
+            # has changed again since (`promise_open`).
             if write.number == replica.hard_number:
                 replica.hard_number = 0
                 opened = replica.promise_open
@@ -246,7 +270,8 @@ class Node:
                 following.own_durable(replica, state)
 
     def resume(self, follower: ReplicaId | None) -> None:
-        """The read of a `PausedRead` has ended or failed: try again. Harmless if it is outdated."""
+        """Retry the work that a `PausedRead` for `follower` postponed, once that read has finished
+        or failed. An outdated call is harmless."""
         replica = self._replica
         state = replica.state
         if type(state) is RaftLeader and follower is not None and follower in state.peers:
@@ -255,11 +280,13 @@ class Node:
             following.resume(replica, state)
 
     def repeat_commit(self) -> None:
-        """The host has not applied the last Ready's commit index: there shall be another Ready."""
+        """Make the next Ready report the commit index again, because the host could not apply it
+        the last time."""
         self._reported_commit = -1
 
     def renew_term(self, now_us: int) -> None:
-        """Begin a new term, as the leader that is the only voter."""
+        """Step down and campaign in a new term, if this replica is the leader and the only voter.
+        Otherwise do nothing."""
         replica = self._replica
         if replica.role is Role.LEADER and voters_of(self.configuration) == (replica.me,):
             replica.become_follower(RoleEvent.HIGHER_TERM, replica.term + 1, None)
@@ -268,10 +295,11 @@ class Node:
     # -- requests
 
     def propose(self, kind: EntryKind, span: int, payload: bytes) -> Entry:
-        """Append an entry of DATA or CONTROL; `span` offsets (0 unless DATA).
+        """Append a DATA or CONTROL entry that takes `span` offsets, and return it. It is not
+        committed yet. A CONTROL entry takes no offsets.
 
-        Raises NotLeader (also while this leader's no-op is uncommitted or leadership is being
-        transferred) and Overloaded (max_uncommitted_bytes).
+        Raises NotLeader, also while this leader's no-op is uncommitted or leadership is being
+        transferred. Raises Overloaded at the limit `Timing.max_uncommitted_bytes`.
         """
         if kind != EntryKind.DATA and (kind != EntryKind.CONTROL or span):
             raise ValueError(f"an application proposes DATA, or CONTROL without span: {kind!r}")
@@ -289,22 +317,24 @@ class Node:
         return changes.propose(self._replica, voters, learners)
 
     def read(self, context: int, now_us: int = 0) -> None:
-        """Request a linearizable read. `Ready.reads` has the answer; index -1 means try again.
+        """Request a linearizable read. A later `Ready.reads` has the result under `context`; index
+        -1 there means that the caller should retry.
 
-        `now_us`, the time of the request, allows an answer by lease, if the timing enables it (0:
-        no).
+        `now_us` is the time of the request. It allows an answer from the leader's lease, if
+        `Timing.lease_reads` is on; 0 forbids that.
         """
         reads.ask(self._replica, context, now_us)
 
     def transfer(self, target: ReplicaId) -> None:
-        """Transfer leadership to `target`; to this replica: cancel a transfer.
+        """Start to transfer leadership to `target`. Naming this replica itself cancels a transfer.
 
         Raises NotLeader, and Misconfigured if `target` is not a voter.
         """
         transfer.begin(self._replica, target)
 
     def transfer_refusal(self, target: ReplicaId) -> RaftError | None:
-        """The error that `transfer` would raise now."""
+        """Return the error that a leadership transfer to `target` would raise now, or None if it
+        could start."""
         return transfer.refusal(self._replica, target)
 
     def campaign(self, now_us: int) -> None:
@@ -321,7 +351,8 @@ class Node:
     def snapshot_chunk(
         self, follower: ReplicaId, meta: SnapshotMeta, cursor: int, data: bytes, done: bool
     ) -> None:
-        """The host's answer to SnapshotWanted; ignored if it is no longer needed."""
+        """Send `follower` the snapshot chunk that the host has read for a `SnapshotWanted`. A chunk
+        that is no longer needed is ignored."""
         leader = self._replica.state
         progress = leader.peers.get(follower) if type(leader) is RaftLeader else None
         if progress is not None:
@@ -329,7 +360,8 @@ class Node:
             snapshots.send(self._replica, progress, chunk)
 
     def snapshot_taken(self, meta: SnapshotMeta) -> None:
-        """A snapshot covers the log up to `meta.position`, which must be committed."""
+        """Report that the host has a snapshot up to `meta.position`, which must be committed. The
+        core reads no entries up to there any more."""
         replica = self._replica
         if meta.position.index > replica.log.start.index:
             replica.log.compact(meta.position)
@@ -338,7 +370,8 @@ class Node:
     # -- coalesced heartbeats
 
     def cover(self, replica: ReplicaId, covered: bool) -> None:
-        """Leader: the host's peer heartbeat covers `replica` from now on, or no longer."""
+        """Tell a leader whether the host's heartbeat to the process of `replica` stands in for this
+        group's own heartbeats."""
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if type(leader) is not RaftLeader or progress is None or progress.covered == covered:
@@ -355,8 +388,12 @@ class Node:
             )  # it counted as heard until now
 
     def set_absent(self, replica: ReplicaId, absent: bool) -> bool:
-        """Leader: the host has no connection to `replica`, or has one again. A host that says the
-        first must say the second. Returns True if that is news."""
+        """Tell a leader whether the host lacks a connection to `replica`, and return whether that
+        is a change.
+
+        A host that reports a lost connection must also report its return, because an absent
+        follower gets no heartbeats.
+        """
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if type(leader) is not RaftLeader or progress is None or progress.absent == absent:
@@ -366,7 +403,8 @@ class Node:
         return True
 
     def coverable(self, replica: ReplicaId) -> bool:
-        """Leader: `replica` has the whole log and knows the commit index, so it may be covered."""
+        """Return whether this replica leads, and `replica` has its whole log and knows the commit
+        index. The host's shared heartbeat may then replace the group's own."""
         leader = self._replica.state
         if type(leader) is not RaftLeader:
             return False
@@ -375,14 +413,21 @@ class Node:
         return progress is not None and progress.settled(log.last_index, log.commit)
 
     def is_known_to(self, replica: ReplicaId) -> bool:
-        """Leader: `replica` knows who leads, once the messages so far have arrived in order. So the
-        host may cover it before it is `coverable`. After an uncovering it has to answer first."""
+        """Return whether this replica leads, and `replica` will know that once the messages sent so
+        far have arrived in order.
+
+        The host may then cover it with the shared heartbeat before it is `coverable`. A follower
+        whose cover has ended has to reply first.
+        """
         progress = self.progress.get(replica)
         return progress is not None and heartbeats.knows_leader(self._replica, progress)
 
     def delegate_commit(self, replica: ReplicaId) -> int:
-        """Leader: until it is uncovered, the host tells `replica` every new commit index. Returns
-        the one to tell now, or 0. The host asks again after each commit, and while `is_behind`."""
+        """Let the host send this leader's commit indexes to `replica`, for as long as the shared
+        heartbeat covers it. Return the index to send now, or 0 for none.
+
+        The host must call again after each commit, and while `is_behind` is true.
+        """
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if progress is None or not progress.covered:
@@ -390,31 +435,38 @@ class Node:
         return heartbeats.delegate(self._replica, progress)
 
     def is_behind(self, replica: ReplicaId) -> bool:
-        """Leader: `replica` has not acknowledged all committed entries."""
+        """Return whether this replica leads, and `replica` has not acknowledged all committed
+        entries."""
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         return progress is not None and progress.match < self._replica.log.commit
 
     def commit_arrived(self, replica: ReplicaId, commit: int) -> None:
-        """Leader: `replica` has taken this result of `delegate_commit`."""
+        """Tell a leader that `replica` has received the commit index that `delegate_commit`
+        returned."""
         leader = self._replica.state
         progress = leader.peers.get(replica) if type(leader) is RaftLeader else None
         if progress is not None and progress.delegated and commit > progress.known_commit:
             progress.known_commit = commit
 
     def follows(self, leader: ReplicaId, term: int) -> bool:
-        """Is this replica a follower of `leader` in `term`?"""
+        """Return whether this replica is a follower of `leader` in `term`."""
         replica = self._replica
         return replica.term == term and replica.role is Role.FOLLOWER and replica.leader == leader
 
     def learn_commit(self, commit: int) -> None:
-        """Follower: the result of `delegate_commit` at the leader of this term. It has no effect
-        while the log is being replaced or read: see `commit` afterwards."""
+        """Give a follower the commit index that `delegate_commit` returned on the leader of this
+        term.
+
+        The call may have no effect while the log is being replaced or read from the disk, so check
+        `commit` afterwards.
+        """
         if type(self._replica.state) is Follower:
             following.on_commit(self._replica, commit)
 
     def set_covered(self, covered: bool, now_us: int) -> None:
-        """Follower: the leader's peer heartbeat covers this group from now on, or no longer."""
+        """Tell a follower whether the shared heartbeat from its leader's process stands in for this
+        group's own. While it does, the follower has no election timer."""
         replica = self._replica
         replica.now_us = max(replica.now_us, now_us)
         state = replica.state
@@ -424,10 +476,10 @@ class Node:
             state.covered = covered
 
     def leader_lost(self, now_us: int, *, first: bool) -> None:
-        """Follower: the host has lost contact to the leader's process.
+        """Tell a follower that the host has lost contact with the leader's process.
 
-        From now on this replica votes for others. It campaigns at the next tick if it is the
-        `first` in line, else after an election time-out.
+        From now on this replica grants votes to others. It campaigns at the next tick if it is the
+        `first` in line, and otherwise after an election timeout.
         """
         replica = self._replica
         replica.now_us = max(replica.now_us, now_us)
@@ -435,7 +487,8 @@ class Node:
             election.leader_lost(replica, replica.state, first=first)
 
     def heard(self, replica: ReplicaId, now_us: int) -> None:
-        """Leader: the host heard `replica`'s process acknowledge its peer heartbeat."""
+        """Tell a leader that the process of `replica` has acknowledged the host's shared heartbeat,
+        which counts for check-quorum."""
         leader = self._replica.state
         if type(leader) is RaftLeader:
             progress = leader.peers.get(replica)
@@ -445,7 +498,7 @@ class Node:
     # -- decisions
 
     def has_ready(self) -> bool:
-        """True if `ready` has decisions to return."""
+        """Return whether a call of `ready` would have anything for the host to do."""
         replica = self._replica
         log = replica.log
         if (
@@ -469,9 +522,11 @@ class Node:
         return False
 
     def ready(self) -> Ready:
-        """Take the decisions since the last call; `raftlog.ready` tells how to carry them out."""
+        """Take the decisions made since the last call. `raftlog.ready` describes how the host
+        carries them out."""
         replica = self._replica
         state = replica.state
+        # Appends and acks are built only now, so that all events since the last Ready share them.
         if type(state) is RaftLeader:
             if state.send_due:
                 replication.broadcast(replica, state)
@@ -479,6 +534,7 @@ class Node:
                 reads.begin_round(replica, state)
         elif type(state) is Follower and (state.ack_due or state.incoming is not None):
             following.answer(replica, state)
+        # Check before anything is handed out, so that a broken state is neither stored nor sent.
         invariants.check(replica)
         log = replica.log
         self._reported_commit = log.commit
@@ -497,7 +553,8 @@ class Node:
         return ready
 
     def _note_news(self, ready: Ready) -> None:
-        """Hand over what few Readies have."""
+        """Move the rare items into `ready`: reads, requests for snapshot chunks, and changes of
+        role or configuration."""
         replica = self._replica
         ready.snapshot_wanted, replica.wanted = replica.wanted, []
         ready.reads, replica.reads = replica.reads, []
@@ -508,7 +565,8 @@ class Node:
             ready.configuration = self._reported_configuration = replica.membership.active
 
     def _note_write(self, ready: Ready) -> None:
-        """Record which entries `stored(ready.number)` will confirm as durable."""
+        """Add the hard state and any snapshot chunk to `ready`, and record which entries
+        `stored(ready.number)` will confirm as durable."""
         replica = self._replica
         if replica.hard_dirty:
             ready.hard_state = HardState(replica.term, replica.vote)
@@ -532,7 +590,8 @@ class Node:
 
     @property
     def deadline(self) -> int | None:
-        """When to call `tick` next; None: not before another event."""
+        """Return the time at which the host must call `tick` next, or None if no tick is needed
+        before another event."""
         replica = self._replica
         state = replica.state
         if type(state) is RaftLeader:
@@ -551,28 +610,30 @@ class Node:
 
     @property
     def is_waking(self) -> bool:
-        """True for a leader whose hibernation has just ended: `tick` is due at once."""
+        """Return whether this is a leader without a heartbeat deadline, because it has just left
+        hibernation. The host should call `tick` at once."""
         state = self._replica.state
         return type(state) is RaftLeader and state.heartbeat_us is None
 
     @property
     def group(self) -> int:
-        """The group's id."""
+        """Return the id of the Raft group that this replica belongs to."""
         return self._replica.group
 
     @property
     def me(self) -> ReplicaId:
-        """This replica."""
+        """Return this replica's own id."""
         return self._replica.me
 
     @property
     def transferring(self) -> bool:
-        """True while this leader is transferring its leadership."""
+        """Return whether this replica leads and is transferring its leadership."""
         return self.successor is not None
 
     @property
     def successor(self) -> ReplicaId | None:
-        """The target of a leadership transfer."""
+        """Return the replica to which this leader is transferring its leadership, or None if there
+        is no transfer."""
         state = self._replica.state
         if type(state) is not RaftLeader or state.transfer is None:
             return None
@@ -580,107 +641,118 @@ class Node:
 
     @property
     def is_learner(self) -> bool:
-        """Is this a member without a vote, as far as its log tells?"""
+        """Return whether this replica has no vote, according to its own log."""
         return self._replica.is_learner
 
     @property
     def is_catching_up(self) -> bool:
-        """Is `catch_up_before_voting` still in force?"""
+        """Return whether this replica still refuses to vote because of `catch_up_before_voting`."""
         return self._replica.is_suspect and self._replica.is_joining
 
     @property
     def heard_leader_us(self) -> int:
-        """Follower: when the leader was last heard from, or when the wait for one began; else 0."""
+        """Return when this follower last heard its leader, or began to wait for one. In any other
+        role, return 0."""
         state = self._replica.state
         return state.since_us if type(state) is Follower else 0
 
     @property
     def role(self) -> Role:
-        """The role of this replica."""
+        """Return whether this replica is a follower, a pre-candidate, a candidate or the leader."""
         return self._replica.role
 
     @property
     def term(self) -> int:
-        """Its current term; not durable while a Ready with a hard state is being stored."""
+        """Return the current term. It is not durable yet while a Ready with a hard state is being
+        stored."""
         return self._replica.term
 
     @property
     def vote(self) -> ReplicaId | None:
-        """The replica that got this one's vote in the current term."""
+        """Return the replica that this one has voted for in the current term, or None."""
         return self._replica.vote
 
     @property
     def leader(self) -> ReplicaId | None:
-        """The leader of the current term, if known."""
+        """Return the leader of the current term, or None if this replica knows of none."""
         return self._replica.leader
 
     @property
     def confirmed(self) -> bool:
-        """An entry of the present term is committed: the leader may serve."""
+        """Return whether an entry of the current term is known to be committed. Only then does a
+        leader know all committed entries, and may serve clients."""
         return self._replica.confirmed
 
     @property
     def commit(self) -> int:
-        """Index of the last entry known to be committed."""
+        """Return the index of the last entry that this replica knows to be committed."""
         return self._replica.log.commit
 
     @property
     def commit_offset(self) -> int:
-        """Offset after the last committed entry: the high watermark."""
+        """Return the offset after the last committed entry, which is the high watermark."""
         return self._replica.log.commit_offset
 
     @property
     def stable(self) -> int:
-        """Index of the last entry that is durable here."""
+        """Return the index of the last entry that is durable on this replica's disk."""
         return self._replica.log.stable
 
     @property
     def last_index(self) -> int:
-        """Index of the last entry."""
+        """Return the index of the log's last entry, which may be neither durable nor committed."""
         return self._replica.log.last_index
 
     @property
     def last_term(self) -> int:
-        """Term of the last entry."""
+        """Return the term of the log's last entry."""
         return self._replica.log.last_term
 
     @property
     def next_offset(self) -> int:
-        """Offset the next entry will start at."""
+        """Return the offset at which the next entry will start, which is the log end offset."""
         return self._replica.log.next_offset
 
     @property
     def uncommitted_bytes(self) -> int:
-        """Payload appended but not committed."""
+        """Return the payload bytes that were appended since the log was opened and are not
+        committed yet."""
         return self._replica.log.uncommitted_bytes
 
     def term_of(self, index: int) -> int:
-        """Term of entry `index`; Compacted below the snapshot, IndexError after the end."""
+        """Return the term of entry `index`. Raises Compacted below the snapshot, and IndexError
+        after the end."""
         return self._replica.log.term(index)
 
     @property
     def configuration(self) -> Configuration:
-        """The configuration in force."""
+        """Return the active voters and learners. Their entry may not be committed yet."""
         return self._replica.membership.active
 
     @property
     def configuration_index(self) -> int:
-        """Index of the entry that holds it; 0 when the snapshot or the group's birth does."""
+        """Return the index of the entry with the active configuration, or 0 if that comes from the
+        snapshot or from the group's creation."""
         return self._replica.membership.index
 
     def configuration_at(self, index: int) -> Configuration:
-        """The configuration in force at `index`, which is not below the snapshot."""
+        """Return the configuration that was active at `index`, which must not be below the
+        snapshot."""
         return self._replica.membership.at(index)
 
     @property
     def lease_until_us(self) -> int:
-        """Leader: until this time reads can be answered by lease; 0: there is no lease."""
+        """Return the time until which this leader may answer reads from its lease, or 0 if it has
+        none."""
         leader = self._replica.state
         return leader.lease_until_us if type(leader) is RaftLeader else 0
 
     def caught_up(self, learner: ReplicaId) -> bool:
-        """Leader: `learner` has enough of the log to take a voter's place. That includes the last
-        change of the members: what is only on its way may never fit on the learner's disk."""
+        """Return whether this replica leads, and `learner` has enough of the log to become a voter.
+
+        The learner must have acknowledged the last membership change: entries that are only in
+        flight may never fit on its disk.
+        """
         replica = self._replica
         progress = self.progress.get(learner)
         if progress is None or progress.match < replica.membership.index:
@@ -688,16 +760,18 @@ class Node:
         return changes.caught_up(replica, progress)
 
     def hears(self, member: ReplicaId) -> bool:
-        """Leader: `member` was heard from lately, or this leader is too new to tell."""
+        """Return whether this replica leads and has heard from `member` within an election timeout.
+        A new leader assumes that it has."""
         progress = self.progress.get(member)
         return progress is not None and not heartbeats.silent(self._replica, progress)
 
     @property
     def slowest_live_match(self) -> int:
-        """Leader: the index up to which all reachable followers have the log; 0 if not leader.
+        """Return the index up to which all reachable followers have this leader's log, or 0 if this
+        replica does not lead.
 
         If the host compacts its log no further, followers that are a little behind need no
-        snapshot. Unreachable followers do not hold it back.
+        snapshot. Unreachable followers do not hold compaction back.
         """
         replica = self._replica
         leader = replica.state
@@ -708,12 +782,13 @@ class Node:
 
     @property
     def progress(self) -> Mapping[ReplicaId, Progress]:
-        """Leader: the progress of each other member; empty if not leader. Read only."""
+        """Return what this leader knows about each other member, or an empty mapping if this
+        replica does not lead. The caller must not change it."""
         leader = self._replica.state
         return leader.peers if type(leader) is RaftLeader else {}
 
     def statistics(self) -> NodeStatistics:
-        """Metrics for an operator; costs a few microseconds."""
+        """Return the replica's current metrics. The call takes a few microseconds."""
         replica, state = self._replica, self._replica.state
         return NodeStatistics(
             role=replica.role,

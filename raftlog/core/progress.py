@@ -1,8 +1,27 @@
-"""A leader's view of one follower, with flow control (etcd's three states).
+"""Tracks what a leader knows about one follower's log, and limits what it sends to that follower.
 
-PROBE       the matching index is unknown: one append at a time REPLICATE  it is known: appends are
-pipelined, `next` runs ahead of the acks SNAPSHOT   the follower needs entries that are gone:
-chunks, no appends
+The three states are those of etcd's `tracker.Progress`:
+
+    State       What the leader knows             What it sends
+    ---------   -------------------------------   ---------------------------------------------
+    PROBE       not where the two logs match      one append, and then waits for the reply
+    REPLICATE   that the logs match at `match`    pipelined appends: `next` runs ahead of acks
+    SNAPSHOT    that needed entries are deleted   snapshot chunks, one at a time, and no appends
+
+Every follower begins a term in PROBE. `replication` and `snapshots` make the transitions:
+
+    From               Event                                                 To
+    ----------------   ---------------------------------------------------   ---------
+    PROBE              an ack at or above `match`                            REPLICATE
+    PROBE, REPLICATE   a rejection above `match` that is not stale           PROBE
+    PROBE, REPLICATE   the entries to send are compacted                     SNAPSHOT
+    SNAPSHOT           the follower has installed a snapshot                 REPLICATE
+    SNAPSHOT           an ack, and `match` has reached the leader's start    REPLICATE
+
+For example, a new leader's log ends at index 9, and a follower has only entries 1 to 6. The leader
+begins with match=0 and next=10, and probes with its no-op, entry 10. The follower rejects the probe
+with the hint 6, so next=7. The second probe carries entries 7 to 10. Its ack sets match=10 and
+next=11, and pipelining begins.
 """
 
 from __future__ import annotations
@@ -13,11 +32,13 @@ from raftlog.core.timing import Timing
 from raftlog.types import ReplicaId
 
 SMALL_PROBE_BYTES = 4096
-"""A probe of up to this size is just sent again when its answer is overdue."""
+"""A probe with at most this much payload is sent again when its reply is overdue. After a larger
+probe the leader sends an empty append instead, because the probe may only be slow."""
 
 
 class ProgressState(IntEnum):
-    """How entries are sent to a follower."""
+    """The state selects how a leader replicates to one follower: by probing, by pipelining, or by
+    sending a snapshot."""
 
     PROBE = 0
     REPLICATE = 1
@@ -25,7 +46,11 @@ class ProgressState(IntEnum):
 
 
 class Progress:
-    """The leader's view of one follower, during one term."""
+    """A leader keeps one Progress for each member of its Raft group, for the length of one term.
+
+    Invariants: `match` < `next`, and `match` never falls. Only `match` counts towards a commit;
+    `next` is a guess that a rejection corrects.
+    """
 
     __slots__ = (
         "absent",
@@ -59,51 +84,69 @@ class Progress:
     def __init__(self, replica: ReplicaId, next_index: int, now_us: int) -> None:
         self.replica = replica
         self.match = 0
-        """Up to this index the follower's log is durable and equal to the leader's."""
+        """The follower has acknowledged that its log is durable, and equal to the leader's, up to
+        this index. It is 0 until the first ack of the term."""
         self.next = next_index
-        """First index of the next append."""
+        """The next append starts at this index. In REPLICATE, the entries between `match` and
+        `next` are in flight. In PROBE, sending does not advance it."""
         self.state = ProgressState.PROBE
         self.probe_sent = False
+        """In PROBE, this is true while a probe awaits its reply, and no second probe may be
+        sent."""
         self.probe_end = 0
-        """The last index of the unanswered probe, if that is not small."""
+        """The unanswered probe ends at this index. It is 0 if no probe is in flight, or if the
+        probe is no larger than `SMALL_PROBE_BYTES`."""
         self.paused = False
-        """True while the host reads the entries at `next` from its disk."""
+        """Replication to the follower is paused while the host reads the entries at `next` from
+        disk."""
         self.inflight: list[tuple[int, int]] = []
-        """Unanswered appends: (last index, payload bytes)."""
+        """Each pipelined append that awaits its ack is listed as (last index, payload bytes),
+        oldest first. The list is empty outside REPLICATE."""
         self.inflight_bytes = 0
         self.progress_us = now_us
-        """When an ack last raised `match`, or the first append went in flight."""
+        """The leader measures from this time whether an ack is overdue. It restarts when `match`
+        rises, when a probe is sent, and when an append enters an empty pipeline."""
         self.heard_us = now_us
-        """When the follower was last heard from; -1: set at the next tick."""
+        """The leader last heard from the follower at this time. -1 means that the next check of the
+        quorum sets it to the current time."""
         self.caught_up_us = -1
-        """The follower has all that was committed at this time; -1: no such time is known."""
+        """The follower has every entry that was committed at this time, like Kafka's
+        `lastCaughtUpTimeMs`. -1 means that no such time is known."""
         self.target = 0
-        """The commit index at `target_us`. Reaching it moves `caught_up_us` there, so a follower
-        that is always a little behind still counts as catching up."""
+        """The leader's commit index had this value at `target_us`. An ack that reaches it moves
+        `caught_up_us` to that time, so a follower that is always a little behind still counts as
+        keeping up."""
         self.target_us = -1
         self.beat_us = 0
-        """When a heartbeat was last sent to it."""
+        """The leader last sent the follower a heartbeat at this time; 0 makes the next one due."""
         self.beats = 0
         self.covered = False
-        """True while the host's peer heartbeat covers the follower."""
+        """The follower is covered while the host's one heartbeat per peer process stands in for
+        this group's heartbeats."""
         self.was_covered = False
         self.absent = False
-        """True while the host has no connection to the follower, and has said so."""
+        """The follower is absent while the host reports that it has no connection to it."""
         self.delegated = False
-        """True while that heartbeat also tells the follower every new commit index."""
+        """This is true while the host's heartbeat to the peer process also carries this group's
+        commit index, so that the leader need not send it."""
         self.told_commit = 0
-        """Largest commit index sent; the message may have been lost."""
+        """This is the largest commit index that was sent to the follower. The message may have been
+        lost."""
         self.known_commit = 0
-        """Largest commit index that the follower has reported; -1: none since it was uncovered."""
+        """This is the largest commit index that the follower is known to have. -1 means that the
+        follower has reported none since the host's heartbeat stopped covering it."""
         self.read_round = 0
-        """Last ReadIndex round it answered."""
+        """The follower has confirmed this leadership in all ReadIndex rounds up to this number."""
         self.snapshot_index = 0
+        """In SNAPSHOT, the snapshot being sent ends at this index; 0 until the host has chosen
+        one."""
         self.snapshot_cursor = 0
+        """In SNAPSHOT, the follower expects the chunk that starts at this byte position."""
         self.asked_us = 0
-        """When a chunk was last requested from the host, or sent."""
+        """A snapshot chunk was last requested from the host, or sent, at this time."""
 
     def may_send(self, timing: Timing) -> bool:
-        """True if flow control allows another append with entries."""
+        """Return whether flow control allows another append with entries to this follower."""
         if self.state is ProgressState.REPLICATE:
             return not self.inflight or (
                 len(self.inflight) < timing.max_inflight_messages
@@ -112,7 +155,7 @@ class Progress:
         return self.state is ProgressState.PROBE and not self.probe_sent
 
     def sent(self, last_index: int, size: int, now_us: int) -> None:
-        """An append up to `last_index` was sent."""
+        """Record that an append with `size` bytes of payload, ending at `last_index`, was sent."""
         if self.state is ProgressState.PROBE:
             self.probe_sent = True
             self.probe_end = last_index if size > SMALL_PROBE_BYTES else 0
@@ -125,7 +168,11 @@ class Progress:
         self.inflight_bytes += size
 
     def acked(self, index: int, commit: int, now_us: int) -> bool:
-        """The follower durably matches up to `index`. Returns True if that raises `match`."""
+        """Record the follower's ack of `index`, and return whether it raised `match`.
+
+        `commit` is the leader's current commit index, which the follower has to reach next to count
+        as caught up.
+        """
         inflight = self.inflight
         while inflight and inflight[0][0] <= index:
             self.inflight_bytes -= inflight.pop(0)[1]
@@ -142,21 +189,23 @@ class Progress:
         return news
 
     def replicate(self) -> None:
-        """Start pipelining from the first entry that is not known to match."""
+        """Enter REPLICATE, and start pipelining from the first entry that is not known to match."""
         self._enter(ProgressState.REPLICATE, self.match + 1)
 
     def probe(self, next_index: int) -> None:
-        """Go back to one append at a time, at `next_index`."""
+        """Enter PROBE, and send the next append from `next_index`, but never from an entry that the
+        follower has already acknowledged."""
         self._enter(ProgressState.PROBE, max(next_index, self.match + 1))
 
     def snapshot(self) -> None:
-        """Switch to a snapshot; the host has not chosen it yet."""
+        """Enter SNAPSHOT. The host chooses the snapshot later, when it supplies the first chunk."""
         self._enter(ProgressState.SNAPSHOT, self.next)
         self.snapshot_index = 0
         self.snapshot_cursor = 0
 
     def settled(self, last_index: int, commit: int) -> bool:
-        """True when the follower has everything and knows that it is committed."""
+        """Return whether the follower has acknowledged the leader's whole log, which ends at
+        `last_index`, and knows the commit index `commit`."""
         return (
             self.match == last_index
             and self.known_commit >= commit
@@ -164,7 +213,8 @@ class Progress:
         )
 
     def rests(self, last_index: int, commit: int) -> bool:
-        """True when the follower needs no messages of the group itself."""
+        """Return whether the follower needs no messages from this group: it is up to date, and the
+        host's heartbeat to its process stands in for the group's own."""
         return self.covered and self.settled(last_index, -1 if self.delegated else commit)
 
     def _enter(self, state: ProgressState, next_index: int) -> None:

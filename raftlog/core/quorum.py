@@ -1,7 +1,7 @@
-"""Quorum arithmetic: the outcome of an election, and the index that a majority has reached.
+"""Computes the outcome of an election, and the index that a majority of voters has reached.
 
-A joint configuration needs a majority of the incoming voters *and* of the outgoing ones
-(Raft paper, section 6). Learners never count.
+A joint configuration needs a majority of the incoming voters *and* of the outgoing ones (Raft
+paper, section 6). Learners never count.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from raftlog.types import Configuration, ReplicaId
 
 
 class ElectionOutcome(Enum):
-    """The outcome of an election so far."""
+    """An election is pending until a majority has granted its votes, or can no longer do so."""
 
     PENDING = "pending"
     WON = "won"
@@ -21,12 +21,17 @@ class ElectionOutcome(Enum):
 
 
 def majority(voters: int) -> int:
-    """The size of a majority of `voters`."""
+    """Return the smallest number that is more than half of `voters`."""
     return voters // 2 + 1
 
 
 def agreed(values: Collection[int]) -> int:
-    """The largest value that a majority has reached, given one value per voter; 0 for no voters."""
+    """Return the largest value that a majority has reached, given one value per voter, or 0 for no
+    voters.
+
+    For the match indexes 5, 7 and 9 that is 7. For 5, 7, 8 and 9 it is 7 too, because a majority of
+    four is three.
+    """
     count = len(values)
     if count == 0:
         return 0
@@ -34,7 +39,7 @@ def agreed(values: Collection[int]) -> int:
 
 
 def outcome(configuration: Configuration, votes: Mapping[ReplicaId, bool]) -> ElectionOutcome:
-    """The outcome of an election in `configuration`, given the voters' answers so far."""
+    """Return the outcome of an election in `configuration`, given the votes received so far."""
     halves = [_half(configuration.voters, votes)]
     if configuration.outgoing:
         halves.append(_half(configuration.outgoing, votes))

@@ -24,11 +24,13 @@ from raftlog.core.roles import RaftLeader
 from raftlog.ready import ReadState
 
 MAX_WAITING_READS = 1024
-"""The most pending contexts; further ones are answered with index -1, "try again"."""
+"""A leader lets at most this many reads wait for a quorum. Further ones get index -1, which tells
+the caller to retry."""
 
 
 def ask(replica: RaftReplica, context: int, now_us: int) -> None:
-    """Queue a read; its round starts with the next Ready, unless the lease answers it."""
+    """Queue a linearizable read for the round that starts with the next Ready, unless the leader's
+    lease can answer it at once."""
     leader = replica.state
     if type(leader) is not RaftLeader or leader.reads.waiting >= MAX_WAITING_READS:
         replica.reads.append(ReadState(context, -1))
@@ -42,8 +44,11 @@ def ask(replica: RaftReplica, context: int, now_us: int) -> None:
 
 
 def begin_round(replica: RaftReplica, leader: RaftLeader) -> None:
-    """Start one round for all reads since the last round. Learners cannot confirm it, and are not
-    asked: a large cluster has many, and all of them read."""
+    """Start one round of heartbeats that confirms the leadership for all reads queued since the
+    last round.
+
+    Learners cannot confirm it, and are not asked: a large cluster has many, and all of them read.
+    """
     reads = leader.reads
     reads.last_round += 1
     rounds = reads.rounds
@@ -53,11 +58,13 @@ def begin_round(replica: RaftReplica, leader: RaftLeader) -> None:
     for progress in leader.peers.values():
         if progress in leader.voters or progress in leader.outgoing:
             heartbeats.beat(replica, leader, progress)
+    # A leader that is the only voter is a quorum by itself.
     _answer(replica, leader)
 
 
 def acknowledge(replica: RaftReplica, leader: RaftLeader, progress: Progress, round_: int) -> None:
-    """The follower has confirmed round `round_`, and all before it, in this term."""
+    """Record that a follower has confirmed ReadIndex round `round_` and all earlier ones, and
+    answer the reads that now have a quorum."""
     if progress.read_round < round_ <= leader.reads.last_round:
         progress.read_round = round_
         if leader.reads.rounds:
@@ -71,6 +78,8 @@ def _answer(replica: RaftReplica, leader: RaftLeader) -> None:
     reads = leader.reads
     while reads.rounds and reads.rounds[0][0] <= confirmed:
         _, began_us, index, contexts = reads.rounds.pop(0)
+        # The lease runs from the start of the round, not from the reply: each voter's pledge began
+        # at some time in between.
         if replica.timing.lease_reads and not leader.lease_void:
             leader.lease_until_us = began_us + replica.timing.lease_us
         reads.waiting -= len(contexts)

@@ -1,12 +1,20 @@
-"""The state that all protocols of a replica share, and the changes of term, role and log.
+"""Holds the state that all protocols of a replica share, and changes its term, role and log.
 
-Rules kept here and nowhere else:
+These rules are kept here and nowhere else:
 
-- the term never falls, and a vote is given at most once per term;
-- while the newest (term, vote) is not durable, no message is sent (`promise_open`), because each
-  would claim a term that this replica could lose in a crash;
-- held messages of an older term are dropped when the term changes;
-- role changes follow `roles.TRANSITIONS`.
+- The term never falls, and a vote is given at most once per term.
+- While the newest (term, vote) is not durable, no message is sent (`promise_open`), because each
+  would claim a term that this replica could lose in a crash.
+- Unsent messages of an older term are dropped when the term changes.
+- Role changes follow `roles.TRANSITIONS`.
+
+The term and vote become durable in three steps:
+
+    After          hard_dirty   hard_number          `send` puts messages in
+    ------------   ----------   ------------------   -----------------------
+    `promise`      True         unchanged            `held`
+    `Node.ready`   False        the Ready's number   `held`
+    `Node.stored`  False        0                    `outbox`
 """
 
 from __future__ import annotations
@@ -25,25 +33,28 @@ from raftlog.storage import LogReader
 from raftlog.types import MAX_TERM, HardState, ReplicaId, Role, SnapshotMeta
 
 MAX_HELD_MESSAGES = 1024
-"""The most messages held until the term is durable; further ones are dropped, as by a network."""
+"""At most this many messages are held until the term is durable. Further ones are dropped, as a
+network might drop them."""
 QUICK_TERMS = 2
 DOUBLINGS_MAX = 4
-"""After QUICK_TERMS terms in a row without a leader, each candidate waits twice as long for its
-votes as the last one, up to so many times."""
+"""After `QUICK_TERMS` terms in a row without a leader, a candidate's timeout doubles with each
+further term, at most this many times."""
 
 
 @dataclass(slots=True)
 class Write:
-    """A Ready that was returned and is not durable yet."""
+    """This records the write of a Ready that the host has taken and not yet reported as durable."""
 
     number: int
     last_index: int
-    """The last index that `stored` confirms; a later truncation lowers it (no ABA)."""
+    """The log is durable up to this index once the write is. A later truncation lowers it, so that
+    the write cannot confirm other entries at the same indexes."""
     snapshot: SnapshotInstall | None
 
 
 class RaftReplica:
-    """The state of one replica of one group. The protocol modules read and write it."""
+    """Holds the Raft state of one replica of one group. The protocol modules read and change it
+    directly."""
 
     __slots__ = (
         "confirmed",
@@ -98,6 +109,8 @@ class RaftReplica:
         self.log = RaftLog(storage)
         self.membership = RaftMembership(storage.snapshot().configuration, storage.configurations())
         self.term, self.vote = hard_state
+        # A term is durable no later than its entries. If the log is ahead of the hard state, the
+        # hard state was lost, perhaps with a vote, and the replica could vote twice in one term.
         if self.log.last_term > self.term:
             raise CorruptLog(
                 f"group {group}: the log ends in term {self.log.last_term}, but only term "
@@ -121,40 +134,49 @@ class RaftReplica:
         self.soft_dirty = True
         self.pledged_until_us = 0
         """Until this time the replica votes for no candidate, even after a restart, because a
-        leader may have a lease from it (lease reads only)."""
+        leader may hold a read lease that relies on it. It stays 0 without lease reads."""
         self.terms_without_leader = 0
         self.joined_after = -1
-        """See `is_joining`."""
+        """The replica does not vote until its log has an entry of a later term than this. It is -1
+        for an initial voter."""
         self.deposes_leader = self.is_suspect = False
-        """See `Node.catch_up_before_voting`."""
+        """Both flags are set after a clone has acted in this replica's name: see
+        `Node.catch_up_before_voting`."""
         self.outbound: ReplicationThrottle | None = None
         self.inbound: ReplicationThrottle | None = None
-        """Limits for entries to and from other nodes' learners; shared by many groups."""
+        """These throttles limit the data sent to learners, and received as a learner. All groups of
+        a node share them."""
         self.pledge()
 
     @property
     def is_joining(self) -> bool:
-        """Is this a later member whose log has no entry of a term after `joined_after` yet?
+        """Return whether this replica must not vote yet, because its log has no entry of a term
+        after `joined_after`.
 
-        Its node may have had a replica of the group before, which is deleted. That one would refuse
-        votes that this one cannot judge, because the log with the reasons is gone.
+        Its node may have had an earlier replica of the group, which is deleted. That replica would
+        refuse candidates that this one cannot judge, because the log with the reasons is gone.
         """
         return self.log.last_term <= self.joined_after
 
     @property
     def is_learner(self) -> bool:
-        """Is this a replica without a vote, as far as its log tells? A learner gets the entry that
-        adds it last."""
+        """Return whether this replica has no vote, according to its own log.
+
+        A new learner receives the entry that adds it last, so any replica that is not a voter
+        counts.
+        """
         return self.is_joining or self.me not in voters_of(self.membership.active)
 
     def limit_to(self, member: ReplicaId) -> ReplicationThrottle | None:
-        """The limit for entries to `member`."""
+        """Return the throttle for data sent to `member`, or None if it is not a learner or no
+        throttle is set."""
         learners = self.membership.active.learners
         return self.outbound if learners and member in learners else None
 
     @property
     def may_acknowledge(self) -> bool:
-        """False while a learner has received more than its limit allows."""
+        """Return whether this replica may acknowledge data now. A learner delays its acks while it
+        exceeds its inbound throttle, which slows the leader down."""
         limit = self.inbound
         if limit is None or limit.is_free(self.now_us):
             return True  # without a look at the members, as nearly always
@@ -164,7 +186,7 @@ class RaftReplica:
 
     @property
     def promise_open(self) -> bool:
-        """True if the current term and vote are durable."""
+        """Return whether the current term and vote are durable, so that messages may be sent."""
         return not self.hard_dirty and self.hard_number == 0
 
     def send(self, to: ReplicaId, message: Message) -> None:
@@ -175,29 +197,36 @@ class RaftReplica:
             self.held.append((to, message))
 
     def release_held(self) -> None:
-        """The current term is durable: send the held messages."""
+        """Move the held messages to the outbox, now that the current term and vote are durable."""
         self.outbox.extend(self.held)
         self.held.clear()
 
     # -- term and role
 
     def pledge(self) -> None:
-        """Extend the pledge: a leader was heard, or may have been before a restart."""
+        """Refuse to vote for the next `election_min_us`, if lease reads are on.
+
+        This is called when a leader is heard, and at startup, because one may have been heard just
+        before the restart.
+        """
         if self.timing.lease_reads:
             self.pledged_until_us = self.now_us + self.timing.election_min_us
 
     def draw_timeout(self) -> int:
-        """Draw a random election time-out."""
+        """Draw a random election timeout, in microseconds."""
         return self.random.randrange(self.timing.election_min_us, self.timing.election_max_us + 1)
 
     def draw_vote_timeout(self) -> int:
-        """Draw a candidate's time-out. A vote needs a sync, which may take longer than an election
-        time-out: without a back-off, every vote would come too late."""
+        """Draw a candidate's timeout, which grows while elections keep failing.
+
+        A vote needs a sync, which may take longer than an election timeout. Without a backoff,
+        every vote would then come too late.
+        """
         doublings = min(max(0, self.terms_without_leader - QUICK_TERMS), DOUBLINGS_MAX)
         return self.draw_timeout() << doublings
 
     def promise(self, term: int, vote: ReplicaId | None) -> None:
-        """Enter `term` and vote as given. No message is sent before both are durable."""
+        """Set the current term and vote. No message is sent until both are durable."""
         if term < self.term or (term == self.term and self.vote not in (None, vote)):
             raise AssertionError(
                 f"group {self.group}: term {self.term} vote {self.vote} -> {term} {vote}"
@@ -217,6 +246,8 @@ class RaftReplica:
         role = next_role(self.role, event)
         state = self.state
         since, timeout = self.now_us, 0
+        # A follower keeps its running election timer when it merely learns of a higher term.
+        # Otherwise a candidate that cannot win could keep postponing the campaign of one that can.
         if type(state) is Follower and leader is None and not state.covered:
             since, timeout = state.since_us, state.timeout_us
         elif type(state) is RaftLeader:
@@ -227,7 +258,7 @@ class RaftReplica:
         self._change(role, leader)
 
     def become_candidate(self, event: RoleEvent, forced: bool = False) -> Candidate:
-        """Start a pre-vote or a vote; the role CANDIDATE comes with a new term."""
+        """Start a pre-vote or a vote, depending on `event`. Only a vote enters a new term."""
         role = next_role(self.role, event)
         if role is Role.CANDIDATE:
             self.promise(self.term + 1, self.me)
@@ -256,7 +287,8 @@ class RaftReplica:
             self.check_confirmed()
 
     def abandon_reads(self, state: RaftLeader) -> None:
-        """This replica no longer leads: answer its pending reads with "try again"."""
+        """Answer the pending reads of a leader that is stepping down with index -1, so that their
+        callers retry."""
         reads = state.reads
         contexts = [context for round_ in reads.rounds for context in round_[3]]
         self.reads.extend(ReadState(context, -1) for context in contexts + reads.contexts)
@@ -264,13 +296,14 @@ class RaftReplica:
     # -- commit
 
     def advance_commit(self, index: int) -> None:
-        """Everything up to `index` is committed."""
+        """Raise the commit index to `index`, and check whether that confirms the current leader."""
         self.log.commit_to(index)
         if not self.confirmed:
             self.check_confirmed()
 
     def learn_commit(self, state: Follower, index: int) -> None:
-        """Like `advance_commit`, for a follower: later, if that would wait for the disk."""
+        """Raise a follower's commit index to `index`, or postpone that if the entry's offset must
+        first be read from the disk."""
         try:
             self.advance_commit(index)
         except WouldBlock as error:
@@ -278,16 +311,17 @@ class RaftReplica:
             self.pause(state, error)
 
     def pause(self, state: Follower, error: WouldBlock) -> None:
-        """Ask the host to resume this follower, unless it was asked already."""
+        """Ask the host to resume this follower after the read that `error` stands for, unless a
+        read is already pending."""
         if not state.paused:
             state.paused = True
             self.paused += (PausedRead(None, error),)
 
     def check_confirmed(self) -> None:
-        """A leader is confirmed once an entry of its own term is committed.
+        """Set `confirmed` if the leader is known and an entry of its term is committed.
 
-        While a snapshot is being installed the stored log is no longer the one this `log`
-        describes, so nothing is looked up in it; `snapshots` checks again afterwards.
+        While a snapshot is being installed, the stored log is no longer the one that `log`
+        describes, so nothing is looked up in it. `snapshots` checks again afterwards.
         """
         if self.installing is not None or self.confirmed:
             return
@@ -298,22 +332,30 @@ class RaftReplica:
     # -- log
 
     def truncate(self, first: int) -> None:
-        """Truncate the log at `first`, with the configurations and pending writes of that part."""
+        """Delete entry `first` and all later ones, together with their configurations and their
+        share of the writes in flight."""
+        # The log comes first: it may raise WouldBlock, and then nothing must have changed.
         self.log.truncate(first)
         self.membership.truncate(first)
         self.clip_writes(first - 1)
 
     def clip_writes(self, last: int) -> None:
-        """Limit all writes in flight to `last`, because other entries will follow it."""
+        """Keep the writes in flight from confirming any index above `last`, because other entries
+        will take those indexes.
+
+        For example, a write of entries 5 to 7 is being synced when a new leader replaces 6 and 7.
+        The end of that sync then confirms only entry 5.
+        """
         for write in self.writes:
             write.last_index = min(write.last_index, last)
 
     def may_campaign(self) -> bool:
-        """True for a voter whose log is not about to be replaced, while there are terms left.
+        """Return whether this replica may start an election: it is a voter that has finished
+        joining, is not installing a snapshot, and has terms left.
 
-        Also true for a voter that the newest configuration removes, until it knows that this is
-        committed. Otherwise, if only removed voters have that entry, no replica could be elected
-        (dissertation, 4.2.2). Such a leader does not count itself.
+        A voter that the newest configuration removes may campaign too, until it knows that its
+        removal is committed. Otherwise, if only removed voters have that entry, no replica could be
+        elected (dissertation, 4.2.2). Such a leader does not count itself.
         """
         membership = self.membership
         return (

@@ -1,16 +1,18 @@
-"""The leader's side of log replication and commit (Raft paper, 5.3 and 5.4.2).
+"""Implements the leader's side of log replication, and decides what is committed.
+
+See the Raft paper, 5.3 and 5.4.2.
 
 - Appends are sent in parallel with the leader's own write. The leader counts itself, like any
   follower, only up to the index that is durable on its disk.
 - Only entries of the leader's own term are committed by counting; earlier ones are committed with
   them.
-- A reply counts only in its own term. A rejection at or below `match` is outdated.
-- Lost appends are found by heartbeat replies: a follower that answers heartbeats but has not acked
-  for an interval gets an empty append at the end of the entries sent to it. If it lacks entries, it
-  rejects that and reports where its log ends. Large appends are only sent again after a rejection:
-  they may just be slow, and copies would make them slower.
+- A reply counts only in its own term. A rejection at or below `match` is stale.
+- Heartbeat replies reveal lost appends. A follower that answers heartbeats but has not acked for an
+  interval gets an empty append at the end of the entries sent to it. If it lacks entries, it
+  rejects that append and reports where its log ends. Large appends are only sent again after a
+  rejection: they may just be slow, and copies would make them slower.
 - A follower whose entries are not in memory is paused until the host has read them. Nothing is kept
-  of the attempt: the log may be compacted or the follower's position changed meanwhile.
+  of the attempt, because the log may be compacted or the follower's position may change meanwhile.
 """
 
 from __future__ import annotations
@@ -29,7 +31,8 @@ from raftlog.types import Entry, EntryKind
 
 
 def lead(replica: RaftReplica) -> None:
-    """The election is won: set up the progress of all members and append the term's no-op."""
+    """Become the leader after a won election: start tracking every member, and append the term's
+    no-op entry."""
     log, now, configuration = replica.log, replica.now_us, replica.membership.active
     own = Progress(replica.me, log.last_index + 1, now)
     own.match = log.stable
@@ -51,7 +54,8 @@ def lead(replica: RaftReplica) -> None:
 
 
 def propose(replica: RaftReplica, kind: EntryKind, span: int, payload: bytes) -> Entry:
-    """Append the application's entry; it is sent with the next Ready."""
+    """Append the application's entry to the leader's log, and return it. The next Ready stores and
+    sends it. Raises NotLeader or Overloaded."""
     leader = replica.state
     if type(leader) is not RaftLeader or not replica.confirmed:
         raise NotLeader(_why_not(replica), replica.leader)
@@ -107,7 +111,12 @@ def _feed(
     progress: Progress,
     built: dict[int, tuple[AppendRequest, int]],
 ) -> None:
-    """`built` caches the appends of this broadcast, for followers at the same index."""
+    """Send one follower as many appends as flow control allows, or start a snapshot if it needs
+    compacted entries.
+
+    `built` caches the appends of this broadcast by first index, so that followers at the same index
+    share them.
+    """
     log, timing = replica.log, replica.timing
     sent = False
     limit = replica.limit_to(progress.replica)
@@ -142,7 +151,8 @@ def _feed(
 
 
 def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    """The host's read for this follower has ended, of entries or of a snapshot's chunk."""
+    """Continue to replicate to a follower, now that the host has read its entries or its snapshot
+    chunk from the disk."""
     progress.paused = False
     if progress.state is ProgressState.SNAPSHOT:
         snapshots.ask(replica, progress)
@@ -151,7 +161,8 @@ def resume(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None
 
 
 def _build(replica: RaftReplica, low: int) -> tuple[AppendRequest, int] | None:
-    """The append that starts at `low`, and its payload bytes; None if `low` is compacted."""
+    """Return the append that starts at index `low` and its payload bytes, or None if that entry is
+    compacted."""
     log = replica.log
     try:
         previous_term = log.term(low - 1)
@@ -201,14 +212,20 @@ def _logs_meet(progress: Progress, reply: AppendReply, log: RaftLog) -> bool:
 def _rejected(
     replica: RaftReplica, leader: RaftLeader, progress: Progress, reply: AppendReply
 ) -> None:
+    # The follower has since acknowledged the rejected index, or is being sent a snapshot: the
+    # rejection is stale.
     if reply.index <= progress.match or progress.state is ProgressState.SNAPSHOT:
         return
     highest = reply.index
+    # While probing, only two rejections are current: that of the probe, whose previous index is
+    # `next - 1`, and that of the empty append with which `_show_end` follows a large probe.
     if progress.state is ProgressState.PROBE:
         if reply.index == progress.probe_end:
             highest = progress.next  # a late rejection must not undo steps back
         elif reply.index != progress.next - 1:
             return
+    # The hint is the follower's last entry that could match. Skip this log's entries of later terms
+    # too, so that each round trip goes back by a whole term and not by one entry.
     found, _ = replica.log.conflict_search(reply.hint_index, reply.hint_term)
     progress.probe(min(highest, found + 1))
     leader.send_due = True
@@ -217,7 +234,8 @@ def _rejected(
 def on_heartbeat_reply(
     replica: RaftReplica, leader: RaftLeader, progress: Progress, reply: HeartbeatReply
 ) -> None:
-    """The follower is alive: check whether an ack is overdue."""
+    """Handle a follower's reply to a heartbeat: note its commit index and read round, and retry
+    replication if its ack is overdue."""
     if reply.commit > progress.known_commit:
         progress.known_commit = reply.commit
     if reply.context:
@@ -226,6 +244,8 @@ def on_heartbeat_reply(
         return
     if replica.now_us - progress.progress_us < replica.timing.heartbeat_us:
         return
+    # The follower is alive, but has acked nothing for a heartbeat interval, so an append or its ack
+    # may be lost. Resend a small probe. For anything larger, first ask what has arrived.
     if progress.probe_end:
         _show_end(replica, progress, progress.probe_end)
     elif progress.state is ProgressState.PROBE:
@@ -236,7 +256,8 @@ def on_heartbeat_reply(
 
 
 def _show_end(replica: RaftReplica, progress: Progress, previous: int) -> None:
-    """Request an ack or a rejection of everything sent so far, which ends at `previous`."""
+    """Send an empty append after index `previous`, the last one sent, so that the follower either
+    acks everything or rejects it with a hint."""
     progress.progress_us = replica.now_us
     log = replica.log
     if previous < log.start.index:
@@ -250,10 +271,22 @@ def _show_end(replica: RaftReplica, progress: Progress, previous: int) -> None:
 
 
 def advance_commit(replica: RaftReplica, leader: RaftLeader) -> None:
-    """Commit the entries of this term that are durable on a quorum of each active voter list."""
+    """Commit up to the last entry of this term that is durable on a majority of the voters. A joint
+    configuration needs both majorities.
+
+    For example, a leader's no-op has index 8, and three voters have these `match` indexes:
+
+        match      a majority has   commit index
+        --------   --------------   -----------------------------------------
+        8, 7, 5    7                unchanged: entry 7 is of an earlier term
+        8, 8, 5    8                8, which commits all earlier entries too
+        8, 9, 9    9                9, even if 8 is the leader's own `match`
+    """
     index = agreed([progress.match for progress in leader.voters])
     if leader.outgoing:
         index = min(index, agreed([progress.match for progress in leader.outgoing]))
+    # An entry of an earlier term may be on a majority and still be overwritten by a later leader
+    # (Raft paper, figure 8). Entries from `first_index` on are of this term.
     if index > replica.log.commit and index >= leader.first_index:
         replica.advance_commit(index)
         if replica.timing.eager_commit:
@@ -262,6 +295,7 @@ def advance_commit(replica: RaftReplica, leader: RaftLeader) -> None:
 
 
 def own_durable(replica: RaftReplica, leader: RaftLeader) -> None:
-    """More of the leader's own log is durable: count it."""
+    """Count the leader's own newly durable entries towards the quorum, and commit what that
+    allows."""
     leader.own.match = replica.log.stable
     advance_commit(replica, leader)

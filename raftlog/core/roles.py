@@ -1,8 +1,8 @@
-"""The roles of a replica: the state of each one, and every legal change between them.
+"""Defines the state that a replica has in each role, and every legal change of role.
 
-TRANSITIONS has all role changes (Raft paper, figure 4, plus pre-vote), and `diagram` draws the
+`TRANSITIONS` has all role changes (Raft paper, figure 4, plus pre-vote), and `diagram` draws the
 picture in docs/internals/raft-roles.md from it. Every other pair of role and event is in
-IMPOSSIBLE, with the reason why it cannot happen.
+`IMPOSSIBLE`, with the reason why it cannot happen.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from raftlog.types import ReplicaId, Role, SnapshotMeta
 
 
 class RoleEvent(Enum):
-    """The events that change a role."""
+    """These events can change a replica's role. Each value describes its event."""
 
     ELECTION_DUE = "no leader heard in time, or asked to campaign"
     PRE_VOTE_WON = "a quorum would vote for us"
@@ -78,7 +78,8 @@ IMPOSSIBLE: dict[tuple[Role, RoleEvent], str] = {
 
 
 def next_role(role: Role, event: RoleEvent) -> Role:
-    """The role after `event`; AssertionError if the table does not allow it."""
+    """Return the role that follows `role` after `event`. Raises AssertionError if `TRANSITIONS`
+    does not allow the event."""
     following = TRANSITIONS.get((role, event))
     if following is None:
         why = IMPOSSIBLE[role, event]
@@ -87,7 +88,7 @@ def next_role(role: Role, event: RoleEvent) -> Role:
 
 
 def diagram() -> str:
-    """The table as a Mermaid state diagram."""
+    """Return the table of role changes as a Mermaid state diagram."""
     lines = ["stateDiagram-v2", "    [*] --> FOLLOWER"]
     for (role, event), after in TRANSITIONS.items():
         lines.append(f"    {role.name} --> {after.name}: {event.name}")
@@ -96,99 +97,116 @@ def diagram() -> str:
 
 @dataclass(slots=True)
 class Incoming:
-    """A snapshot that is being received; dropped when the leader changes."""
+    """This tracks a snapshot that a follower is receiving. It is dropped when the leader
+    changes."""
 
     meta: SnapshotMeta
     cursor: int
-    """Position of the next byte to receive."""
+    """The follower expects the chunk that starts at this byte position."""
     reply_due: bool = False
-    """True if the leader waits for a request for the next chunk."""
+    """This is true while the follower still has to request the next chunk from the leader."""
 
 
 @dataclass(slots=True)
 class Follower:
-    """The state of a follower, which may not know a leader yet."""
+    """This holds what a replica tracks only as a follower. The follower may not know a leader
+    yet."""
 
     since_us: int
-    """When the leader was last heard from, or when the wait for one began."""
+    """The election timer runs from this time, when the leader was last heard or the wait for one
+    began."""
     timeout_us: int
     covered: bool = False
-    """True while the leader's peer heartbeat covers this group."""
+    """This is true while the shared heartbeat from the leader's process stands in for this group's
+    own. The election timer is then off."""
     matched: int = 0
     """Up to this index the log is known to match that of the current term's leader."""
     acked: int = 0
-    """Largest index acknowledged to this leader."""
+    """This is the largest index that was acknowledged to the current leader."""
     ack_due: bool = False
     incoming: Incoming | None = None
     paused: bool = False
-    """True while the host reads from its disk, for one of the next two."""
+    """This is true while the host reads from its disk on behalf of `paused_commit` or
+    `paused_append`."""
     paused_commit: int = 0
-    """A committed index whose offset is not known yet."""
+    """This index is committed, but the follower has to read its offset from the disk before it can
+    advance to it."""
     paused_append: AppendRequest | None = None
-    """The leader's last append that would truncate the log."""
+    """This append from the leader truncates the log, and is retried once the host has read what the
+    truncation needs."""
 
 
 @dataclass(slots=True)
 class Candidate:
-    """The state of a pre-vote or a vote; the replica's role tells which."""
+    """This holds the state of one campaign. The replica's role tells whether it is a pre-vote or a
+    vote."""
 
     due_us: int
-    """When this attempt times out."""
+    """The campaign times out at this time."""
     resend_us: int
-    """When to resend the requests to voters that have not answered."""
+    """At this time, the requests are sent again to voters that have not replied."""
     timeout_us: int
-    """The resend interval. It doubles each time, because voters may be slow from many elections."""
+    """Requests are resent at this interval. It doubles each time, because many simultaneous
+    elections may be slowing the voters down."""
     votes: dict[ReplicaId, bool] = field(default_factory=dict)
-    """The first answer of each voter; later ones are ignored."""
+    """This maps each voter to whether it granted its vote. Only a voter's first reply counts."""
     forced: bool = False
 
 
 @dataclass(slots=True)
 class ReadRounds:
-    """Linearizable reads that wait for a quorum to confirm the leadership."""
+    """This holds the linearizable reads that wait for a quorum to confirm the leadership."""
 
     contexts: list[int] = field(default_factory=list)
-    """Reads without a round yet."""
+    """These reads wait for the next round to start."""
     rounds: list[tuple[int, int, int, list[int]]] = field(default_factory=list)
-    """Open rounds: (round number, start time in us, index to read at, contexts)."""
+    """Each round that awaits its quorum is listed as (number, start time in microseconds, index to
+    read at, contexts of its reads)."""
     last_round: int = 0
     waiting: int = 0
 
 
 @dataclass(slots=True)
 class TransferInProgress:
-    """A leadership transfer in progress."""
+    """This tracks a leadership transfer, during which the leader accepts no proposals."""
 
     target: ReplicaId
     due_us: int = -1
-    """When it times out; -1: set at the next tick."""
+    """The transfer is abandoned at this time. It is -1 until the next tick sets it."""
     told: bool = False
 
 
 @dataclass(slots=True)
 class RaftLeader:
-    """The state of a leader in one term."""
+    """This holds what a replica tracks only as the leader. It is discarded when the leader steps
+    down."""
 
     own: Progress
-    """The progress of this replica's own durable log, which counts like a follower's."""
+    """The leader tracks its own durable index here, which counts towards a quorum like a
+    follower's."""
     peers: dict[ReplicaId, Progress]
     voters: tuple[Progress, ...]
     outgoing: tuple[Progress, ...]
     first_index: int
-    """Index of the no-op: no entry before it is committed by counting (Raft paper, 5.4.2)."""
+    """The term's no-op has this index. No earlier entry is committed by counting replicas (Raft
+    paper, 5.4.2)."""
     heartbeat_us: int | None
-    """When heartbeats are due; None after hibernation: set at the next tick."""
+    """The next heartbeats are due at this time. It is None after hibernation, until the next tick
+    sets it."""
     check_us: int
-    """When to check whether a quorum still answers."""
+    """At this time the leader checks that it still hears a quorum, and steps down if not."""
     silent_us: int | None = None
-    """The former `heartbeat_us`, if it is None and silent followers wait for it."""
+    """While `heartbeat_us` is None, this keeps its former value if unresponsive followers are
+    waiting for that heartbeat."""
     send_due: bool = True
-    """True if there may be new messages to send since the last `ready`."""
+    """This is true if the next Ready should check for appends to send."""
     reads: ReadRounds = field(default_factory=ReadRounds)
     transfer: TransferInProgress | None = None
     departing: list[ReplicaId] = field(default_factory=list)
-    """Removed members that are still in `peers`, until they learn of their removal."""
+    """These members are removed, but stay in `peers` until they learn of their removal."""
     lease_until_us: int = 0
-    """Until this time no other replica can lead (opt-in, see `reads`)."""
+    """No other replica can lead before this time, so reads need no quorum. It is 0 without a lease:
+    see `raftlog.core.reads`."""
     lease_void: bool = False
-    """True once TimeoutNow was sent, which ends leases in this term."""
+    """The leader takes no more leases in this term once it has sent TimeoutNow, because voters
+    grant that campaign despite their pledges."""

@@ -1,12 +1,13 @@
-"""Snapshots for followers that need compacted entries (Raft paper, section 7).
+"""Sends a snapshot to a follower that needs compacted entries, and receives it there.
 
-Leader: requests one chunk at a time from the host, the next one at the follower's reply. After a
-heartbeat interval without a reply it requests the chunk at the follower's cursor again.
+See the Raft paper, section 7. The leader requests one chunk at a time from its host, and the next
+one when the follower replies. After a heartbeat interval without a reply, it requests the chunk at
+the follower's cursor again.
 
-Follower: hands chunks to the host, and answers each once it is stored. From the last chunk until
-the host has installed it, appends are ignored, the commit index does not move and the replica does
-not campaign, because the log is about to be replaced. If the log already has the snapshot's
-position, only the commit index moves, and the log is kept.
+The follower hands each chunk to its host, and replies once the chunk is stored. From the last chunk
+until the host has installed the snapshot, the follower ignores appends, does not move its commit
+index and does not campaign, because its log is about to be replaced. If the log already has the
+snapshot's position, only the commit index moves, and the log is kept.
 """
 
 from __future__ import annotations
@@ -24,14 +25,18 @@ from raftlog.types import ReplicaId, SnapshotMeta
 
 
 def begin(replica: RaftReplica, progress: Progress) -> None:
-    """The follower's next entry is gone: send it a snapshot instead."""
+    """Start sending a snapshot to a follower whose next entry is compacted."""
     progress.snapshot()
     ask(replica, progress)
 
 
 def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
-    """Request chunks again that were not answered for a heartbeat interval. Learners get more time:
-    their own limit may delay the answer."""
+    """Request a snapshot chunk again for each follower that has not replied for a heartbeat
+    interval.
+
+    Silent followers and throttled learners get an election timeout instead: a learner's own
+    throttle may delay its reply.
+    """
     for progress in leader.peers.values():
         if progress.state is not ProgressState.SNAPSHOT:
             continue
@@ -42,7 +47,7 @@ def ask_again(replica: RaftReplica, leader: RaftLeader) -> None:
 
 
 def send(replica: RaftReplica, progress: Progress, chunk: SnapshotChunk) -> None:
-    """Send the host's chunk, unless the follower no longer needs it."""
+    """Send the snapshot chunk that the host has read, unless the follower no longer needs it."""
     index = chunk.meta.position.index
     expected = index == progress.snapshot_index and chunk.cursor == progress.snapshot_cursor
     newer = index > progress.snapshot_index and chunk.cursor == 0
@@ -60,7 +65,8 @@ def send(replica: RaftReplica, progress: Progress, chunk: SnapshotChunk) -> None
 def on_reply(
     replica: RaftReplica, leader: RaftLeader, progress: Progress, reply: SnapshotReply
 ) -> None:
-    """Ask for the next chunk, or go back to appends."""
+    """Handle a follower's reply to a snapshot chunk: request the next chunk, or return to appends
+    once the snapshot is installed."""
     if reply.index > replica.log.last_index:
         raise PeerFault(f"snapshot reply for index {reply.index}, which does not exist")
     if reply.installed:
@@ -75,7 +81,8 @@ def on_reply(
 
 
 def ask(replica: RaftReplica, progress: Progress) -> None:
-    """Request the chunk at the follower's cursor from the host."""
+    """Request from the host the snapshot chunk that the follower expects next, unless the throttle
+    for learners forbids it now."""
     limit = replica.limit_to(progress.replica)
     if limit is not None and not limit.allows(replica.now_us, progress):
         progress.asked_us = 0  # ask at the next heartbeat
@@ -91,13 +98,16 @@ def ask(replica: RaftReplica, progress: Progress) -> None:
 def on_chunk(
     replica: RaftReplica, state: Follower, sender: ReplicaId, chunk: SnapshotChunk
 ) -> None:
-    """A chunk from the leader this replica follows."""
+    """Hand a chunk of the leader's snapshot to the host, unless the chunk is out of order or this
+    log already has the snapshot's position."""
     position = chunk.meta.position
     log = replica.log
     if replica.installing is not None or replica.install is not None:
         return
     if position.index <= log.commit:
         divergence.check_snapshot(replica, position)
+    # Keep a log that already has the snapshot's last entry. Replacing it would delete the later
+    # entries, which this replica may have acknowledged.
     if position.index <= log.commit or log.matches(position.index, position.term):
         _not_needed(replica, state, sender, position.index)
         return
@@ -127,7 +137,8 @@ def _not_needed(replica: RaftReplica, state: Follower, sender: ReplicaId, index:
 
 
 def stored(replica: RaftReplica, install: SnapshotInstall) -> None:
-    """The host has stored a chunk; after the last one the log starts after the snapshot."""
+    """Reply to the leader now that the host has stored a snapshot chunk. After the last chunk,
+    first restart the log at the snapshot's position."""
     if install.done:
         _installed(replica, install.meta)
     _reply(replica, install)
@@ -145,7 +156,7 @@ def _reply(replica: RaftReplica, install: SnapshotInstall) -> None:
 
 
 def ask_next(replica: RaftReplica, incoming: Incoming) -> None:
-    """Tell the leader which chunk comes next."""
+    """Tell the leader at which byte position the next snapshot chunk should start."""
     incoming.reply_due = False
     index = incoming.meta.position.index
     if replica.leader is not None:

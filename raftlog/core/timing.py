@@ -1,4 +1,4 @@
-"""The core's settings. Times are microseconds of the clock that the host passes in."""
+"""Defines the timeouts and limits of the Raft core. Times are microseconds of the host's clock."""
 
 from __future__ import annotations
 
@@ -8,40 +8,47 @@ from raftlog.errors import Misconfigured
 
 
 class Randrange(Protocol):
-    """The one random draw the core needs; a seeded `random.Random` is one."""
+    """The core draws its election timeouts from this interface, which a seeded `random.Random`
+    implements."""
 
     def randrange(self, start: int, stop: int, /) -> int:
-        """A number in start..stop-1."""
+        """Return a random integer from `start` up to, but not including, `stop`."""
 
 
 class Timing(NamedTuple):
-    """Intervals and limits of a replica, which should be the same on all replicas of a group."""
+    """These are a replica's timeouts and flow control limits. All replicas of a group should use
+    the same values."""
 
     heartbeat_us: int = 50_000
-    """Interval of a leader's heartbeats and retries."""
+    """A leader sends heartbeats, and retries what is unanswered, at this interval."""
     election_min_us: int = 300_000
     """A follower that heard from a leader within this time votes for no other."""
     election_max_us: int = 600_000
-    """Followers time out after min..max; a leader that hears no quorum for max steps down."""
+    """A follower campaigns after a random time between `election_min_us` and this. A leader that
+    hears no quorum for this long steps down."""
     max_inflight_messages: int = 64
-    """Unanswered appends per follower."""
+    """A leader has at most this many unacknowledged appends in flight to each follower."""
     max_inflight_bytes: int = 8 << 20
-    """Unanswered payload per follower; one append is always allowed."""
+    """A leader stops sending to a follower when this much payload is unacknowledged. One append is
+    always allowed."""
     max_append_bytes: int = 1 << 20
-    """Payload of one append; one entry is always allowed."""
+    """One append carries at most this much payload, but always at least one entry."""
     max_uncommitted_bytes: int = 64 << 20
-    """Uncommitted payload that a leader accepts; one entry is always allowed."""
+    """A leader refuses proposals that would raise its uncommitted payload above this size. One
+    entry is always allowed."""
     eager_commit: bool = False
     """Send a new commit index to followers at once, not with the next append or heartbeat."""
     lease_reads: bool = False
-    """Answer reads by lease, which relies on clocks (see `raftlog.core.reads`). Must be the same on
-    all replicas of a group: followers without it do not keep the pledges that a lease needs."""
+    """Answer reads from a lease, which relies on clocks (see `raftlog.core.reads`). All replicas of
+    a group must agree: a follower without this setting may vote during the leader's lease."""
     clock_drift_ppm: int = 10_000
-    """The largest drift of any clock, in parts per million. Leases are shortened by it."""
+    """Leases assume that no clock drifts by more than this many parts per million, and are
+    shortened accordingly."""
 
     @property
     def lease_us(self) -> int:
-        """Duration of a lease, from the start of the round of reads that a quorum answered."""
+        """Return how long a read lease lasts, counted from the start of the ReadIndex round that a
+        quorum confirmed."""
         drift = self.clock_drift_ppm
         return self.election_min_us * (1_000_000 - drift) // (1_000_000 + drift)
 

@@ -1,8 +1,8 @@
-"""Leadership transfer (dissertation, 3.10).
+"""Transfers leadership to another voter (Raft dissertation, 3.10).
 
 The leader stops accepting proposals, waits until the target has its whole log, and tells it to
 campaign at once. Voters accept that campaign although they hear a leader. If there is no new leader
-after an election time-out, the old one continues.
+after an election timeout, the old one continues.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ from raftlog.types import ReplicaId
 
 
 def refusal(replica: RaftReplica, target: ReplicaId) -> RaftError | None:
-    """The error that `begin` would raise."""
+    """Return the error that forbids a leadership transfer to `target`, or None if the transfer may
+    start."""
     if type(replica.state) is not RaftLeader:
         return NotLeader(
             f"group {replica.group}: only the leader can transfer leadership", replica.leader
@@ -27,7 +28,8 @@ def refusal(replica: RaftReplica, target: ReplicaId) -> RaftError | None:
 
 
 def begin(replica: RaftReplica, target: ReplicaId) -> None:
-    """Start handing over to `target`; replaces a transfer in progress."""
+    """Start transferring leadership to `target`, in place of any transfer in progress. Naming the
+    leader itself cancels the transfer."""
     leader, error = replica.state, refusal(replica, target)
     if error is not None:
         raise error
@@ -40,12 +42,15 @@ def begin(replica: RaftReplica, target: ReplicaId) -> None:
 
 
 def advance(replica: RaftReplica, leader: RaftLeader, progress: Progress) -> None:
-    """Tell the target to campaign, once it has the whole log."""
+    """Send TimeoutNow to the follower of `progress`, if it is the transfer's target and has the
+    whole log."""
     transfer = leader.transfer
     if transfer is None or transfer.told or transfer.target != progress.replica:
         return
     if progress.match == replica.log.last_index:
         transfer.told = True
+        # Give up the lease first. Voters grant the forced campaign despite their pledges, and
+        # TimeoutNow may arrive late, even after this transfer has timed out.
         leader.lease_void = True
         leader.lease_until_us = 0
         replica.send(progress.replica, TimeoutNow(replica.term))
