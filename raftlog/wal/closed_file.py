@@ -1,4 +1,4 @@
-"""Files of old segments, which are not kept open: there are many while recycling lags behind."""
+"""Closes the files of old WAL segments to save descriptors: they pile up if recycling lags."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from raftlog.types import Buffer
 from raftlog.wal.state import WalSegment
 
 OPEN_SEGMENTS = threshold(4, tiny=(1,))
-"""The newest segments stay open, and so do those with group commits that are not durable."""
+"""This many of the newest WAL segments stay open, and so does any that is not yet durable."""
 
 
 class ClosedFile:
-    """A File that is opened for each read, and cannot be changed."""
+    """A read-only stand-in for a closed segment file, which opens the file anew for each read."""
 
     __slots__ = ("_fs", "_path")
 
@@ -41,13 +41,13 @@ class ClosedFile:
         raise ValueError(f"{self._path} is closed")
 
     def sync(self) -> None:
-        """Does nothing: this process has no unsynced writes in it."""
+        """Do nothing, because a segment is closed only when it has no unsynced writes."""
 
     def close(self) -> None:
-        """Does nothing."""
+        """Do nothing, because no descriptor is held between reads."""
 
 
 def close_segment(fs: FileSystem, directory: str, segment: WalSegment) -> None:
-    """Release the descriptor of a segment that this process has no unsynced writes in."""
+    """Replace the segment's file by a `ClosedFile`. The segment must have no unsynced writes."""
     file, segment.file = segment.file, ClosedFile(fs, f"{directory}/{segment.name}")
     file.close()

@@ -37,14 +37,14 @@ SEGMENT_HEADER_BYTES: Final = SECTOR_BYTES
 GROUP_COMMIT_HEADER_BYTES: Final = 64
 ROW_BYTES: Final = 48
 RECORDS_MAX: Final = 65_536
-"""Records per group commit, which bounds the table that recovery holds in memory (3 MiB)."""
+"""A group commit has at most this many records, which limits its table in memory to 3 MiB."""
 PAYLOAD_BYTES_MAX: Final = 2**31 - 1
-"""The largest payload; a larger one is refused when it is staged."""
+"""A record with a payload larger than this is refused when it is staged."""
 
 SEGMENT_MAGIC: Final = b"QRWALPRT"
 GROUP_COMMIT_MAGIC: Final = b"QRND"
 FLAG_CLEAN: Final = 1
-"""Group commit flag: the last group commit of a clean shutdown."""
+"""This flag marks the empty group commit that a clean shutdown writes last."""
 _FLAGS_KNOWN: Final = FLAG_CLEAN
 
 _SEGMENT: Final = Struct("<8sI4xQQQQQQQQ")
@@ -57,48 +57,55 @@ _U64: Final = 2**64 - 1
 _REFERENCE: Final = Struct("<QII")
 _PREFIX: Final = Struct("<4sIQ")
 ROW: Final = Struct("<BBHIQQQQQ")
-"""Record kind, entry kind, flags, payload bytes, group, index, term, base, extra."""
+"""A row has the record kind, entry kind, flags, payload size, group, index, term, base and
+extra."""
 
 
 class RecordKind(IntEnum):
-    """The kinds of records, with their use of a row's fields; see `Wal.stage_*`."""
+    """The kinds of WAL records. Each kind uses the fields of a `ROW` in its own way."""
 
     ENTRY = 1
-    """index, term, base; extra = span; the payload is the entry's."""
+    """A Raft entry has its index, term and payload. `base` is its first offset, and `extra` is its
+    number of offsets."""
     HARD_STATE = 2
-    """term; base = 1 when there is a vote; index = its node, payload = its directory."""
+    """A replica's term is in `term`. If it has voted, `base` is 1, `index` is the candidate's node
+    id, and the payload is the candidate's directory id."""
     TRUNCATE = 3
-    """index = first index cut."""
+    """A truncation removes the group's entries from `index` on."""
     CHECKPOINT = 4
-    """index, term, base = position; extra = trusted index; payload = detail; flag: present."""
+    """A checkpoint has its log position in `index`, `term` and `base`, and the GroupLog's detail as
+    payload. `extra` is the index up to which the group's own files are durable."""
     CREATE = 5
-    """payload = the application's creation bytes."""
+    """A group is created. The payload has the bytes with which the application describes the
+    group."""
     DROP = 6
     RESET = 7
-    """index, term, base = the snapshot's position; payload = encoded configuration."""
+    """A snapshot replaces the group's log. `index`, `term` and `base` are the snapshot's position,
+    and the payload is its encoded configuration."""
     OFFLINE = 8
-    """The replica is out of service; term = the `OfflineCause`; payload = a text; flag: index =
-    last."""
+    """The replica goes offline. `term` has the `OfflineCause`, and the payload has the reason as
+    text. With FLAG_HAS_END, `index` is the replica's last index."""
     REFERENCE = 9
-    """Like ENTRY, but payload = a `PayloadReference` to the entry's. Earlier releases refuse the
-    log."""
+    """A reference is like an ENTRY, but its payload is a `PayloadReference` that locates the
+    entry's data in another file. Earlier releases refuse a log with such a record."""
     CONTROL = 10
-    """Belongs to no group: index = its key, payload = its value. Earlier releases refuse the
-    log."""
+    """A control record belongs to no group: `index` is its key, and the payload is its value.
+    Earlier releases refuse a log with such a record."""
 
 
 FLAG_HAS_CHECKPOINT: Final = 1
-"""Row flag of CHECKPOINT; without it the record only carries the trusted index forward."""
+"""A CHECKPOINT row with this flag has a checkpoint. Without it, only the trusted index is valid."""
 FLAG_HAS_END: Final = 1
-"""Row flag of OFFLINE. Earlier releases ignore it, and drop it when they carry the record on."""
+"""An OFFLINE row with this flag has the replica's last index. Earlier releases ignore the flag, and
+drop it when they carry the record forward."""
 FLAG_TORN: Final = 1
-"""Row flag of a REFERENCE that may never have been durable; see `references`."""
+"""This flag marks a REFERENCE row whose payload may never have been synced; see `references`."""
 FLAG_LOST: Final = 2
-"""Row flag of a REFERENCE whose payload an earlier release did not find. It decides nothing."""
+"""An earlier release set this flag on a REFERENCE whose payload was missing. It is ignored now."""
 
 
 class PayloadReference(NamedTuple):
-    """The place of an entry's payload, and its CRC-32C."""
+    """The file, byte position, length and CRC-32C of a payload that is stored outside the WAL."""
 
     position: int
     length: int
@@ -107,7 +114,8 @@ class PayloadReference(NamedTuple):
 
 
 def encode_reference(path: str, position: int, payload: Buffer) -> bytes:
-    """Encode a reference to `payload`."""
+    """Encode the body of a REFERENCE record, for a `payload` stored at byte `position` of
+    `path`."""
     return _REFERENCE.pack(position, len(payload), crc32c(payload)) + path.encode()
 
 
@@ -118,23 +126,25 @@ def decode_reference(data: bytes) -> PayloadReference:
 
 
 class WalSegmentHeader(NamedTuple):
-    """The first sector of a segment."""
+    """The header in the first sector of a WAL segment, which places the file in the log."""
 
     sequence: int
-    """Position of the segment in the log; 0 for a spare."""
+    """Segments are ordered by this number. It is 0 for a spare, a file that is not in use yet."""
     epoch: int
     previous: int
-    """Epoch of the previous segment, which reveals a missing segment in between."""
+    """This is the epoch of the previous segment. A mismatch reveals a missing segment in
+    between."""
     first_round: int
     durable: int
-    """Last group commit known to be durable when the header was written."""
+    """Group commits up to this number were known to be durable when the header was written."""
     low: int
-    """First group commit that was still needed when the header was written."""
+    """Group commits from this number on were still needed when the header was written."""
     supersedes: int
-    """First sequence that this segment replaces; its own when it replaces none."""
+    """A copy made by recovery replaces the segments from this sequence number on. Any other segment
+    has its own sequence number here."""
     size: int = 0
-    """Bytes of the file that were durable before this header was written. A shorter file was
-    truncated. 0 if unknown: the segment grows with its group commits, or has version 1."""
+    """This many bytes of the file were durable before the header was written, so a shorter file has
+    been truncated. It is 0 if unknown: the segment grows as it is written, or has version 1."""
 
 
 class GroupCommitHeader(NamedTuple):
@@ -143,9 +153,9 @@ class GroupCommitHeader(NamedTuple):
     flags: int
     round: int
     durable: int
-    """Last group commit known to be durable when this one was written."""
+    """Group commits up to this number were known to be durable when this one was written."""
     low: int
-    """First group commit that was still needed; recovery must find it."""
+    """Group commits from this number on were still needed, so recovery must find them."""
     records: int
     body_bytes: int
     body_crc: int
@@ -160,12 +170,15 @@ SPARE: Final = WalSegmentHeader(0, 0, 0, 0, 0, 0, 0)
 
 
 def new_epoch(random: Random, sequence: int) -> int:
-    """Draw an epoch for segment `sequence`, unique even if a restart repeats the random numbers."""
+    """Draw the epoch of segment `sequence`: the random number that salts the segment's checksums.
+
+    The sequence is mixed in, so the epoch is new even if a restart repeats the random numbers.
+    """
     return random.getrandbits(64) ^ (sequence * _SPREAD & _U64)
 
 
 def salt_of(epoch: int) -> int:
-    """The initial value of all CRCs in a segment."""
+    """Return the 32-bit value from which the CRCs of a segment with this epoch start."""
     return (epoch ^ (epoch >> 32)) & 0xFFFFFFFF
 
 
@@ -224,7 +237,10 @@ def decode_group_commit_header(epoch: int, data: Buffer, at: int = 0) -> GroupCo
 
 
 def group_commit_headers(epoch: int, data: bytes) -> Iterator[tuple[int, GroupCommitHeader]]:
-    """All valid group commit headers of this epoch in `data`, at any position."""
+    """Yield the position and content of each valid group commit header of this epoch in `data`.
+
+    Headers are searched for at every byte, so they are also found behind damage.
+    """
     for flags in (0, FLAG_CLEAN):
         needle = _PREFIX.pack(GROUP_COMMIT_MAGIC, flags, epoch)
         at = data.find(needle)

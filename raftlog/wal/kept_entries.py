@@ -1,14 +1,16 @@
-"""The entries of offline groups, which leave the write-ahead log before their segment is recycled.
+"""Saves the entries of offline groups to separate files, so that WAL segments can be recycled.
 
-An offline group gets no checkpoint, so the log may have the only durable copy of its last entries.
-They move to `offline/<group>-<digest>-<round>` in the log's directory, a file for each segment. The
-digest of the group's creation and vote tells the files of an earlier replica of the group apart.
+An offline group gets no checkpoint, so the WAL may have the only durable copy of its last entries.
+They move to `offline/<group>-<digest>-<round>` in the WAL's directory, one file for each segment.
+`round` is the segment's first group commit, and the name before it is called the *stem*. The digest
+of the group's creation bytes and term keeps the files of an earlier replica of the group apart.
 Earlier releases ignore the folder.
 
 A file has 8 bytes of magic and version, and then records: a CRC-32C of the rest, a row as in a
 group commit, and its payload. An entry of another term replaces all earlier ones from its index on.
 
-A payload that is saved here is never given up for a reference: its file may have been cut since.
+A payload that is saved here is never replaced by a reference, because the file that the reference
+points to may have been truncated since.
 """
 
 from __future__ import annotations
@@ -43,11 +45,12 @@ _UNFINISHED: Final = "unfinished"
 
 _Record = tuple[ScannedRow, bytes]
 _Wanted = dict[int, tuple[str, range]]
-"""By group, the stem of its files' names and the indexes of its entries."""
+"""This maps each offline group to the prefix of its file names and the indexes to save."""
 
 
 class _File(NamedTuple):
-    """The entries of one group in one segment, and the files that they make needless."""
+    """A file to write with one group's entries from one segment, and the older files it
+    replaces."""
 
     name: str
     records: list[_Record]
@@ -55,42 +58,49 @@ class _File(NamedTuple):
 
 
 class WalTail(NamedTuple):
-    """What the write-ahead log has of an offline group, after its checkpoint."""
+    """The entries that the write-ahead log holds for an offline group, after its checkpoint."""
 
     entries: list[Entry]
-    """Without gaps between them."""
+    """The entries have consecutive indexes. Those that are listed in `lost` have an empty
+    payload."""
     lost: dict[int, str]
-    """Why these entries have no payload, by index: the file that they refer to lacks it."""
+    """This maps the index of each entry whose referenced payload is missing to an error message."""
     last_index: int | None
-    """Where the group's log ended; None if an earlier release has not recorded that."""
+    """The group's log ended at this index. It is None if an earlier release did not record the
+    end."""
 
     def continues(self, trusted: int) -> bool:
-        """Are these all the entries after index `trusted`?"""
+        """Return whether the tail has every entry from index `trusted + 1` to the end of the
+        log."""
         if not self.entries:
             return self.last_index is not None and self.last_index <= trusted
         return (self.entries[0].index, self.entries[-1].index) == (trusted + 1, self.last_index)
 
 
 class KeptEntries:
-    """The folder of one write-ahead log. Its methods and jobs block."""
+    """The folder with the saved entries of a WAL's offline groups. Its methods and jobs block."""
 
     def __init__(self, fs: FileSystem, directory: str) -> None:
         self._fs = fs
         self._directory = directory
         self._folder = f"{directory}/{FOLDER}"
         self._listed: dict[str, list[str]] | None = None
-        """The names by their stem are listed once, because thousands of groups may ask."""
+        """This caches the folder's file names by prefix, because thousands of groups may look them
+        up."""
         self._unsaved: list[tuple[WalSegment, dict[int, list[ScannedRow]]]] | None = None
-        """The rows that `preview` has found in the segments, by group."""
+        """This caches the rows that `preview` found in the WAL segments and are not saved yet, by
+        group."""
         self.is_saved = False
-        """Was a `tail` read since the last group went offline? Then all jobs have run."""
+        """This is true once `tail` was called after the last group went offline: all entries are
+        saved."""
 
     def forget_listing(self) -> None:
-        """Another group has gone offline, or the start is over."""
+        """Drop the cached listing. Call this when another group goes offline, and after startup."""
         self._listed, self._unsaved, self.is_saved = None, None, False
 
     def job(self, segment: WalSegment, states: Iterable[WalGroupState]) -> Callable[[], None]:
-        """A job that durably copies these groups' entries from a complete segment. OSError."""
+        """Return a job that durably copies the entries of the groups in `states` out of a complete
+        segment. The job raises OSError."""
         return partial(self._copy, segment, _wanted(segment, states))
 
     def _rows(self, segment: WalSegment, wanted: _Wanted) -> dict[int, list[ScannedRow]]:
@@ -130,6 +140,8 @@ class KeptEntries:
             file = self._file_of(segment, rows.pop(group), stem, listed.get(stem, ()))
             self._write(file.name, file.records)
             replaced += file.replaced
+        # The new files must be durable before those that they replace are removed, so that a crash
+        # leaves every entry in at least one file.
         self._fs.sync_directory(self._folder)
         for name in replaced:
             self._fs.unlink(f"{self._folder}/{name}")
@@ -149,7 +161,7 @@ class KeptEntries:
         ]
 
     def _resolved(self, record: _Record) -> _Record:
-        """An entry in place of a reference, if its payload can be read now."""
+        """Turn a reference into an ordinary entry if its payload can be read now."""
         row, encoded = record
         if row.kind == RecordKind.REFERENCE:
             with suppress(OSError):
@@ -159,7 +171,10 @@ class KeptEntries:
         return record
 
     def _is_torn(self, row: ScannedRow, encoded: bytes) -> bool:
-        """No crash makes a file unreadable, so that is not taken for a torn write."""
+        """Return whether the row is a reference whose payload a crash kept from reaching the disk.
+
+        An unreadable file does not count, because no crash makes a file unreadable.
+        """
         if row.kind == RecordKind.REFERENCE and row.flags & FLAG_TORN:
             with suppress(OSError):
                 return read_payload(self._fs, decode_reference(encoded)) is None
@@ -177,8 +192,11 @@ class KeptEntries:
         self._fs.rename(f"{self._folder}/{_UNFINISHED}", f"{self._folder}/{name}")
 
     def tail(self, group: int, known: RecoveredGroup) -> WalTail:
-        """The entries of an offline group whose jobs have run. From then on they are durable
-        without its own files, which may be cut at their checkpoint."""
+        """Return the saved entries of an offline group. The jobs that save them must have run.
+
+        Afterwards the entries are durable without the group's own files, so those may be truncated
+        at their checkpoint.
+        """
         stem = _stem(group, known.creation, known.hard_state)
         if not self.is_saved and self._listing():
             self._fs.sync_directory(self._folder)  # a killed process may have renamed a file
@@ -192,7 +210,7 @@ class KeptEntries:
         segments: Iterable[WalSegment],
         unkept: Callable[[WalSegment], list[WalGroupState]],
     ) -> WalTail:
-        """What `tail` will return after the jobs for the `unkept` groups. It only reads."""
+        """Return what `tail` would return once the `unkept` groups are saved, but write nothing."""
         if self._unsaved is None:
             self._unsaved = [
                 (segment, self._rows(segment, _wanted(segment, states)))
@@ -243,8 +261,10 @@ class KeptEntries:
         return records
 
     def remove(self, groups: Container[int], *, others: bool = False) -> None:
-        """Remove the files of these groups, or with `others` those of all other groups. What
-        cannot be removed does no harm, and the next start tries again."""
+        """Remove the saved entries of `groups`, or with `others` those of all other groups.
+
+        Errors are ignored: a leftover file does no harm, and the next start tries again.
+        """
         with suppress(OSError):
             for name in self._names():
                 group = name.partition("-")[0]
@@ -272,7 +292,14 @@ def _wanted(segment: WalSegment, states: Iterable[WalGroupState]) -> _Wanted:
 
 
 def _extend(run: list[_Record], record: _Record) -> None:
-    """Add a record to entries without gaps, as a follower would."""
+    """Add a record to a run of consecutive entries, resolving conflicts as a Raft follower does.
+
+    the record's index       effect
+    follows the run          the record is appended
+    in the run, other term   the record replaces that entry and all later ones
+    in the run, same term    the record only replaces a reference
+    anywhere else            the record begins a new run
+    """
     row = record[0]
     at = row.index - run[0][0].index if run else 0
     if not 0 <= at < len(run) or run[at][0].term != row.term:
@@ -286,7 +313,7 @@ def _stem(group: int, creation: bytes, hard_state: HardState) -> str:
 
 
 def _decode(data: bytes) -> Iterator[_Record]:
-    """The records before the first damaged one."""
+    """Yield the records of a file of saved entries, and stop at the first damaged one."""
     at = len(_MAGIC) if data.startswith(_MAGIC) else len(data)
     while at + _CRC_BYTES + ROW_BYTES <= len(data):
         head = at + _CRC_BYTES

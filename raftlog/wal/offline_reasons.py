@@ -1,4 +1,4 @@
-"""Reads the cause from the record that marks a group as offline."""
+"""Decodes why a replica went offline from its OFFLINE record in the write-ahead log."""
 
 from __future__ import annotations
 
@@ -22,12 +22,16 @@ _FORMER_TEXTS: Final = {
         for code in (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOENT)
     },
 }
-"""Releases up to feature level 8 record only a text, and decide by these parts of it."""
+"""Releases up to feature level 8 record only a message, so these fragments identify the cause."""
 
 
 def offline_reason(code: int, text: str) -> OfflineReason:
-    """`code` is 0 if an earlier release has written the record, or carried it forward. A replica
-    with the code of a later release does not return."""
+    """Build the reason for which a replica is offline from the stored cause code and message.
+
+    `code` is 0 if an earlier release wrote the record or carried it forward; the cause is then
+    derived from the text. An unknown code of a later release counts as DIVERGED, so that the
+    replica stays offline.
+    """
     if code:
         return OfflineReason(
             text, OfflineCause(code) if code <= max(OfflineCause) else OfflineCause.DIVERGED

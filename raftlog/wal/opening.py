@@ -22,12 +22,13 @@ from raftlog.wal.tail_copy import copy_tail
 from raftlog.wal.witness import MARKER_SUFFIX, NAME, Witness, last_synced
 
 Check = Callable[[Mapping[int, RecoveredGroup], int], None]
-"""Gets the groups of a log and the number of its last group commit, before anything is written."""
+"""A callback that can refuse a recovered WAL, by raising, before anything is written. It receives
+the recovered groups and the number of the last group commit."""
 
 
 @dataclass(slots=True)
 class OpenedLog:
-    """A recovered log that is durable as a whole."""
+    """A write-ahead log after recovery, all of whose content is durable. `Wal` is built from it."""
 
     segments: list[WalSegment]
     witness: Witness
@@ -42,6 +43,7 @@ def recover(
     fs: FileSystem, directory: str, spares: Spares, random: Random, check: Check | None = None
 ) -> OpenedLog:
     """Recover the log in `directory`, as described in `Wal.open`."""
+    # Up to `_repair` the files are only read, so a log that is refused stays as it was found.
     with ExitStack() as on_refusal:
         with _as_disk_failure(directory):
             synced = last_synced(fs, directory)
@@ -77,6 +79,9 @@ def _repair(
     witness = Witness(fs, directory)
     segments = result.segments
     payloads = Payloads(fs, result.scanned_groups, max(result.durable, witness.round))
+    # Without a clean shutdown, the end of the log may exist only in the page cache. So may payloads
+    # that references point to. Both go into a synced copy, and the files that the copy replaces are
+    # removed only after that.
     if not result.clean or any(map(payloads.needed_in, segments)):
         spares.confirm(listing.spares)
         _make_space(fs, directory, listing, result)
@@ -84,6 +89,7 @@ def _repair(
     _remove_dead(fs, directory, listing, {segment.name for segment in segments})
     for name, size in listing.spares:
         spares.adopt(name, size)
+    # Only now is the whole log durable, so only now may the witness claim that.
     if result.last_round:
         witness.record(result.last_round)
         witness.mark_used()
@@ -110,8 +116,11 @@ def _repair(
 
 
 def _remove_dead(fs: FileSystem, directory: str, listing: WalListing, live: set[str]) -> None:
-    """Remove segments strictly from the oldest on, each removal durable before the next, so that a
-    crash never leaves a gap. Names do not show the order of segments, because files are reused."""
+    """Remove the WAL files that are neither in `live` nor spares.
+
+    Segments go strictly from the oldest on, and each removal is durable before the next, so that a
+    crash never leaves a gap. File names do not show that order, because files are reused.
+    """
     for item in listing.found:
         if item.segment.name not in live:
             item.segment.file.close()
@@ -153,8 +162,11 @@ def _make_directory(fs: FileSystem, directory: str) -> None:
 
 
 def _make_space(fs: FileSystem, directory: str, listing: WalListing, result: WalScan) -> None:
-    """Remove unfinished copies, and the spares if this one may not fit otherwise. The segments that
-    it replaces are removed afterwards, so there is space for new ones."""
+    """Free disk space for the copy of the log's end.
+
+    Unfinished copies are always removed, and the spares if the copy might not fit otherwise. The
+    segments that the copy replaces are removed afterwards, which leaves space for new spares.
+    """
     for name in listing.unfinished:
         fs.unlink(f"{directory}/{name}")
     if (
@@ -173,7 +185,11 @@ def _replace_tail(
     payloads: Payloads,
     random: Random,
 ) -> list[WalSegment]:
-    """Copy the segments from the first one with unproven group commits or needed references on."""
+    """Replace the end of the log by a synced copy, and return the segments that are then live.
+
+    The copy begins at the first segment that has a group commit which is not proven durable, or a
+    reference which no checkpoint covers.
+    """
 
     def stays(segment: WalSegment) -> bool:
         return segment.last_round <= result.durable and not payloads.needed_in(segment)

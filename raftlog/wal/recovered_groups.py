@@ -1,8 +1,13 @@
-"""The state of each group during recovery: its records applied in order, and its truncations.
+"""Rebuilds the state of each Raft group during recovery, by applying the WAL's records in order.
 
 An entry survives unless a later record of its group truncates it. To decide that without holding
-entries, each group keeps its truncations as a stack with rising indices: a truncation replaces all
-earlier ones at the same or a higher index.
+entries in memory, each group keeps its truncations as a stack with rising indexes: a truncation
+replaces all earlier ones at the same or a higher index. A record's *ordinal* is its position among
+all records of the scan.
+
+For example, records 10, 20 and 30 truncate a group at the indexes 8, 5 and 7. The stack is then
+[(20, 5), (30, 7)], and only the first truncation after an entry matters. Entry 6 is dropped if it
+is record 15, and survives if it is record 25.
 """
 
 from __future__ import annotations
@@ -16,11 +21,11 @@ from raftlog.wal.scan import GroupCommit, ScannedRow
 from raftlog.wal.state import GroupFact, WalGroupState, WalSegment
 
 Cuts = list[tuple[int, int]]
-"""(ordinal of the truncating record, first index removed), both rising."""
+"""A group's truncations are pairs of (ordinal of the record, first index removed). Both rise."""
 
 
 class ScannedGroup:
-    """One group while the log is being scanned. `state.last` is -1 until a record sets it."""
+    """The state of one Raft group during the scan. `state.last` is -1 until a record sets it."""
 
     __slots__ = ("created", "lowest_cut", "references", "run_start", "state")
 
@@ -29,15 +34,18 @@ class ScannedGroup:
         self.state.last = -1
         self.created = False
         self.run_start = 0
-        """First index of the run of entries without gaps that ends at `state.last`."""
+        """The WAL has the group's entries without a gap from this index to `state.last`."""
         self.lowest_cut = 0
-        """Lowest first index truncated since the checkpoint was recorded; 0: none."""
+        """This is the lowest index truncated since the group's last checkpoint, or 0 if none
+        was."""
         self.references: list[tuple[int, int, int]] = []
-        """(index, group commit, position) of the references that are not truncated."""
+        """Each reference that is not truncated has its (index, group commit, file position)
+        here."""
 
 
 class ScannedGroups:
-    """All groups of the log. `apply` takes verified group commits in order."""
+    """The state of all Raft groups during the scan. Pass verified group commits to `apply` in
+    order."""
 
     def __init__(self) -> None:
         self.groups: dict[int, ScannedGroup] = {}
@@ -45,7 +53,8 @@ class ScannedGroups:
         self.ordinal = 0
         self.control_records: dict[int, bytes] = {}
         self.missing: dict[int, dict[int, bytes | None]] = {}
-        """The references whose payload was not found, by group and index; None for a torn one."""
+        """This has the encoded references whose payload was not found, by group and index. The
+        value is None if the write was torn, so that the entry was never acknowledged."""
 
     def apply(self, segment: WalSegment, found: GroupCommit) -> None:
         """Apply the records of a group commit."""
@@ -152,7 +161,8 @@ class ScannedGroups:
             references.pop()
 
     def needed_references(self) -> dict[int, set[int]]:
-        """The positions of the references that no checkpoint covers, by group commit."""
+        """Return the file positions of the references that no checkpoint covers, by group
+        commit."""
         needed: dict[int, set[int]] = {}
         for scanned in self.groups.values():
             for index, number, position in scanned.references:
@@ -168,6 +178,8 @@ class ScannedGroups:
                 raise CorruptLog(
                     f"the write-ahead log has records of group {group}, but not its creation"
                 )
+            # The group's own files reach `trusted`, so the WAL must have every entry after that. An
+            # offline group is exempt: its entries may have moved to `kept_entries`.
             incomplete = state.last > state.trusted and scanned.run_start > state.trusted + 1
             if incomplete and not state.offline:
                 raise CorruptLog(

@@ -1,15 +1,20 @@
-"""Recovery of a write-ahead log: find its segments, verify every group commit, cut a torn tail.
+"""Finds the segments of a write-ahead log, verifies every group commit, and finds the log's end.
 
-Group commits are numbered without gaps over all segments. The scan ends at the first position where
-the expected group commit is not valid. That is either a torn write or corruption. It is corruption
-(CorruptLog) if a later header of the same log states that this group commit had been synced,
-because then the bytes were durable and have changed since. Otherwise it is taken for a write that a
-power loss interrupted, and the log ends there. Two more records help if no later header is left: a
-segment's header states the file's size, and the `witness` file (`witness`) the last group commit
-known to be durable. Damage that none of them covers cannot be told from a torn write.
+Group commits are numbered without gaps over all segments. The scan stops at the first position
+where the expected group commit is not valid. What that means depends on the other evidence:
 
-After an unclean stop the group commits not proven durable are copied to a new file, which is synced
-before it replaces the old one: the page cache may show what a failed sync never wrote.
+    evidence                                                  verdict
+    a later header says that this group commit was synced     CorruptLog
+    the `witness` file says that it was synced                CorruptLog
+    the file is shorter than its segment header says          CorruptLog
+    none of these                                             torn write: the log ends here
+
+In the first three cases the bytes were durable, may have been acknowledged, and have changed since.
+Damage for which no such evidence is left cannot be told from a write that a power loss interrupted.
+
+After an unclean stop, `opening` copies the group commits that are not proven durable to a new file,
+which is synced before it replaces the old ones: the page cache may show what a failed sync never
+wrote.
 """
 
 from __future__ import annotations
@@ -35,12 +40,15 @@ SUFFIX = ".wal"
 
 
 def file_name(number: int) -> str:
-    """The name of a file, numbered in order of creation. Headers tell the order of segments."""
+    """Return the name of the WAL file that is created as the `number`-th.
+
+    Files are reused, so only their headers give the order of the segments.
+    """
     return f"{number:016d}{SUFFIX}"
 
 
 class Found(NamedTuple):
-    """A file with the header of a segment."""
+    """A WAL file that has a valid segment header, with its size in bytes."""
 
     segment: WalSegment
     header: WalSegmentHeader
@@ -49,34 +57,37 @@ class Found(NamedTuple):
 
 @dataclass(slots=True)
 class WalListing:
-    """The files of the directory, sorted by the kind of their headers."""
+    """The files in the WAL's directory, classified by their headers."""
 
     found: list[Found] = field(default_factory=list)
-    """Segments in order, without superseded ones."""
+    """These are the segments in log order, without those that a copy has replaced."""
     spares: list[tuple[str, int]] = field(default_factory=list)
-    """Name, and size according to the header."""
+    """Each spare (a preallocated, unused file) is listed with the size that its header states."""
     void: list[str] = field(default_factory=list)
-    """Files that never became a segment, or were replaced by one."""
+    """These files never became a segment, or were replaced by a copy that recovery made."""
     next_number: int = 1
     next_sequence: int = 1
     unfinished: list[str] = field(default_factory=list)
-    """The void files without a header. The others are needed until their copy is durable."""
+    """These are the `void` files that have no header, and can be removed at once. The other void
+    files are needed until the copy that replaces them is durable."""
 
 
 @dataclass(slots=True)
 class WalScan:
-    """The result of scanning all group commits."""
+    """The result of verifying all group commits of a write-ahead log."""
 
     segments: list[WalSegment] = field(default_factory=list)
-    """Segments with at least one valid group commit."""
+    """These are the segments that have at least one valid group commit, in log order."""
     useless: list[WalSegment] = field(default_factory=list)
-    """Segments after the end of the log, or before the first group commit that is still needed."""
+    """These segments lie after the end of the log, or before the first group commit still
+    needed."""
     scanned_groups: ScannedGroups = field(default_factory=ScannedGroups)
     last: GroupCommitHeader | None = None
     durable: int = 0
-    """Last group commit that was durable according to a valid later one."""
+    """Group commits up to this number were durable, according to the header of a valid later
+    one."""
     cut: str = ""
-    """Where the scan ended, as text for the log."""
+    """This names the file and byte at which the scan stopped, for log lines and error messages."""
 
     @property
     def clean(self) -> bool:
@@ -85,8 +96,8 @@ class WalScan:
 
     @property
     def last_round(self) -> int:
-        """Number of the last valid group commit, without a clean shutdown's marker; 0 if
-        none."""
+        """The number of the last valid group commit, or 0. A clean shutdown's marker does not
+        count."""
         return self.last.round - self.clean if self.last else 0
 
     def drop_shutdown_marker(self) -> None:
@@ -161,6 +172,11 @@ def _read_header(fs: FileSystem, path: str) -> WalSegmentHeader | None:
 def _in_force(
     headers: list[tuple[WalSegmentHeader, str]], void: list[str]
 ) -> list[tuple[WalSegmentHeader, str]]:
+    """Return the segments that no copy has replaced, in order, and add the others' names to `void`.
+
+    Going from the newest segment back, `floor` is the lowest sequence that a copy replaces. For
+    example, if segment 7 supersedes 5, then 5 and 6 are void, and 4 and 7 remain.
+    """
     kept: list[tuple[WalSegmentHeader, str]] = []
     floor = 0
     for header, name in reversed(headers):
@@ -177,7 +193,11 @@ def _in_force(
 
 
 def scan(listing: WalListing, directory: str) -> WalScan:
-    """Scan all group commits. Segments before the first needed one are left out."""
+    """Verify all group commits, and rebuild the groups' state. Raises CorruptLog.
+
+    Segments before the first group commit that is still needed are left out. Only the last valid
+    header tells which that is, so the scan is repeated if it has included such segments.
+    """
     found = listing.found
     while True:
         result = _walk(found, directory)
@@ -190,6 +210,8 @@ def scan(listing: WalListing, directory: str) -> WalScan:
         result.useless = retired + result.useless
         if _begins_too_late(found, result, low):
             _refuse_missing(directory, found, result, low)
+            # The missing beginning was never durable, so nothing after it was acknowledged, and the
+            # log counts as empty.
             return WalScan(useless=[item.segment for item in listing.found])
         result.drop_shutdown_marker()
         result.scanned_groups.finish(result.segments)
@@ -237,7 +259,7 @@ def _walk(found: list[Found], directory: str) -> WalScan:
 
 
 def _continued_at(item: Found, later: list[Found]) -> int:
-    """The first group commit of the next segment, if that continues this one; else 0."""
+    """Return the first group commit of the next segment, or 0 if no segment continues `item`."""
     if later and later[0].header.previous == item.header.epoch:
         return later[0].header.first_round
     return 0

@@ -1,21 +1,21 @@
-"""References: entries whose payload is only in a file of their group, so that it is written once.
+"""Lets the WAL refer to a payload in a file of its group, so that large entries are written once.
 
 A REFERENCE record has the payload's path, position, length and checksum. Its group commit is
-durable when the log, that file and the file's name are synced (`ReferencedFiles`), and no claim
-says so earlier.
+durable when the WAL, that file and the file's name are all synced (`ReferencedFiles`), and nothing
+claims that it is durable before then.
 
 Recovery reads the payloads that no checkpoint covers, and writes them into its copy of the log's
-end as ordinary entries (`Payloads`). So nothing rests on the page cache, and a GroupLog is cut and
-replayed as if there had been no references. A reference whose payload is not found stays in the
-copy, and every recovery looks again: the file may only be out of reach.
+end as ordinary entries (`Payloads`). So nothing depends on the page cache, and a GroupLog is
+truncated and replayed as if there had been no references. A reference whose payload is not found
+stays in the copy, and every recovery looks again, because the file may only be inaccessible.
 
-- If its group commit is not proven durable, it gets FLAG_TORN, because the copy will be. If the
-  file is within reach, the group's log ends before this entry, which was never acknowledged. Other
-  records stay, because the same is seen after a trim has removed the file of a group commit that
-  was durable.
+- If the reference's group commit is not proven durable, the reference gets FLAG_TORN. The flag
+  preserves that fact, because the copy will be durable. If the file is accessible, the group's log
+  ends before this entry, which was never acknowledged. The other records stay, because recovery
+  sees the same after a trim has removed the file of a group commit that was durable.
 - Otherwise this one replica goes offline, and its files stay as they are.
 
-Neither counts if the GroupLog's snapshot covers the entry, which only the replay knows.
+Neither applies if the GroupLog's snapshot covers the entry, which only the replay knows.
 """
 
 from __future__ import annotations
@@ -45,41 +45,47 @@ from raftlog.wal.state import WalSegment
 
 Job = Callable[[], None]
 RunAll = Callable[[Sequence[Job]], None]
-"""Runs blocking jobs, at once if it can. Returns when all have succeeded, or raises an error."""
+"""A function that runs blocking jobs, in parallel if it can. It returns when all have succeeded, or
+raises the error of one."""
 
 _SHORTAGES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOMEM)
-"""These end the recovery, because they concern all groups."""
+"""These errors abort the whole recovery, because a lack of descriptors or memory hits every
+group."""
 
 
 def in_order(jobs: Sequence[Job]) -> None:
-    """A `RunAll` without threads."""
+    """Run the jobs one after another on the calling thread. This is the default `RunAll`."""
     for job in jobs:
         job()
 
 
 class ReferencedFiles:
-    """The files that records refer to, until these records are durable."""
+    """Holds the files that REFERENCE records point to, and syncs them together with the WAL.
+
+    A file is released when the group commit that refers to it is durable.
+    """
 
     def __init__(self) -> None:
         self.staged_bytes = 0
-        """Payload that staged records refer to."""
+        """This counts the payload bytes to which staged, still unwritten references point."""
         self.written_bytes = 0
         self.groups: set[int] = set()
-        """Groups with references that no sync job has yet."""
+        """These groups have references that no sync job covers yet."""
         self.damaged: list[tuple[int, str]] = []
-        """(group, reason) of files that could not be made durable; appended to by threads."""
+        """Storage threads append (group, reason) here for each file that could not be made
+        durable."""
         self._staged: list[tuple[int, PinnedFile]] = []
         self._written: deque[tuple[int, int, PinnedFile]] = deque()
-        """(group commit, group, file), oldest first."""
+        """Each file that awaits a sync has its (group commit, group, file) here, oldest first."""
 
     def stage(self, group: int, file: PinnedFile, size: int) -> None:
-        """Staged records refer to `size` bytes of `file`."""
+        """Record that newly staged references of `group` point to `size` bytes of `file`."""
         self._staged.append((group, file))
         self.groups.add(group)
         self.staged_bytes += size
 
     def written(self, number: int) -> None:
-        """The staged records are in group commit `number`, or in those just before it."""
+        """Record that the staged references were written, in group commits up to `number`."""
         for group, file in self._staged:
             self._written.append((number, group, file))
         self._staged.clear()
@@ -87,9 +93,11 @@ class ReferencedFiles:
         self.staged_bytes = 0
 
     def jobs(self) -> list[Job]:
-        """One sync for each file, also for those of earlier jobs, which may not have ended.
+        """Return one sync job for each file whose references are written but not yet durable.
 
-        A file that was replaced by another one of its name has only truncated entries.
+        Files that earlier jobs cover are included, because those jobs may still be running. Of
+        several files with the same path only the newest is synced: the entries in the replaced ones
+        were truncated.
         """
         if not self._written:
             return []
@@ -110,21 +118,25 @@ class ReferencedFiles:
 
 
 class Payloads:
-    """Replaces the references that a replay needs by entries, one group commit at a time."""
+    """Turns references into ordinary entries while recovery copies the end of the log."""
 
     def __init__(self, fs: FileSystem, groups: ScannedGroups, proven: int) -> None:
-        """`proven`: the last group commit that is known to have been durable."""
+        """Collect the references to resolve. Group commits up to `proven` are known to be
+        durable."""
         self._fs = fs
         self._groups = groups
         self._proven = proven
         self._needed = groups.needed_references()
 
     def needed_in(self, segment: WalSegment) -> bool:
-        """Whether `segment` has such references."""
+        """Return whether `segment` has references that no checkpoint covers."""
         return any(segment.first_round <= number <= segment.last_round for number in self._needed)
 
     def restore(self, segment: WalSegment, found: GroupCommit) -> tuple[bytes, list[bytes]] | None:
-        """The new table and payloads of a group commit; None if it stays as it is."""
+        """Return a group commit's table and payloads, with its references resolved where possible.
+
+        Return None if the group commit has no reference that the replay needs.
+        """
         needed = self._needed.get(found.header.round)
         if needed is None:
             return None
@@ -149,18 +161,23 @@ class Payloads:
                 raise
             is_within_reach = False
         flags = FLAG_TORN if number > self._proven else row.flags & FLAG_TORN
+        # `missing` tells the replay what to do. A torn reference whose folder is accessible (None)
+        # ends the group's log. Any other takes the replica offline.
         missing = self._groups.missing.setdefault(row.group, {})
         missing[row.index] = None if flags and is_within_reach else encoded
         return row._replace(flags=flags), encoded
 
 
 def as_entry(row: ScannedRow, payload: bytes) -> tuple[ScannedRow, bytes]:
-    """The record that takes the place of a reference."""
+    """Return the ENTRY record that replaces the reference `row`, now that its payload is known."""
     return row._replace(kind=RecordKind.ENTRY, flags=0, length=len(payload)), payload
 
 
 def read_payload(fs: FileSystem, reference: PayloadReference) -> bytes | None:
-    """The bytes that a reference means; None if they are missing or differ. Raises OSError."""
+    """Read the payload that `reference` points to, or return None if it is missing or has changed.
+
+    Raises OSError if the file exists but cannot be read.
+    """
     try:
         file = fs.open(reference.path)
     except FileNotFoundError:

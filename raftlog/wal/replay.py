@@ -27,33 +27,36 @@ Lost = Callable[[int, str], None]
 
 
 class RecoveredGroup(NamedTuple):
-    """A group as of the last valid group commit."""
+    """The state of a Raft group as of the last valid group commit in the write-ahead log."""
 
     hard_state: HardState
     checkpoint: Checkpoint | None
-    """The newest recorded checkpoint; None if there is none since the last reset."""
+    """This is the group's newest checkpoint, or None if it has had none since its last reset."""
     creation: bytes
-    """The `creation` bytes given to `stage_create`."""
+    """These are the bytes with which the application described the group in `Wal.stage_create`."""
     lowest_truncation: int
-    """Lowest index a TRUNCATE cut since `checkpoint` was recorded; 0 when none did."""
+    """This is the lowest index truncated since `checkpoint` was recorded, or 0 if none was."""
     trusted: int
-    """Index up to which the GroupLog's own files must be valid.
+    """The GroupLog's own files must be valid up to this index.
 
     It is min(checkpoint, lowest_truncation - 1), or the snapshot of a later reset, or 0. Open the
     GroupLog with it: the log keeps exactly its entries up to `trusted` (or its snapshot, if that is
     newer) and drops the rest. Files may be shorter than the checkpoint if they reach `trusted`,
-    because a file is cut once its TRUNCATE is durable. A file that does not reach `trusted` is
+    because a file is cut once its TRUNCATE is durable. A file that does not reach `trusted` raises
     CorruptLog.
     """
     last_index: int
-    """The log's last index after the replay (unless the GroupLog's snapshot is newer)."""
+    """The group's log ends at this index after the replay, unless the GroupLog's snapshot is
+    newer."""
     offline: str
-    """Why the replica is out of service (`stage_offline`), or "". Such a group is not replayed,
-    because its entries may have left the log: see `Wal.tail`."""
+    """This says why the replica is offline, and is "" if it is in service. An offline group is not
+    replayed, because its entries may have left the WAL: see `Wal.tail`."""
     has_end: bool = True
-    """False if `last_index` is only the checkpoint's: an earlier release took the group offline."""
+    """This is false if an earlier release took the group offline without recording where its log
+    ended. `last_index` is then only the checkpoint's index."""
     is_marked_with_end: bool = False
-    """False if it is in service, or if an earlier release has written its offline record."""
+    """This is true if the group is offline and its OFFLINE record has its last index, which the
+    records of earlier releases lack."""
 
 
 @dataclass(slots=True)
@@ -66,13 +69,17 @@ class _Cursor:
     ordinals: list[int]
     next_index: int
     matched: bool
-    """True once the WAL's entry at a newer snapshot's index has the snapshot's term."""
+    """This is false while the group's snapshot is newer than its trusted index, and the WAL has
+    shown no entry with the snapshot's index and term. No entry is delivered until then."""
     missing: int | None = None
-    """The index of the first entry that is needed and has no payload."""
+    """The replay of the group stopped at this index, because the entry's payload is missing."""
 
 
 class Recovered:
-    """The recovered state. `replay` must be called, if at all, before a segment is recycled."""
+    """What `Wal.open` recovered: the state of each Raft group, and the entries to replay.
+
+    Call `replay`, if at all, before any WAL segment is recycled.
+    """
 
     def __init__(
         self,
@@ -87,16 +94,18 @@ class Recovered:
     ) -> None:
         self.groups = groups
         self.clean = clean
-        """True after a clean shutdown. GroupLogs are opened the same way in either case."""
+        """This is true after a clean shutdown. GroupLogs are opened the same way in either case."""
         self.cut = cut
-        """Where the log ended, as text for the operator; "" for a new log."""
+        """This tells the operator at which file and byte the WAL ended. It is "" for a new log."""
         self.last_round = last_round
         scanned = former_names.scanned_groups(scanned_groups, books)
         self._missing = scanned.missing
         self.incomplete = set(scanned.missing)
-        """Groups with references whose payload was not found; `replay` decides what that means."""
+        """These groups have references whose payload was not found. `replay` decides what happens
+        to them."""
         self.truncate: Callable[[int, int], None]
-        """`Wal.stage_truncate`, set by `Wal.open`."""
+        """`Wal.open` sets this to `Wal.stage_truncate`, so that `replay` can cut off a torn
+        reference."""
         self._cuts = scanned.cuts
         self._segments = list(parts)
 
@@ -136,7 +145,8 @@ class Recovered:
         return self._finish(cursors, lost or _refuse)
 
     def loss(self, group: int, end: int) -> str:
-        """Why `replay` cannot complete a log that was opened up to index `end`; "" if it can."""
+        """Return why `replay` cannot complete a group's log that ends at index `end`, or "" if it
+        can."""
         for index, reference in self._missing.get(group, {}).items():
             if index > end:
                 return "" if reference is None else describe_loss(index, reference)
@@ -174,7 +184,7 @@ class Recovered:
 
 
 def describe_loss(index: int, reference: bytes) -> str:
-    """The reason for going offline, if the payload of this entry is not where it was."""
+    """Return the message for a replica that goes offline because a referenced payload is lost."""
     position, length, _, path = decode_reference(reference)
     return (
         f"{path} at byte {position}: the {length} bytes of entry {index} had been durable, and "
@@ -187,6 +197,8 @@ def _refuse(group: int, reason: str) -> None:
 
 
 def _offer(cursor: _Cursor, ordinal: int, row: ScannedRow, batches: _Batches) -> None:
+    # Skip an entry that a later record truncates. Both fields of `cuts` rise, so the first
+    # truncation after this record has the lowest index of all later ones.
     later = bisect_right(cursor.ordinals, ordinal)
     if later < len(cursor.cuts) and cursor.cuts[later][1] <= row.index:
         return
@@ -236,7 +248,7 @@ class _Batches:
 
 
 def recovered_groups(scanned_groups: ScannedGroups) -> dict[int, RecoveredGroup]:
-    """The recovered state of each group, from the scan."""
+    """Convert the scan's working state into a `RecoveredGroup` for each group."""
     return {
         group: RecoveredGroup(
             hard_state=scanned.state.hard_state or NO_HARD_STATE,

@@ -20,11 +20,11 @@ from raftlog.wal.format import (
 from raftlog.wal.state import WalSegment
 
 CHUNK_BYTES: Final = 1 << 20
-"""The largest read, which bounds recovery's memory, except for a record's payload."""
+"""Recovery reads at most this much at once to bound its memory, except for one record's payload."""
 
 
 class ScannedRow(NamedTuple):
-    """A record's row, and the position of its payload in the file."""
+    """A decoded row of a group commit's table, with the position of its payload in the file."""
 
     kind: int
     entry_kind: int
@@ -39,7 +39,8 @@ class ScannedRow(NamedTuple):
 
 
 class GroupCommit(NamedTuple):
-    """A group commit found in a segment."""
+    """A group commit that was read from a WAL segment: its header, file position and table of
+    rows."""
 
     header: GroupCommitHeader
     position: int
@@ -47,11 +48,11 @@ class GroupCommit(NamedTuple):
 
     @property
     def end(self) -> int:
-        """Position after the group commit."""
+        """The file position at which the next group commit begins."""
         return self.position + GROUP_COMMIT_HEADER_BYTES + self.header.body_bytes
 
     def rows(self) -> Iterator[ScannedRow]:
-        """The records in order."""
+        """Yield the row of each record, in the order in which the records were staged."""
         at = self.position + GROUP_COMMIT_HEADER_BYTES + len(self.table)
         for fields in ROW.iter_unpack(self.table):
             yield ScannedRow._make((*fields, at))
@@ -87,7 +88,8 @@ def _body_is_valid(segment: WalSegment, found: GroupCommit) -> bool:
 
 
 def chunks(file: File, start: int, end: int) -> Iterator[bytes]:
-    """The bytes start..end-1, at most CHUNK_BYTES at once; ends early at the end of the file."""
+    """Yield the file's bytes from `start` up to `end` or to its end, at most CHUNK_BYTES at a
+    time."""
     while start < end:
         data = file.pread(min(CHUNK_BYTES, end - start), start)
         if not data:
@@ -97,7 +99,8 @@ def chunks(file: File, start: int, end: int) -> Iterator[bytes]:
 
 
 def group_commits_of(segment: WalSegment) -> Iterator[GroupCommit]:
-    """All group commits of a segment that recovery has verified."""
+    """Yield the group commits of a segment that recovery has verified, without verifying them
+    again."""
     position = SEGMENT_HEADER_BYTES
     while position < segment.end:
         found = read_group_commit(segment, position, segment.end, verify=False)
@@ -108,9 +111,10 @@ def group_commits_of(segment: WalSegment) -> Iterator[GroupCommit]:
 
 
 def proves_durable(segment: WalSegment, position: int, size: int, number: int) -> int | None:
-    """Find a header after `position` which states that group commit `number` was durable.
+    """Return the position of a header which states that group commit `number` was durable, or None.
 
-    The header alone is sufficient proof, because it was written after that sync had returned.
+    The search begins at `position`. A header is sufficient proof even if its body is torn, because
+    it was written after that sync had returned.
     """
     tail = b""
     at = position
@@ -120,5 +124,6 @@ def proves_durable(segment: WalSegment, position: int, size: int, number: int) -
             if header.durable >= number:
                 return at - len(tail) + found
         at += len(chunk)
+        # Keep the end of this chunk, since a header may straddle two chunks.
         tail = data[-(GROUP_COMMIT_HEADER_BYTES - 1) :]
     return None

@@ -16,16 +16,23 @@ from raftlog.wal.state import (
 
 
 class SegmentContents:
-    """The live segments, the groups, and the changes whose records are not durable yet."""
+    """Tracks what each live WAL segment holds, to decide when the segment can be recycled.
+
+    A segment is needed while a group is *dirty* in it (has entries there that no durable checkpoint
+    covers) or *held* by it (has its only durable creation, vote, checkpoint or offline record
+    there). A change counts only once its record is durable: otherwise a crash could lose both the
+    new record and the recycled segment.
+    """
 
     def __init__(
         self, segments: list[WalSegment], groups: dict[int, WalGroupState], low: int
     ) -> None:
         self.segments = segments
-        """Oldest first. The last one is being written to, unless it is from an earlier run."""
+        """The live segments are listed oldest first. The last is being written to, unless an
+        earlier process wrote it."""
         self.groups = groups
         self.low = low
-        """First group commit that recovery still needs."""
+        """Recovery still needs the group commits from this number on."""
         self.pending: deque[PendingChange] = deque()
 
     def durable(self, number: int) -> None:
@@ -53,14 +60,15 @@ class SegmentContents:
                 segment.entries[state.group] = min(segment.entries[state.group], change.value - 1)
 
     def dirty(self, segment: WalSegment) -> tuple[int, ...]:
-        """Groups with entries in `segment` that are not known to be durable in their own files.
+        """Return the groups with entries in `segment` that no durable checkpoint covers.
 
         A group that is durably offline is left out, because `Wal.keep_job` saves its entries.
         """
         return tuple([group for group, _ in self._uncovered(segment.entries)])
 
     def dirty_through(self, sequence: int) -> list[tuple[int, int]]:
-        """The same for a segment and all older ones, with each group's last index in them."""
+        """Return (group, last index) for each group that has entries without a durable checkpoint
+        in segment `sequence` or an older one."""
         entries: dict[int, int] = {}
         for segment in self.segments:
             if segment.sequence <= sequence:
@@ -78,19 +86,23 @@ class SegmentContents:
         ]
 
     def held(self, segment: WalSegment, among: Sequence[int] | None = None) -> list[WalGroupState]:
-        """Groups for which `segment`, or an older one, holds the only durable record of a fact."""
+        """Return the groups whose creation, vote, checkpoint or offline state has no durable record
+        after `segment`. If `among` is given, only those groups are checked."""
         states = map(self.groups.get, sorted(self.groups) if among is None else among)
         return [state for state in states if state is not None and state.held_in(segment)]
 
     def segment(self, sequence: int) -> WalSegment:
-        """The live segment `sequence`; KeyError when there is none."""
+        """Return the live segment with this sequence number, or raise KeyError."""
         for segment in self.segments:
             if segment.sequence == sequence:
                 return segment
         raise KeyError(sequence)
 
     def retire(self, sequence: int, next_round: int) -> WalSegment | None:
-        """Remove and return the oldest segment, unless it is needed. ValueError for others."""
+        """Remove and return the oldest segment, or return None if it is still needed.
+
+        Raises ValueError if `sequence` is not the oldest segment.
+        """
         segment = self.segments[0]
         if segment.sequence != sequence:
             raise ValueError(f"segment {sequence} is not the oldest, {segment.sequence} is")

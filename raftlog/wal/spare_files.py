@@ -1,8 +1,9 @@
-"""Spare files, which are allocated ahead or made from segments that are no longer needed.
+"""Prepares spares: preallocated files that become the next segments of the write-ahead log.
 
-Overwriting allocated pages costs a fraction of extending a file, so a spare is filled with zeros
-and synced. This work runs in background jobs. Old segments are recycled strictly in order, each
-step durable before the next, so that a crash never leaves a gap in the log.
+A spare is a new file, or a recycled segment. Overwriting allocated pages costs a fraction of
+extending a file, so a spare is filled up with zeros and synced. This work runs in background jobs.
+Old segments are recycled strictly in order, each step durable before the next, so that a crash
+never leaves a gap in the log.
 
 A spare's header states its size and is written after the content and the size were synced. So a
 file with such a header is fully allocated, even if the process was interrupted.
@@ -28,7 +29,8 @@ NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT)
 
 
 class Spares:
-    """The spare files of one log, and the retired segments waiting to become spares."""
+    """The preallocated files of one WAL, and the retired segments that wait to be reused or
+    removed."""
 
     def __init__(self, fs: FileSystem, directory: str, part_bytes: int, wanted: int) -> None:
         self._fs = fs
@@ -41,25 +43,29 @@ class Spares:
         self._busy = False
         self.next_number = 1
         self.failed = ""
-        """Why the last allocation failed for lack of space; "" when it did not."""
+        """This has the error of the last allocation if that ran out of disk space, and is ""
+        otherwise."""
 
     def __len__(self) -> int:
         return len(self._ready)
 
     @property
     def retired(self) -> int:
-        """Number of retired segments that `job` has not processed yet."""
+        """The number of retired segments that are not yet reused or removed."""
         return len(self._retired)
 
     @property
     def retired_bytes(self) -> int:
-        """The size of their files, and of the spares that are being removed."""
+        """The disk space held by retired segments, and by surplus spares that are being removed."""
         retired = sum(segment.capacity for _, segment in self._retired.copy())
         return retired + len(self._surplus) * self._segment_bytes
 
     def confirm(self, spares: Iterable[tuple[str, int]]) -> None:
-        """Finish the release that a killed process was at. Otherwise a loss of power could bring
-        that segment back after later ones are gone. The spares come with their sizes."""
+        """Write and sync the header of each of `spares` again. They are given as (name, size).
+
+        A killed process may have turned a segment into a spare without syncing the new header. A
+        power loss could then bring that segment back after later ones were removed.
+        """
         for name, size in spares:
             with closing(self._fs.open(f"{self._directory}/{name}")) as file:
                 file.pwrite([encode_segment_header(SPARE._replace(size=size))], 0)
@@ -67,7 +73,8 @@ class Spares:
         self._fs.sync_directory(self._directory)
 
     def adopt(self, name: str, size: int) -> None:
-        """Reuse a spare of an earlier process if the `size` in its header is that of a segment."""
+        """Reuse a spare of an earlier process, or remove it if it is surplus or has the wrong
+        size."""
         file = self._fs.open(f"{self._directory}/{name}")
         if len(self._ready) < self._wanted and file.size() == size == self._segment_bytes:
             self._ready.append((name, file))
@@ -82,20 +89,27 @@ class Spares:
         return None
 
     def new_name(self) -> str:
-        """The name for a new file."""
+        """Reserve and return an unused name for a new WAL file."""
         self.next_number += 1
         return file_name(self.next_number - 1)
 
     def retire(self, segment: WalSegment, release_round: int) -> None:
-        """Recycle `segment` once `release_round`, the first write that can do without it, is
-        durable."""
+        """Queue `segment` for reuse or removal once group commit `release_round` is durable.
+
+        That is the first group commit whose header says that recovery does not need the segment. If
+        the file went earlier, a crash would leave a log whose beginning seems to be lost.
+        """
         close_segment(self._fs, self._directory, segment)
         self._retired.append((release_round, segment))
 
     def job(
         self, durable: int, keep: int = 0, *, allocate: bool = True
     ) -> Callable[[], None] | None:
-        """The background job that is due now, or None. Run one job at a time."""
+        """Return a blocking job that reuses or removes retired segments and allocates spares.
+
+        Return None if there is nothing to do, or the previous job has not finished. `durable` is
+        the last durable group commit. Up to `keep` files stay as spares, even if fewer are wanted.
+        """
         if self._busy:
             return None
         keep = max(keep, self._wanted)
@@ -169,7 +183,11 @@ class Spares:
         file.sync()
 
     def _fill(self, file: File, start: int) -> None:
-        """A spare leaves space for one segment: a start needs that for its copy of the last one."""
+        """Fill the file with zeros from `start` to the size of a segment.
+
+        Raises ENOSPC unless space for another segment would remain, because the next start needs
+        that for its copy of the last segment.
+        """
         if (
             start < self._segment_bytes
             and usable_bytes(self._fs, self._directory) < 2 * self._segment_bytes - start

@@ -12,24 +12,29 @@ from raftlog.types import HardState
 from raftlog.wal.format import SEGMENT_HEADER_BYTES, salt_of
 
 NOT_RECORDED: Final = 2**64
-"""A number above all group commits, for a fact that was never recorded."""
+"""This stands for the group commit of a record that was never written. It is above every real
+one."""
 PAGE_BYTES: Final = 4096
 _ZEROS: Final = memoryview(bytes(PAGE_BYTES))
 
 
 class GroupFact(IntEnum):
-    """Facts of a group that outlive a recycled segment; an index into `WalGroupState.held`."""
+    """The kinds of group state that must be written again before their WAL segment is recycled.
+
+    The values are indexes into `WalGroupState.held`.
+    """
 
     CREATION = 0
     HARD_STATE = 1
     CHECKPOINT = 2
-    """The checkpoint, with the trusted index."""
+    """This stands for the group's checkpoint, together with its trusted index."""
     OFFLINE = 3
     """The group is offline. Once that is durable, its entries no longer keep a segment alive."""
 
 
 class WalSegment:
-    """One file of the log, with group commits first_round..last_round before byte `end`."""
+    """One file of the WAL. It has the group commits `first_round` to `last_round`, up to byte
+    `end`."""
 
     __slots__ = (
         "capacity",
@@ -58,29 +63,33 @@ class WalSegment:
         self.last_round = first_round - 1
         self.end = SEGMENT_HEADER_BYTES
         self.referenced_bytes = 0
-        """Payload that its records refer to. It counts when the segment is filled, because a start
-        replays it."""
+        """This counts the payload bytes to which the segment's references point. They count towards
+        the segment's size limit, because a start has to replay them."""
         self.capacity = 0
-        """Bytes that are allocated on disk. A segment made from a spare starts with the spare's
-        size, which is durable and stated in the header; any other starts with 0 and grows."""
+        """This many bytes are allocated on disk. A segment made from a spare starts with the
+        spare's size, which is durable and stated in the header. Any other starts with 0 and
+        grows."""
         self.directory_synced = True
         self.claimed = False
-        """True if `witness` durably records a group commit of this segment, or an earlier run wrote
-        it."""
+        """This is true once this process has synced the `witness` file with a group commit of the
+        segment."""
         self.entries: dict[int, int] = {}
-        """Group -> its last index in this segment that is not truncated."""
+        """This maps each group to its last index in this segment that is not truncated."""
         self.kept: set[int] = set()
-        """Offline groups whose entries of this segment are in `kept_entries`; threads add to it."""
+        """These offline groups have had their entries copied out of this segment. Storage threads
+        add them."""
 
     @property
     def weight(self) -> int:
-        """What a complete segment counts towards the log's bound."""
+        """The bytes that this segment, once complete, counts towards the WAL's size limit."""
         return max(self.capacity, self.end + self.referenced_bytes)
 
     def padding(self, start: int, end: int) -> list[memoryview]:
-        """Zeros up to the end of the page, if a write reaches one that the file has and no group
-        commit is in. Given only a part of it, the kernel would first read the rest from the
-        disk."""
+        """Return the zeros that extend a write of the bytes `start` to `end` to a page boundary.
+
+        Given only a part of a page, the kernel would first read the rest from the disk. Only a last
+        page that is allocated and holds no earlier group commit is padded.
+        """
         rest = -end % PAGE_BYTES
         if rest and end + rest - PAGE_BYTES >= start and end + rest <= self.capacity:
             return [_ZEROS[:rest]]
@@ -88,7 +97,10 @@ class WalSegment:
 
 
 class WalGroupState:
-    """The staged state of a group. `held` and `safe_trusted` tell which of it is durable."""
+    """What the WAL knows about one Raft group, including records that are only staged.
+
+    `held` and `safe_trusted` describe the part that is durable.
+    """
 
     __slots__ = (
         "checkpoint",
@@ -111,32 +123,36 @@ class WalGroupState:
         self.creation = creation
         self.hard_state: HardState | None = None
         self.offline = ""
-        """Why the replica is out of service; "" while it is not."""
+        """This says why the replica is offline, and is "" while it is in service."""
         self.has_end = True
-        """False if an earlier release took it offline, and has recycled what told its `last`."""
+        """This is false if `last` is unknown: an earlier release took the group offline, and then
+        recycled the records that showed where its log ended."""
         self.is_marked_with_end = False
         self.cut_stamp = 0
-        """`Wal.stamp()` at the last truncation or reset."""
+        """This is the WAL's count of truncations and resets, as of this group's latest one."""
         self.checkpoint: Checkpoint | None = None
         self.trusted = 0
-        """Index up to which the GroupLog's own files are durable and part of the current log."""
+        """The GroupLog's own files are durable, and match the current log, up to this index."""
         self.referenced = 0
-        """No entry after this index was staged as a reference by this process."""
+        """This process has staged no entry after this index as a reference."""
         self.last = 0
         self.held = [NOT_RECORDED] * len(GroupFact)
-        """The group commit of the newest durable record, for each GroupFact."""
+        """For each GroupFact, this has the number of the group commit with its newest durable
+        record."""
         self.safe_trusted = 0
-        """The value of `trusted` that is durable in the log."""
+        """This is `trusted` as far as the WAL has durably recorded it. Entries up to here may be
+        recycled."""
 
     def truncate(self, last: int) -> None:
-        """A truncation is staged that keeps the entries up to `last`."""
+        """Lower the group's indexes for a staged truncation that keeps the entries up to `last`."""
         self.last = min(self.last, last)
         self.trusted = min(self.trusted, last)
         self.safe_trusted = min(self.safe_trusted, last)
         self.referenced = min(self.referenced, last)
 
     def held_in(self, segment: WalSegment) -> bool:
-        """True if a fact has no durable record after `segment`."""
+        """Return whether the group still needs a record, other than an entry, in `segment` or
+        before."""
         return min(self.held) <= segment.last_round
 
 
@@ -148,7 +164,8 @@ class PendingChange:
     def __init__(self, state: WalGroupState, fact: GroupFact | None, value: int) -> None:
         self.state = state
         self.fact = fact
-        """None for a truncation (`value` = first index removed; -1: the group was dropped)."""
+        """This is the kind of record that was staged, or None for a truncation. `value` is then the
+        first index removed, or DROPPED if the whole group was removed."""
         self.value = value
         self.round = 0
 
@@ -157,7 +174,8 @@ DROPPED: Final = -1
 
 
 def make_durable(fs: FileSystem, directory: str, segments: Sequence[WalSegment]) -> None:
-    """Sync `segments`, and the directory if it does not durably hold their names yet. OSError."""
+    """Sync `segments`, and the directory if it does not durably hold their names. Raises
+    OSError."""
     for segment in segments:
         segment.file.sync()
         if not segment.directory_synced:
@@ -166,19 +184,21 @@ def make_durable(fs: FileSystem, directory: str, segments: Sequence[WalSegment])
 
 
 class RetirablePart(NamedTuple):
-    """A complete, durable segment that is not being written to."""
+    """A WAL segment that is complete and durable, with the work to do before it can be recycled."""
 
     sequence: int
-    """The argument for `carry_forward` and `recycle`."""
+    """Pass this number to `Wal.carry_forward` and `Wal.recycle`."""
     bytes: int
     dirty: tuple[int, ...]
-    """Groups with entries here beyond their durable checkpoint: sync and checkpoint them."""
+    """These groups have entries in the segment beyond their durable checkpoint. Sync their files,
+    and stage their checkpoints."""
     held: tuple[int, ...]
-    """Groups whose creation, hard state or checkpoint only this segment (or an older) holds."""
+    """These groups have their creation, hard state or checkpoint only in this segment or an older
+    one. `Wal.carry_forward` writes those records again."""
 
 
 class WalStatistics(NamedTuple):
-    """Counters since `open`, and current sizes."""
+    """The write-ahead log's counters since `Wal.open`, and its current sizes."""
 
     rounds: int
     bytes: int
@@ -186,22 +206,23 @@ class WalStatistics(NamedTuple):
     last_round: int
     durable_round: int
     unsynced_bytes: int
-    """With the payload that references refer to."""
+    """This counts the bytes that are written but not durable, including referenced payloads."""
     staged_bytes: int
     parts: int
-    """The number of live segments."""
+    """This is the number of live WAL segments."""
     part_bytes_used: int
-    """Bytes written to all live segments."""
+    """This is the total of the bytes written to all live segments."""
     spares: int
     rolls: int
     rolls_without_spare: int
     room_bytes: int
-    """Bytes that can be written without allocating disk space."""
+    """This many bytes can be written without allocating disk space."""
     spare_failed: str
-    """Why the last spare could not be allocated (disk full), or ""."""
+    """This says why the last spare could not be allocated (the disk is full), or is ""."""
     referenced_bytes: int = 0
-    """Payload that was written only to the groups' files."""
+    """This counts the payload bytes that were written only to the groups' files, and not to the
+    WAL."""
     files: int = 0
-    """Segments, those that wait for their release, and spares."""
+    """This counts the WAL's files: live segments, retired segments and spares."""
     file_bytes: int = 0
-    """The size of these files."""
+    """This is the disk space of all live segments, retired segments and spares."""

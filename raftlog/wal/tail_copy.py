@@ -1,4 +1,7 @@
-"""Replaces the unproven end of the log by a synced copy; see `recovery`."""
+"""Replaces the end of the WAL, which may be only in the page cache after a crash, by a synced copy.
+
+`recovery` explains which part of the log that is.
+"""
 
 from __future__ import annotations
 
@@ -27,11 +30,10 @@ def copy_tail(
     header: WalSegmentHeader,
     payloads: Payloads,
 ) -> WalSegment:
-    """Copy the segments `tail` to one new segment, which is durable when this
-    returns.
+    """Copy the segments `tail` to one new segment, which is durable when this returns.
 
-    The header is written last, after the content and the file's name are durable: until
-    that sector is on disk the old segments are the log, from then on the new one is.
+    The header is written last, after the content and the file's name are durable. Until that sector
+    is on disk the old segments are the log, and from then on the new one is.
     """
     file = fs.open(f"{directory}/{name}", create=True)
     copy = WalSegment(name, file, header.sequence, header.epoch, header.first_round)

@@ -85,19 +85,22 @@ __all__ = [
 WAL_SEGMENT_BYTES: Final = 64 * 1024 * 1024
 MAX_BYTES: Final = 1024 * 1024 * 1024
 SEGMENTS_MIN: Final = 4
-"""The bound allows a segment that is recycled, two that fill meanwhile, and the reserve."""
+"""The WAL's size limit allows at least this many segments: one that is being recycled, two that
+fill meanwhile, and the reserve."""
 OFFLINE_REASON_MAX: Final = 1000
-"""Length limit, in characters, of the recorded reason for going offline."""
+"""The recorded reason for going offline is cut to this many characters."""
 _ENTRY: Final = int(RecordKind.ENTRY)
 _pack_row: Final = ROW.pack
 GROUP_BYTES: Final = 1024
-"""About twice the most that `carry_forward` writes for a partition."""
+"""This is about twice the most that `carry_forward` writes for one partition."""
 FEW_GROUPS: Final = 256
-"""The records of fewer groups fit easily into the smallest segment that a broker allows."""
+"""With fewer groups than this, the records carried forward fit easily into the smallest segment
+that a broker allows."""
 
 
 class Wal:
-    """An open write-ahead log, made by `Wal.open`. The module describes its use."""
+    """An open write-ahead log. Get one from `Wal.open`; the module's docstring shows how to use
+    it."""
 
     def __init__(
         self,
@@ -114,43 +117,49 @@ class Wal:
         self._contents = SegmentContents(opening.segments, groups, opening.low)
         self._cuts_staged = 0
         self._open: dict[int, WalGroupState] = dict(groups)
-        """Groups that accept records. `_contents` keeps dropped ones until that is durable."""
+        """These groups accept records. `_contents` also keeps a dropped group until the drop is
+        durable."""
         self._rows: list[bytes] = []
         self._payloads: list[Buffer] = []
         self._payload_bytes = 0
         self._staged_last: dict[int, int] = {}
         self._changes: list[PendingChange] = []
         self.control_records = opening.scanned_groups.control_records
-        """The values of `set_control_record`, by key. Read only."""
+        """This has the values given to `set_control_record`, by key. Callers must not change it."""
         self._due_controls: set[int] = set()
         self.references = ReferencedFiles()
         self.kept = KeptEntries(fs, directory)
         self._run_all = run_all
-        """Syncs the log and the files that it refers to, in parallel if the host can."""
+        """This runs the syncs of the WAL and of the files it refers to, in parallel if the host
+        can."""
         self._fs = fs
         self._directory = directory
         self._spares = spares
         self._witness = opening.witness
         self._segment_bytes = part_bytes
         self.max_bytes = MAX_BYTES
-        """See `bound_bytes`."""
+        """This is the configured limit on the size of the WAL's files. `bound_bytes` may be
+        higher."""
         self._random = random
         self._failed: Exception | None = None
         self._sealed = True
-        """True if the next group commit starts a new segment. Segments of an earlier
-        run are never written."""
+        """This is true if the next group commit starts a new segment. A segment of an earlier
+        process is never appended to."""
         self._next_sequence = opening.next_sequence
         self._previous_epoch = opening.segments[-1].epoch if opening.segments else 0
-        """Epoch of the newest segment, even if that is retired."""
+        """The next segment's header names this epoch: that of the newest segment, even if it is
+        retired."""
         self._owed = False
-        """True if a group commit must be written although nothing is staged, because `low` rose."""
+        """This is true if a group commit must be written even though nothing is staged, for example
+        to record that a segment was recycled."""
         self._last_round = self._durable = opening.last_round
         self.first_round = opening.last_round
-        """Number of the newest group commit of earlier runs."""
+        """This is the number of the last group commit that earlier processes wrote."""
         self._completed: list[int] = []
-        """Group commits covered by sync jobs that returned; appended to by storage threads."""
+        """When a sync job succeeds, its storage thread appends the last group commit that it
+        covered."""
         self._unsynced: deque[tuple[int, int]] = deque()
-        """(group commit, bytes), oldest first."""
+        """Each write that is not yet durable has its (group commit, bytes) here, oldest first."""
         self._group_commits = self._written_bytes = self._syncs = self._rolls = self._cold_rolls = 0
 
     @classmethod
@@ -216,8 +225,13 @@ class Wal:
     def stage_references(
         self, group: int, entries: Sequence[Entry], file: PinnedFile, positions: Mapping[int, int]
     ) -> None:
-        """Like `stage_entries`, but only refer to the payloads that are in `file` already, at
-        `positions` by index. The group needs a checkpoint. The log releases the file."""
+        """Append entries like `stage_entries`, but write only references to payloads already in
+        `file`.
+
+        `positions` maps an entry's index to its payload's position in the file; other entries are
+        written whole. The group must have a checkpoint. The WAL releases the file once the
+        references are durable.
+        """
         self.stage_entries(group, entries)
         size = 0
         for slot, (index, term, kind, base, span, payload) in enumerate(entries, -len(entries)):
@@ -251,7 +265,11 @@ class Wal:
         self._due_controls.add(key)
 
     def _stage_controls(self) -> None:
-        """They come first, because `recycle` relies on the very next group commit having them."""
+        """Put the due control records before all other staged records.
+
+        A large write is split into several group commits, and `recycle` relies on the first of them
+        having the control records.
+        """
         for key in sorted(self._due_controls):
             value = self.control_records[key]
             self._rows.insert(0, _pack_row(RecordKind.CONTROL, 0, 0, len(value), 0, key, 0, 0, 0))
@@ -285,11 +303,12 @@ class Wal:
     def stage_checkpoint(
         self, group: int, checkpoint: Checkpoint, as_of: int | None = None
     ) -> bool:
-        """The GroupLog's files are durable up to `checkpoint`, taken before its sync job ran.
+        """Record that the GroupLog's files are durable up to `checkpoint`.
 
-        The checkpoint must not be from before a truncation or reset: durable files may have been
-        cut and written again since, even to the same index and term. Returns False, and stages
-        nothing, if it is older than the current one, or the log was cut since the stamp `as_of`.
+        The checkpoint must have been taken before the GroupLog's sync job ran, and not before a
+        truncation or reset: durable files may have been cut and written again since, even to the
+        same index and term. Returns False, and stages nothing, if the checkpoint is older than the
+        current one, or the log was cut since the stamp `as_of`.
         """
         state = self._open[group]
         if as_of is not None and state.cut_stamp > as_of:
@@ -307,11 +326,11 @@ class Wal:
     def stage_uncut_checkpoint(
         self, group: int, checkpoint: Checkpoint, first: int, entries: Sequence[Entry]
     ) -> None:
-        """Like `stage_checkpoint`, for files that still lack a truncation at `first` and the
-        `entries` after it. These are staged again, so that no older segment is needed for them.
+        """Stage a checkpoint for files that have not yet been truncated at index `first`.
 
-        Nothing is staged unless it fits into one group commit: a crash must not keep only the
-        truncation.
+        The truncation and the `entries` after it are staged again, so that no older segment is
+        needed for them. Nothing is staged unless all fits into one group commit: a crash must not
+        keep only the truncation.
         """
         if len(self._rows) + len(entries) + 2 > RECORDS_MAX:
             return
@@ -322,12 +341,13 @@ class Wal:
         self.stage_entries(group, entries)
 
     def checkpoint_of(self, group: int) -> Checkpoint | None:
-        """The newest checkpoint that was staged or recovered, durable or not."""
+        """Return the group's newest staged or recovered checkpoint, durable or not. Deprecated."""
         former_names.warn("Wal.checkpoint_of", "RecoveredGroup.checkpoint and Wal.trusted_index")
         return self._open[group].checkpoint
 
     def stamp(self) -> int:
-        """The number of truncations and resets so far, for `as_of` of `stage_checkpoint`."""
+        """Return the number of truncations and resets so far, for `stage_checkpoint`.
+        Deprecated."""
         former_names.warn("Wal.stamp", "Group.truncations")
         return self._cuts_staged
 
@@ -339,11 +359,11 @@ class Wal:
         self._cut(state, DROPPED)
 
     def stage_offline(self, group: int, reason: str, *, replace: bool = False) -> None:
-        """Take the replica out of service, until `stage_return`. The first reason is kept, unless
-        this one is to `replace` it.
+        """Take the group's replica offline until `stage_return`.
 
-        After this only a drop may be staged for it. Its records, such as its vote and checkpoint,
-        are carried forward like any other group's.
+        If it is offline already, the first reason is kept unless `replace` is set. While it is
+        offline, only a drop may be staged for it. Its records, such as its vote and checkpoint, are
+        carried forward like any other group's.
         """
         state = self._open[group]
         if replace or not state.offline:
@@ -356,7 +376,11 @@ class Wal:
             self._stage_offline(state)
 
     def tail(self, group: int, known: RecoveredGroup) -> WalTail:
-        """Before the loop: the entries of a durably offline group. Blocks; OSError."""
+        """Return the entries of a durably offline group, after saving them outside the WAL's
+        segments.
+
+        This blocks, so call it before the event loop starts. Raises OSError.
+        """
         if not self.kept.is_saved:
             for segment in list(self._contents.segments):
                 job = self.keep_job(segment.sequence)
@@ -365,14 +389,16 @@ class Wal:
         return self.kept.tail(group, known)
 
     def preview_tail(self, group: int, known: RecoveredGroup) -> WalTail:
-        """Like `tail`, but it writes nothing, so the entries may still need the group's files."""
+        """Return what `tail` would, but write nothing: the entries may still need the group's
+        files."""
         return self.kept.preview(group, known, self._contents.segments, self._unkept)
 
     def stage_return(self, group: int, checkpoint: Checkpoint, hard_state: HardState) -> None:
-        """Put a durably offline group in service, whose whole log is durable in its own files.
+        """Bring a durably offline group back into service. Its whole log must be durable in its own
+        files.
 
         The records drop the group and create it again, which every release understands. They must
-        be in one group commit.
+        be written in one group commit, or a crash could keep only the drop and lose the vote.
         """
         state = self._open[group]
         state.offline, state.has_end, state.is_marked_with_end = "", True, False
@@ -388,8 +414,11 @@ class Wal:
             segment.kept.discard(group)
 
     def stage_restart(self, group: int, creation: bytes) -> HardState:
-        """Put a durably offline group in service with an empty log, and return its vote, which it
-        keeps. Like `stage_return`, this drops the group and creates it again."""
+        """Bring a durably offline group back with an empty log, and return the term and vote it
+        keeps.
+
+        Like `stage_return`, this drops the group and creates it again.
+        """
         hard_state = self._open[group].hard_state or NO_HARD_STATE
         state = self._open[group] = self._contents.groups[group] = WalGroupState(group, creation)
         state.hard_state = hard_state
@@ -402,7 +431,8 @@ class Wal:
         return hard_state
 
     def sync_now(self) -> None:
-        """Before the loop: make all that is staged durable. Blocks."""
+        """Write and sync everything that is staged. This blocks, so call it before the loop
+        starts."""
         self.write_round()
         number = self._last_round
         if number > self._durable:
@@ -435,35 +465,38 @@ class Wal:
         self._changes.append(PendingChange(state, GroupFact.CHECKPOINT, position.index))
 
     def trusted_index(self, group: int) -> int:
-        """Index up to which recovery relies on the group's own files; see `stage_truncate`."""
+        """Return the index up to which recovery relies on the group's own files; see
+        `stage_truncate`."""
         state = self._open[group]
         return max(state.trusted, state.referenced)
 
     def has_checkpoint(self, group: int) -> bool:
-        """Whether a recovery would open the group's files, instead of creating them."""
+        """Return whether a recovery would open the group's files, instead of creating them."""
         state = self._open[group]
         return state.checkpoint is not None or state.trusted > 0
 
     def has_checkpoint_at(self, group: int, index: int) -> bool:
-        """Whether a checkpoint that covers entry `index` is staged or durable."""
+        """Return whether the group has a staged or durable checkpoint that covers entry `index`."""
         return self._open[group].trusted >= index
 
     def has_references(self, group: int) -> bool:
-        """Whether the group has references that no checkpoint covers."""
+        """Return whether the group has references (payloads outside the WAL) that no checkpoint
+        covers."""
         state = self._open[group]
         return state.referenced > state.trusted
 
     def creation(self, group: int) -> bytes:
-        """The bytes with which the group was created."""
+        """Return the bytes that were given to `stage_create` for the group."""
         return self._open[group].creation
 
     def term(self, group: int) -> int:
-        """The group's last recorded term."""
+        """Return the group's last staged or recovered Raft term, or 0 if it has none."""
         recorded = self._open[group].hard_state
         return 0 if recorded is None else recorded.term
 
     def last_index(self, group: int) -> int:
-        """Index of the group's last entry staged or recovered (its snapshot's when empty)."""
+        """Return the index of the group's last staged or recovered entry, or else of its
+        snapshot."""
         return self._open[group].last
 
     def _row(
@@ -524,8 +557,11 @@ class Wal:
         self._changes.append(PendingChange(state, GroupFact.CHECKPOINT, state.trusted))
 
     def carry_forward(self, sequence: int, groups: Sequence[int] | None = None) -> None:
-        """Stage again all records except entries that only segment `sequence` or older segments
-        hold: those of `groups`, or of all."""
+        """Stage again the records that would be lost if segment `sequence` were recycled.
+
+        These are the creation, hard state, offline state and checkpoint of each group, or of each
+        of `groups`. Entries are not copied.
+        """
         for state in self._contents.held(self._contents.segment(sequence), groups):
             if state.group in self._open:
                 self._stage_creation(state)
@@ -538,7 +574,7 @@ class Wal:
 
     @property
     def has_staged(self) -> bool:
-        """Would `write_round` write anything?"""
+        """Whether `write_round` would write anything."""
         return bool(self._rows) or self._owed
 
     def write_round(self) -> int:
@@ -666,7 +702,7 @@ class Wal:
             raise self._failed
 
     def _refuse(self, error: OSError) -> DiskFailed:
-        """Record a final failure, and return it as DiskFailed."""
+        """Mark the WAL as failed for good, and return the DiskFailed to raise."""
         failure = DiskFailed(
             f"write-ahead log {self._directory}: {error}. What was written last may be lost and "
             "this process must end; see the system's log for the device's state"
@@ -678,16 +714,17 @@ class Wal:
 
     @property
     def last_round(self) -> int:
-        """Number of the newest group commit written; 0 for a new log."""
+        """The number of the newest group commit that was written, or 0 for a new log."""
         return self._last_round
 
     @property
     def durable_round(self) -> int:
-        """Number of the newest group commit known to be durable."""
+        """The number of the newest group commit that is known to be durable."""
         return self._durable
 
     def sync_job(self) -> Callable[[], None]:
-        """A blocking job that makes all that was written so far durable. It raises DiskFailed.
+        """Return a blocking job that makes all that was written so far durable, or raises
+        DiskFailed.
 
         Run it once, on any thread. Jobs made later may run at the same time or after it.
         """
@@ -714,15 +751,19 @@ class Wal:
                 self._run_all([partial(make_durable, self._fs, self._directory, segments), *files])
             else:
                 make_durable(self._fs, self._directory, segments)
+            # The witness is written after the syncs, so that it never claims too much, and before
+            # the job counts as complete, so that it covers whatever is then acknowledged.
             self._witness.record_sync(claim, segments)
         except OSError as error:
             raise self._refuse(error) from error
         self._completed.append(target)
 
     def synced(self, round_number: int) -> None:
-        """Report that a sync job which was made after `round_number` was written has returned.
+        """Mark the group commits up to `round_number` as durable, after their sync job has
+        returned.
 
-        Raises ValueError if none has. The groups in `references.damaged` must not acknowledge.
+        Raises ValueError if no job that covers `round_number` has returned. The groups in
+        `references.damaged` must not acknowledge their entries.
         """
         if self._failed is not None:
             raise self._failed
@@ -745,26 +786,32 @@ class Wal:
 
     @property
     def parts_for_groups(self) -> int:
-        """The complete segments that should stay. With fewer, the records that are carried forward
-        could fill each new segment, and the recycling would never end."""
+        """The number of complete segments that should stay unrecycled, which grows with the groups.
+
+        With fewer, the records that are carried forward could fill each new segment, and recycling
+        would never end.
+        """
         groups = len(self._open)
         return 0 if groups < FEW_GROUPS else groups * GROUP_BYTES // self._segment_bytes
 
     @property
     def bound_bytes(self) -> int:
-        """The size that the log's files stay within, if writers heed `bytes_for_entries`. The log
-        itself refuses no record."""
+        """The size limit of the WAL's files. It holds only if writers respect `bytes_for_entries`,
+        because the WAL itself refuses no record."""
         return max(self.max_bytes, (self.parts_for_groups + SEGMENTS_MIN) * self._segment_bytes)
 
     def _ceiling(self) -> int:
-        """The rest of the bound is the reserve: for votes, metadata, trims, checkpoints, and writes
-        that are under way."""
+        """Return how much of `bound_bytes` ordinary entries may use.
+
+        The rest is the reserve for votes, metadata, trims, checkpoints, and writes that are under
+        way.
+        """
         segments = self.bound_bytes // self._segment_bytes
         return (segments - max(1, (segments - self.parts_for_groups) // 8)) * self._segment_bytes
 
     @property
     def bytes_for_entries(self) -> int:
-        """The space before the reserve; negative within it."""
+        """The bytes that entries may still use. It is negative once the WAL's reserve is in use."""
         used = self._spares.retired_bytes + min(self.part_used_bytes, self._segment_bytes)
         for segment in self._complete_segments():
             used += segment.weight
@@ -772,21 +819,24 @@ class Wal:
 
     @property
     def is_long(self) -> bool:
-        """Is a third of the space used, apart from the segments that always stay?"""
+        """Whether over a third of the space for entries is used, apart from segments that always
+        stay."""
         free_bytes = self._ceiling() - self.parts_for_groups * self._segment_bytes
         return 3 * self.bytes_for_entries < 2 * free_bytes
 
     @property
     def is_full(self) -> bool:
-        """Is half of the reserve used?"""
+        """Whether the WAL has used all its space for entries, and more than half of its reserve."""
         return 2 * self.bytes_for_entries < self._ceiling() - self.bound_bytes
 
     def bytes_beside_copy(self) -> int:
-        """The space for entries that leaves a start enough of the disk for its copy of the log.
+        """Return how many bytes of entries still leave the disk enough space for the next recovery.
 
-        A byte may be written to the log and to its group's file, and be copied twice: a start that
-        is killed leaves a copy, which the next one copies. It only limits writers while recycling
-        will shorten the copy; the rest has to fit into the application's reserve.
+        Recovery copies the log from the first segment with references on. A new byte may take up
+        space four times: in the WAL, in its group's file, and in two copies, because a start that
+        is killed leaves a copy, which the next one copies. The result limits writers only while
+        recycling will shorten the copy. Otherwise it is `bound_bytes`, and the copy has to fit into
+        the application's reserve.
         """
         segments = self._contents.segments
         referring = [segment.sequence for segment in segments if segment.referenced_bytes]
@@ -800,7 +850,7 @@ class Wal:
             return self.bound_bytes
 
     def may_grow(self) -> bool:
-        """Has the disk so much space that files which only save work will not be missed?"""
+        """Return whether the disk has `bound_bytes` free, so that it can afford optional files."""
         try:
             return usable_bytes(self._fs, self._directory) >= self.bound_bytes
         except OSError:
@@ -810,22 +860,28 @@ class Wal:
         return self._contents.segments[: None if self._sealed else -1]
 
     def surplus_parts(self) -> list[int]:
-        """The sequences of the `retirable` segments, without the newest `parts_for_groups`."""
+        """Return the sequence numbers of the complete, durable segments that should be recycled.
+
+        The newest segments are left out, up to the size of `parts_for_groups` segments.
+        """
         segments, stay = self._complete_segments(), self.parts_for_groups * self._segment_bytes
         while segments and (stay := stay - max(self._segment_bytes, segments[-1].weight)) >= 0:
             segments.pop()
         return [segment.sequence for segment in segments if segment.last_round <= self._durable]
 
     def dirty_through(self, sequence: int) -> list[tuple[int, int]]:
-        """The `dirty` groups of a segment and all older ones, each with its last index in them."""
+        """Return (group, last index) for each group that needs a checkpoint before segment
+        `sequence` and all older ones can be recycled."""
         return self._contents.dirty_through(sequence)
 
     def held_through(self, sequence: int) -> list[int]:
-        """The groups that `carry_forward` would stage."""
+        """Return the groups whose records `carry_forward` would stage again for segment
+        `sequence`."""
         return [state.group for state in self._contents.held(self._contents.segment(sequence))]
 
     def retirable(self) -> Iterator[RetirablePart]:
-        """Segments that are complete and durable, oldest first. Each costs time per group."""
+        """Yield the complete and durable segments, oldest first. Each takes a pass over all
+        groups."""
         contents = self._contents
         for segment in self._complete_segments():
             if segment.last_round <= self._durable:
@@ -833,8 +889,10 @@ class Wal:
                 yield RetirablePart(segment.sequence, segment.end, contents.dirty(segment), held)
 
     def keep_job(self, sequence: int) -> Callable[[], None] | None:
-        """A blocking job that saves the entries of offline groups which a complete segment has, or
-        None if there are no more. It raises OSError."""
+        """Return a blocking job that saves the entries of offline groups out of a complete segment.
+
+        Return None if no such entries are left to save. The job raises OSError.
+        """
         segment = self._contents.segment(sequence)
         states = self._unkept(segment)
         return self.kept.job(segment, states) if states else None
@@ -864,6 +922,9 @@ class Wal:
         segment = self._contents.retire(sequence, self._last_round + 1)
         if segment is None:
             return False
+        # The file must stay until a durable header says that recovery no longer needs it. The next
+        # group commit has that header. It also repeats the control records, whose only copy may be
+        # in this segment.
         self._spares.retire(segment, self._last_round + 1)
         self._due_controls.update(self.control_records)
         self._owed = True
@@ -872,11 +933,11 @@ class Wal:
     def prepare_spare_job(
         self, *, keep: int = 0, allocate: bool = True
     ) -> Callable[[], None] | None:
-        """A blocking job for the background thread, or None if there is nothing to do.
+        """Return a blocking job for the background thread, or None if there is nothing to do.
 
-        Releases recycled segments and allocates spares (zeros written and synced). A full disk
-        is not an error: see `statistics().spare_failed` and `room_bytes`. Up to `keep` files stay
-        as spares although fewer are wanted.
+        The job reuses or removes recycled segments, and allocates spares (zeros written and
+        synced). A full disk is not an error: see `statistics().spare_failed` and `room_bytes`. Up
+        to `keep` files stay as spares, even if fewer are wanted.
         """
         self._check()
         live = sum(
@@ -897,7 +958,7 @@ class Wal:
         return job
 
     def room_bytes(self) -> int:
-        """Bytes that can be written without allocating disk space."""
+        """Return how many bytes can be written to the WAL without allocating disk space."""
         free_bytes = len(self._spares) * (self._segment_bytes - SEGMENT_HEADER_BYTES)
         if not self._sealed:
             segment = self._contents.segments[-1]
@@ -906,24 +967,26 @@ class Wal:
 
     @property
     def active_sequence(self) -> int:
-        """Sequence of the segment being written to; it changes when the log rolls. 0: none yet."""
+        """The sequence number of the segment being written to, or 0 before this process's first
+        write."""
         return 0 if self._sealed else self._contents.segments[-1].sequence
 
     @property
     def spares(self) -> int:
-        """Number of spare files that are ready for use."""
+        """The number of preallocated files that are ready to become segments."""
         return len(self._spares)
 
     @property
     def part_used_bytes(self) -> int:
-        """Bytes written since the last roll, with the payload that references refer to."""
+        """The bytes written to the active segment, including the payloads that its references point
+        to."""
         if self._sealed:
             return 0
         segment = self._contents.segments[-1]
         return segment.end + segment.referenced_bytes
 
     def statistics(self) -> WalStatistics:
-        """Current counters and sizes."""
+        """Return the WAL's counters since it was opened, and its current sizes."""
         return WalStatistics(
             rounds=self._group_commits,
             bytes=self._written_bytes,
@@ -959,6 +1022,8 @@ class Wal:
                 self.sync_job()()
                 self.synced(last)
                 self._witness.sync()
+                # The marker lets the next start skip its copy of the log's end. So it is written
+                # only after everything before it is durable.
                 self._write(FLAG_CLEAN)
                 # The next run reuses the marker's number for a group commit, so the marker is not
                 # recorded.

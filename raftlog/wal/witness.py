@@ -33,7 +33,7 @@ NAME: Final = "witness"
 MARKER_SUFFIX: Final = ".used"
 MARKER_TEXT: Final = b"There is a write-ahead log in the directory beside this file.\n"
 SLOT_BYTES: Final = 4096
-"""One page per record, so that a torn write never damages both."""
+"""Each of the two records has a page of its own, so that a torn write never damages both."""
 SLOTS: Final = 2
 MAGIC: Final = b"QRWITNES"
 VERSION: Final = 1
@@ -53,12 +53,13 @@ class Witness:
         self._fs = fs
         self._marker = directory + MARKER_SUFFIX
         self.used = fs.exists(self._marker)
-        """True if the directory has ever held a durable group commit."""
+        """This is true if the marker file shows that the WAL has ever held a durable group
+        commit."""
         self._file = fs.open(self.path, create=True)
         content = self._file.pread(SLOTS * SLOT_BYTES, 0)
         claims = _claims(self.path, content)
         self.round = max(claims)
-        """The last group commit recorded as durable; 0 if none."""
+        """Group commits up to this number are recorded as durable. It is 0 if none is."""
         self._slot = claims.index(self.round)
         if len(content) < SLOTS * SLOT_BYTES:
             # Allocated now, so that later records need no disk space.
@@ -85,11 +86,11 @@ class Witness:
         self.used = True
 
     def record_sync(self, number: int, segments: Sequence[WalSegment]) -> None:
-        """Record a sync of `segments` up to `number`, durably if one of them has no record
-        yet.
+        """Record that `segments` were synced up to group commit `number`.
 
-        Runs on a storage thread. Concurrent jobs may record in any order: each record is true, and
-        the next one corrects one that is too old.
+        The witness itself is synced only if one of the segments is recorded for the first time.
+        This runs on a storage thread. Concurrent jobs may record in any order: each record is true,
+        and the next one corrects one that is too old.
         """
         if number:
             self.mark_used()
@@ -110,7 +111,8 @@ class Witness:
 
 
 def last_synced(fs: FileSystem, directory: str) -> int:
-    """The last group commit that is recorded as durable, or 0. It only reads."""
+    """Return the last group commit that the witness file records as durable, or 0. Write
+    nothing."""
     path = f"{directory}/{NAME}"
     if not fs.exists(path):
         return 0
@@ -129,13 +131,14 @@ def _claims(path: str, content: bytes) -> list[int]:
 
 
 def _encode(number: int) -> bytes:
-    """A whole page, which the kernel need not read before it is written."""
+    """Encode a record as a whole page, so that the kernel need not read the page before the
+    write."""
     fixed = _CLAIM.pack(MAGIC, VERSION, number)
     return (fixed + _CRC.pack(crc32c(fixed))).ljust(SLOT_BYTES, b"\0")
 
 
 def _decode(path: str, slot: bytes) -> int:
-    """The recorded group commit; 0 if the slot is empty, torn or damaged."""
+    """Return the group commit recorded in a slot, or 0 if the slot is empty, torn or damaged."""
     if len(slot) < _CLAIM.size + _CRC.size:
         return 0
     magic, version, number = _CLAIM.unpack_from(slot)
