@@ -1,9 +1,15 @@
-"""A data directory: its file system, its identity, and the files of a generic GroupLog.
+"""Manages a data directory: its file system, its identity, and the files of a generic Raft log.
 
-`segment_log` is the GroupLog. `properties` identifies the directory, `known_peers` remembers the
-directories of its peers, `stale_directory` marks one that went back in time, `bootstrap` gives a
-group an initial state. `fs` is the operating system's file system. The write-ahead log is
-`raftlog.wal`, whose rules hold here too.
+The write-ahead log is in `raftlog.wal`, whose rules hold here too.
+
+- `fs` is the operating system's file system, and `access` explains its permission errors. `reserve`
+  keeps spare file descriptors, and `overlay` lets tools open a directory without changing it.
+- `properties` identifies and locks the directory. `stale_directory` marks one that has gone back to
+  an earlier state, and `tickets` lets a process prove that it can write to one.
+- `known_peers`, `peer_addresses` and `peer_rounds` store what a node knows about its peers.
+- `segment_log` is the GroupLog, the log of one Raft group. It uses `segments`, `snapshot_file`,
+  `segment_format` and `cold_reads`.
+- `bootstrap` gives a group an initial state, and `forced_recovery` makes a replica its only voter.
 """
 
 from __future__ import annotations

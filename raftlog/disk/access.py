@@ -1,4 +1,5 @@
-"""Errors that say nothing about the data: a wrong owner or mode, or a read-only file system."""
+"""Explains file errors that do not mean damage: a wrong owner or mode, or a read-only file
+system."""
 
 from __future__ import annotations
 
@@ -8,25 +9,25 @@ from typing import Final
 
 DENIED: Final = (errno.EACCES, errno.EPERM, errno.EROFS)
 NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE, errno.ENOMEM)
-"""A lack of space, descriptors or memory, which passes."""
+"""These errors mean a temporary lack of disk space, file descriptors or memory."""
 
 
 class AccessDenied(PermissionError):
-    """An OSError whose text has the path and the cure."""
+    """A permission error whose message names the path and tells the operator how to fix it."""
 
     def __str__(self) -> str:
         return describe(self)
 
 
 def describe(error: OSError) -> str:
-    """The text of an error, with the cure if it is one of `DENIED`."""
+    """Return the error's message, with advice for the operator if access to a file was denied."""
     if error.errno not in DENIED:
         return str(error)
     return f"{error.filename}: {error.strerror}. {cure(error.errno)}"
 
 
 def cure(code: int | None) -> str:
-    """What the operator does about an error of `DENIED`."""
+    """Return the operator's remedy for an errno that means a read-only or forbidden file."""
     if code == errno.EROFS:
         return (
             "Mount its file system for writing (the system's log tells if the device has failed), "
@@ -39,6 +40,7 @@ def cure(code: int | None) -> str:
 
 
 def explain(error: OSError, path: str) -> None:
-    """Raise AccessDenied if `error` is one of `DENIED`."""
+    """Raise AccessDenied for `path` if `error` means that access was denied, and else do
+    nothing."""
     if error.errno in DENIED:
         raise AccessDenied(error.errno, error.strerror, path) from None

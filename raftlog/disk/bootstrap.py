@@ -21,14 +21,15 @@ def bootstrap_with(
     part_bytes: int,
     random: Random,
 ) -> None:
-    """Create `group` from a snapshot, as if `members` had committed it. Durable on return.
+    """Durably create `group` from a snapshot, as if `members` had committed it.
 
     The directory must not have a write-ahead log yet. Do this on one node only: the others are
-    added to the group later, and get the snapshot from it.
+    added to the group later, and get the snapshot from that node.
     """
     meta = SnapshotMeta(LogPosition(1, TERM, 0), members)
     SegmentLog.create(fs, f"group-{group}", meta, snapshot).close()
     fs.sync_directory("")
+    # The snapshot is durable by now, as it must be before the WAL's reset record relies on it.
     wal, _ = Wal.open(fs, "wal", part_bytes=part_bytes, random=random)
     wal.stage_create(group, b"")
     wal.stage_hard_state(group, HardState(TERM, None))

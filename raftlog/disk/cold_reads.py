@@ -1,7 +1,7 @@
-"""Reads of a SegmentLog for which the loop does not wait.
+"""Moves the reads of a SegmentLog that miss the page cache off the event loop.
 
-Inside `nowait`, a read that misses the page cache raises WouldBlock. Its `wait` does the same read
-on the background thread, and the next attempt takes that result.
+Inside `SegmentLog.nowait`, such a read raises WouldBlock. The exception's `wait` does the same read
+on the background thread, and the caller's next attempt takes that result.
 """
 
 from __future__ import annotations
@@ -19,23 +19,27 @@ T = TypeVar("T")
 TRANSIENT = frozenset(
     {errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN, errno.ETIMEDOUT}
 )
-"""Errors that say nothing about the file."""
+"""These read errors are temporary, and do not mean that the file is damaged."""
 RESULTS_MAX: Final = 8
-"""Results that nobody has taken yet."""
+"""At most this many results of background reads wait to be taken. The oldest is dropped first."""
 
 
 def pread_nowait(file: File, length: int, offset: int) -> bytes | None:
-    """`File.pread_nowait`; a program's own kind of file may lack it."""
+    """Read without waiting for the disk, and return None if the bytes are not in the page cache.
+
+    An application's own File class may lack `pread_nowait`, and is then read with `pread`.
+    """
     data: bytes | None = getattr(file, "pread_nowait", file.pread)(length, offset)
     return data
 
 
 class ColdReads:
-    """The context of `SegmentLog.nowait`."""
+    """The context manager behind `SegmentLog.nowait`, which keeps the results of background
+    reads."""
 
     def __init__(self) -> None:
         self.reactor: Reactor | None = None
-        """Without one, all reads wait."""
+        """The reactor runs the background reads. While it is None, every read blocks its caller."""
         self._depth = 0
         self._results: dict[Hashable, Any] = {}
 
@@ -47,19 +51,26 @@ class ColdReads:
 
     @property
     def may_wait(self) -> bool:
-        """False inside the context."""
+        """Whether a read may block: true outside the `with` block, or if there is no reactor."""
         return not self._depth or self.reactor is None
 
     def forget(self) -> None:
-        """Files were cut or replaced: drop the results, also those of running reads."""
+        """Drop all results, also those of running reads, because files were truncated or
+        replaced."""
         self._results = {}
 
     def read(self, key: Hashable, at_once: Callable[[], T | None], job: Callable[[], T]) -> T:
-        """What `job` has returned for this key, or else `at_once`, or else WouldBlock."""
+        """Return the background read's result for `key`, or else that of the non-blocking
+        `at_once`.
+
+        If there is neither, raise WouldBlock, whose `wait` runs `job` on the background thread.
+        """
         result: T | Exception | None = self._results.pop(key, None)
         if result is None:
             result = at_once()
         if result is None:
+            # The read is bound to the present dict. If `forget` replaces that meanwhile, the
+            # outdated result lands where nobody looks.
             raise WouldBlock(partial(self._start, self._results, key, job))
         if isinstance(result, Exception):
             raise result

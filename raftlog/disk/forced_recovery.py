@@ -34,7 +34,7 @@ __all__ = [
 
 
 def forced_term(term: int, last_term: int) -> int:
-    """The term of the forced entry; Misconfigured if too few terms are left."""
+    """Return the term for a forced recovery's entry, or raise Misconfigured if too few are left."""
     forced = max(term, last_term) + TERM_JUMP
     if forced + TERM_JUMP > MAX_TERM:
         raise Misconfigured(
@@ -45,32 +45,36 @@ def forced_term(term: int, last_term: int) -> int:
 
 
 def precedes_recovery(hard_state: HardState, recovery: str) -> bool:
-    """Is this the state of a replica from before the recovery with that id?
+    """Return whether a replica's term is from before the forced recovery with the id `recovery`.
 
-    Such a replica has not followed the recovery. One that was made since has no term yet, or one
-    of the recovered group.
+    Such a replica has not followed the recovery. A replica that was created since has either no
+    term yet, or a term of the recovered group.
     """
     return 0 < hard_state.term < lowest_term(recovery)
 
 
 def recovery_number(recovery: str) -> int:
-    """The number of recoveries that have led to this recovery id."""
+    """Return how many forced recoveries have led to this recovery id: 0 for an empty id."""
     return int(recovery.partition(".")[0] or 0)
 
 
 def lowest_term(recovery: str) -> int:
-    """After the recovery with that id, the metadata quorum has at least this term. New groups begin
-    with it, because a replica that the recovery has not seen may have used the earlier ones."""
+    """Return the lowest term that the metadata quorum can have after this forced recovery.
+
+    New groups begin with that term, because a replica that the recovery has not seen may have used
+    the earlier ones.
+    """
     return recovery_number(recovery) * TERM_JUMP
 
 
 def stage_sole_voter(
     wal: Wal, group: int, me: ReplicaId, hard_state: HardState, last: LogPosition
 ) -> HardState:
-    """Stage the entry after `last` and the hard state; the caller writes and syncs them.
+    """Stage the entry and the vote that make `me` the group's only voter, and return the hard
+    state.
 
-    `last` is where the group's log ends, as recovered. Returns the hard state. Misconfigured as
-    for `forced_term`; ValueError when the write-ahead log ends elsewhere.
+    The caller writes and syncs them. `last` is where the group's recovered log ends. Raises
+    Misconfigured if too few terms are left, and ValueError if the write-ahead log ends elsewhere.
     """
     term = forced_term(hard_state.term, last.term)
     payload = encode_configuration(Configuration((me,)))

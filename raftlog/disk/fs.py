@@ -1,4 +1,4 @@
-"""The operating system's file system as a `raftlog.seams.FileSystem`.
+"""Implements `raftlog.seams.FileSystem` on the operating system's files.
 
 Everything here blocks. Writes land in the page cache and cost microseconds; `sync` and
 `sync_directory` wait for the device and belong on a storage thread.
@@ -29,7 +29,8 @@ _FLAGS = os.O_RDWR | os.O_CLOEXEC
 
 
 def _call(function: Callable[..., Any], path: str, *args: object) -> Any:
-    """A system call. If it is denied, the error has the cure."""
+    """Call `function` on `path`, and turn a permission error into AccessDenied, which has
+    advice."""
     try:
         return function(path, *args)
     except OSError as error:
@@ -48,7 +49,7 @@ def _make_directory(path: str) -> None:
 
 
 class OsFile:
-    """An open file; implements `raftlog.seams.File`."""
+    """An open file of the operating system, which implements `raftlog.seams.File`."""
 
     __slots__ = ("_cached", "_fd", "_syncs", "on_closed", "path")
 
@@ -60,7 +61,7 @@ class OsFile:
         self._fd: int = _call(os.open, path, _FLAGS | os.O_CREAT if create else _FLAGS, 0o600)
 
     def fileno(self) -> int:
-        """The file descriptor, for example for sendfile."""
+        """Return the file descriptor, for example for sendfile."""
         return self._fd
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
@@ -78,7 +79,8 @@ class OsFile:
             raise
 
     def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
-        """Like `pwrite`, past the page cache where that is possible; `raftlog.seams.DirectFile`."""
+        """Write like `pwrite`, but bypass the page cache where possible
+        (`raftlog.seams.DirectFile`)."""
         try:
             if self._syncs and write_direct(self._fd, self.path, buffers, offset):
                 return
@@ -100,7 +102,7 @@ class OsFile:
 
     @only_reads
     def pread(self, length: int, offset: int) -> bytes:
-        """Up to `length` bytes at `offset`; fewer only at the end of the file."""
+        """Read `length` bytes at `offset`. Fewer are returned only at the end of the file."""
         data = os.pread(self._fd, length, offset)
         if len(data) == length or not data:
             return data
@@ -113,7 +115,8 @@ class OsFile:
 
     @only_reads
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
-        """The same without waiting for the disk; None unless all of it is in memory."""
+        """Read `length` bytes at `offset`, or return None if that would have to wait for the
+        disk."""
         cached = self._cached
         if cached is None:
             cached = self._cached = CachedReader(self._fd)
@@ -121,27 +124,31 @@ class OsFile:
 
     @only_reads
     def pread_once(self, length: int, offset: int) -> bytes:
-        """Like `pread`, and the bytes do not stay in the page cache."""
+        """Read like `pread`, and then drop the bytes from the page cache."""
         with uncached(self._fd, length, offset):
             return self.pread(length, offset)
 
     def sync(self) -> None:
-        """After an error the kernel may have dropped the pages: never call it again."""
+        """Make the file's data durable. Never retry after an error: the kernel may have dropped
+        pages."""
         if self._syncs:
             system.sync(self._fd, data_only=True)
 
     def start_write_back(self, end: int) -> None:
-        """A hint that the bytes before `end` will be synced. Other Files need not take it."""
+        """Ask the kernel to start writing the bytes before `end`, because they will be synced soon.
+
+        This is only a hint, which other implementations of File may ignore.
+        """
         if self._syncs:
             start_write_back(self._fd, end)
 
     def truncate(self, size: int) -> None:
-        """Cut or extend with zeros to `size` bytes."""
+        """Set the file's length to `size` bytes, by cutting it or by extending it with zeros."""
         os.ftruncate(self._fd, size)
 
     @only_reads
     def size(self) -> int:
-        """Length in bytes."""
+        """Return the file's length in bytes."""
         return os.fstat(self._fd).st_size
 
     def close(self) -> None:
@@ -154,11 +161,12 @@ class OsFile:
 
 
 class OsFileSystem:
-    """The tree below `root` (made, mode 0700, when missing); `raftlog.seams.FileSystem`.
+    """The directory tree below `root`, as a `raftlog.seams.FileSystem`.
 
-    Paths are relative and '/' separated; "" is the root itself. Anything that could leave the tree
-    ('..', an absolute path) is a ValueError: it is a bug of the caller, not of the disk. With
-    `sync=False` nothing waits for the device, so that a power loss can lose acknowledged data.
+    A missing root is created with mode 0700. Paths are relative and '/' separated, and "" is the
+    root itself. A path that could leave the tree ('..', or an absolute one) raises ValueError,
+    because it is a bug of the caller. With `sync=False` nothing waits for the device, so that a
+    power loss can lose acknowledged data.
     """
 
     def __init__(self, root: str | os.PathLike[str], *, sync: bool = True) -> None:
@@ -173,16 +181,20 @@ class OsFileSystem:
         return self._prefix + path
 
     def open(self, path: str, *, create: bool = False) -> OsFile:
-        """Open for reading and writing; a new file gets mode 0600."""
+        """Open a file for reading and writing. With `create`, a missing file is made with mode
+        0600."""
         return OsFile(self._resolve(path), create=create, syncs=self._syncs)
 
     def try_open(self, path: str) -> OsFile:
-        """Open an existing file for a read that may fail."""
+        """Open an existing file for a caller that can handle a failure.
+
+        Unlike `open`, this never waits for a free descriptor in `ReserveFileSystem`.
+        """
         return OsFileSystem.open(self, path)
 
     @only_reads
     def exists(self, path: str) -> bool:
-        """True for a file or a directory."""
+        """Return whether a file or a directory exists at `path`."""
         try:
             _call(os.stat, self._resolve(path))
         except OSError as error:
@@ -193,16 +205,16 @@ class OsFileSystem:
 
     @only_reads
     def modified_ms(self, path: str) -> int:
-        """The time of the last write to a file, in milliseconds since 1970."""
+        """Return the time of the last write to a file, in milliseconds since 1970."""
         return os.stat(self._resolve(path)).st_mtime_ns // 1_000_000
 
     @only_reads
     def listdir(self, path: str) -> list[str]:
-        """Names in the directory, sorted."""
+        """Return the names in the directory, sorted."""
         return sorted(_call(os.listdir, self._resolve(path)))
 
     def mkdir(self, path: str) -> None:
-        """Make the directory and its parents, mode 0700 each; existing ones are fine."""
+        """Create the directory and its parents with mode 0700, unless they exist."""
         self._resolve(path)
         made = self.root
         for name in filter(None, path.split("/")):
@@ -233,19 +245,23 @@ class OsFileSystem:
 
     @only_reads
     def free_bytes(self) -> int:
-        """Bytes that an unprivileged process may still allocate on this file system."""
+        """Return the bytes that an unprivileged process may still allocate on the root's file
+        system."""
         usage = os.statvfs(self.root)
         return usage.f_bavail * usage.f_frsize
 
     @only_reads
     def total_bytes(self) -> int:
-        """Bytes of the file system as a whole."""
+        """Return the total size of the root's file system in bytes."""
         usage = os.statvfs(self.root)
         return usage.f_blocks * usage.f_frsize
 
     @only_reads
     def volume(self, path: str) -> Volume:
-        """The file system that holds `path`, or its parent if `path` is missing or out of reach."""
+        """Return the size and free space of the file system that holds `path`.
+
+        If `path` is missing or inaccessible, its nearest accessible parent is used.
+        """
         try:
             usage, device = os.statvfs(self._resolve(path)), os.stat(self._resolve(path)).st_dev
         except OSError:

@@ -21,13 +21,16 @@ from raftlog.types import ReplicaId
 
 FILE_NAME: Final = "peers"
 ENTRIES_MAX: Final = 4096
-"""The most directories remembered; later ones are not added."""
+"""At most this many peer directories are remembered. Later ones are not added."""
 FORMATTING_BYTES: Final = 16
 _HEAD: Final = "# Directories that this one has met; see raftlog/disk/known_peers.py."
 
 
 class KnownPeers:
-    """The table of known directories, read from the file. `remember` blocks, once per directory."""
+    """The data directories of the peers that this node has met, as stored in the file `peers`.
+
+    `remember` blocks on the disk, but only once for each new directory.
+    """
 
     def __init__(self, fs: FileSystem) -> None:
         """Read the file. Raises OSError, and CorruptLog if the file is damaged."""
@@ -60,14 +63,18 @@ class KnownPeers:
         self._by_node[replica.node] = replica
 
     def met(self, replica: ReplicaId | None) -> tuple[bytes, bytes]:
-        """The known (directory, formatting) of `replica`; two empty values if it is unknown."""
+        """Return the directory id of `replica` and the random number of its formatting, as
+        remembered.
+
+        Both are empty if this node has never met the replica.
+        """
         formatting = None if replica is None else self._known.get(replica)
         return (
             (b"", b"") if replica is None or formatting is None else (replica.directory, formatting)
         )
 
     def latest(self, node: int) -> ReplicaId | None:
-        """The last known directory of `node`."""
+        """Return the most recently added directory of `node`, or None if the node was never met."""
         return self._by_node.get(node)
 
     def remember(self, replica: ReplicaId, formatting: bytes) -> None:

@@ -37,7 +37,8 @@ class _Node:
         self.pages: dict[int, bytearray] = {}
         self.size = 0 if path is None else self._open().size()
         self.visible = self.size
-        """Bytes of the underlying file that are still visible."""
+        """This many bytes of the underlying file still show through. A truncation hides the rest
+        for good."""
 
     def _open(self) -> File:
         if self._file is None:
@@ -52,7 +53,8 @@ class _Node:
             self._file = None
 
     def page(self, number: int) -> bytearray:
-        """The page's copy in memory, made if missing."""
+        """Return the writable copy of a page, which is read from the underlying file at first
+        use."""
         found = self.pages.get(number)
         if found is None:
             found = self.pages[number] = bytearray(self.read_below(number).ljust(PAGE_BYTES, b"\0"))
@@ -60,7 +62,7 @@ class _Node:
         return found
 
     def read_below(self, number: int) -> bytes:
-        """The visible part of the page in the underlying file."""
+        """Read a page of the underlying file, without the bytes that a truncation has hidden."""
         begin = number * PAGE_BYTES
         length = min(PAGE_BYTES, self.visible - begin)
         return self._open().pread(length, begin) if length > 0 else b""
@@ -79,7 +81,7 @@ class _Node:
 
 
 class OverlayFile:
-    """An open file of the overlay; implements `raftlog.seams.File`."""
+    """An open file whose changes stay in memory. It implements `raftlog.seams.File`."""
 
     def __init__(self, node: _Node, closed: Callable[[_Node], None]) -> None:
         self._node = node
@@ -88,7 +90,7 @@ class OverlayFile:
         node.handles += 1
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
-        """Write to memory."""
+        """Write the buffers at `offset` in memory, and leave the underlying file unchanged."""
         node = self._node
         for buffer in buffers:
             data = memoryview(buffer).cast("B")
@@ -98,7 +100,7 @@ class OverlayFile:
             node.size = max(node.size, offset if len(data) else 0)
 
     def pread(self, length: int, offset: int) -> bytes:
-        """Read from memory, or from the underlying file."""
+        """Read changed pages from memory, and all others from the underlying file."""
         node = self._node
         parts = []
         for number, begin, end, _ in _pages(offset, max(0, min(length, node.size - offset))):
@@ -110,14 +112,14 @@ class OverlayFile:
     pread_nowait = pread_once = pread
 
     def sync(self) -> None:
-        """Nothing is to be kept."""
+        """Do nothing, because the overlay's changes never reach the disk."""
 
     def truncate(self, size: int) -> None:
         """Truncate or extend the file in memory."""
         self._node.truncate(size)
 
     def size(self) -> int:
-        """Current length, with the changes."""
+        """Return the file's length in bytes, including the changes in memory."""
         return self._node.size
 
     def close(self) -> None:
@@ -130,7 +132,8 @@ class OverlayFile:
 
 
 def _pages(offset: int, length: int) -> Iterator[tuple[int, int, int, int]]:
-    """(page, first byte, end within it, position in the data) of the range's pieces."""
+    """Split a byte range by pages, and yield (page, start in it, end in it, position in the
+    range)."""
     at = 0
     while at < length:
         number, begin = divmod(offset + at, PAGE_BYTES)
@@ -140,18 +143,19 @@ def _pages(offset: int, length: int) -> Iterator[tuple[int, int, int, int]]:
 
 
 class OverlayFileSystem:
-    """A `raftlog.seams.FileSystem` on top of another one, which it never changes."""
+    """A `raftlog.seams.FileSystem` that reads another one, and keeps all changes in memory."""
 
     def __init__(self, below: FileSystem) -> None:
         self._below = below
         self._files: dict[str, _Node] = {}
         self._directories: set[str] = {""}
-        """Directories made in memory, and the root."""
+        """This has the root, and the directories that were created only in memory."""
         self._hidden: set[str] = set()
-        """Removed paths of the underlying file system, with everything below them."""
+        """These paths of the underlying file system count as removed, with everything below
+        them."""
 
     def open(self, path: str, *, create: bool = False) -> OverlayFile:
-        """Open a file like the underlying file system, without side effects."""
+        """Open a file of the overlay. With `create`, a missing file is created only in memory."""
         path = _plain(path)
         node = self._files.get(path)
         if node is None:
@@ -165,7 +169,7 @@ class OverlayFileSystem:
         return OverlayFile(node, self._closed)
 
     def _closed(self, node: _Node) -> None:
-        """The last handle was closed: drop the file unless it was changed."""
+        """Release a file whose last handle was closed, and forget it unless it was changed."""
         node.release()
         if not node.changed:
             for path in [path for path, known in self._files.items() if known is node]:
@@ -174,16 +178,17 @@ class OverlayFileSystem:
     try_open = open
 
     def exists(self, path: str) -> bool:
-        """True for a file or a directory."""
+        """Return whether a file or a directory exists at `path`, given the changes in memory."""
         path = _plain(path)
         return path in self._files or path in self._directories or self._seen_below(path)
 
     def modified_ms(self, path: str) -> int:
-        """That of the underlying file."""
+        """Return the modification time of the underlying file, which writes to the overlay do not
+        change."""
         return self._below.modified_ms(path)
 
     def listdir(self, path: str) -> list[str]:
-        """Names in the directory, sorted."""
+        """Return the sorted names in the directory, given the changes in memory."""
         path = _plain(path)
         if not self.exists(path):
             raise _missing(path)
@@ -215,14 +220,15 @@ class OverlayFileSystem:
         self._files[_plain(new)] = node
 
     def unlink(self, path: str) -> None:
-        """Hide the file."""
+        """Remove the file from the overlay, and leave the underlying file in place."""
         path = _plain(path)
         if not self.exists(path):
             raise _missing(path)
         self._remove(path)
 
     def rmtree(self, path: str) -> None:
-        """Hide the directory."""
+        """Remove the directory and its content from the overlay, and leave the underlying one in
+        place."""
         path = _plain(path)
         for found in [*self._files, *self._directories]:
             if found.startswith(f"{path}/"):
@@ -237,18 +243,18 @@ class OverlayFileSystem:
         self._hidden.add(path)
 
     def sync_directory(self, path: str) -> None:
-        """Nothing is to be kept."""
+        """Do nothing, because the overlay's changes never reach the disk."""
 
     def free_bytes(self) -> int:
-        """Free bytes of the underlying file system."""
+        """Return the free bytes of the underlying file system."""
         return self._below.free_bytes()
 
     def total_bytes(self) -> int:
-        """Size of the underlying file system."""
+        """Return the size of the underlying file system in bytes."""
         return self._below.total_bytes()
 
     def volume(self, path: str) -> Volume:
-        """The underlying file system that holds `path`."""
+        """Return the size and free space of the underlying file system that holds `path`."""
         return volume_of(self._below, path)
 
     def _seen_below(self, path: str) -> bool:

@@ -1,7 +1,7 @@
-"""The addresses of the peers as last known, for the next start.
+"""Stores the last known addresses of a node's peers, so that it can reach them at its next start.
 
-The replicated state has them too, but a node only gets that from its peers. The file is text, one
-line `<node id> <host:port>` per peer.
+The replicated state has the addresses too, but a node only gets that state from its peers. The file
+is text, with one line `<node id> <host:port>` per peer.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ log = get_logger()
 
 FILE_NAME: Final = "members"
 FORMER_NAME: Final = "former-members"
-"""A file of the same format, with addresses that peers have left."""
+"""This file has the same format as `members`, and lists addresses that peers no longer use."""
 
 
 def write_addresses(fs: FileSystem, addresses: Mapping[int, str], name: str = FILE_NAME) -> None:
@@ -29,7 +29,10 @@ def write_addresses(fs: FileSystem, addresses: Mapping[int, str], name: str = FI
 
 
 def update_addresses(fs: FileSystem, addresses: Mapping[int, str], name: str = FILE_NAME) -> None:
-    """The same while running: the next start can do with older addresses. Raises DiskFailed."""
+    """Store the peers' addresses, and only log an OSError: the next start can use older addresses.
+
+    A failed sync still raises DiskFailed.
+    """
     try:
         write_addresses(fs, addresses, name)
     except OSError as error:
@@ -37,9 +40,10 @@ def update_addresses(fs: FileSystem, addresses: Mapping[int, str], name: str = F
 
 
 def read_addresses(fs: FileSystem, name: str = FILE_NAME) -> dict[int, str]:
-    """The stored addresses by node id; empty if there are none. Raises Misconfigured.
+    """Return the stored addresses by node id, or an empty dict if the file does not exist.
 
-    Earlier releases may have stored a mistyped address, which is left out.
+    Raises Misconfigured if the file is damaged. An invalid address, which earlier releases may have
+    stored, is logged and left out.
     """
     if not fs.exists(name):
         return {}

@@ -1,10 +1,10 @@
-"""The last durable group commit that each peer has reported, for the next start.
+"""Stores the number of the last durable WAL group commit that each peer has reported.
 
-With it, a node still recognizes a stale copy of a peer's directory after its own restart
-(`raftlog.engine.network.identities`). Their numbers only rise, so an outdated record is true too.
-The file is therefore overwritten in place, and a damaged record is left out. It is synced, so that
-a snapshot of the running disk has it, unless the write-ahead log has the numbers too. Earlier
-releases ignore it.
+With these numbers, a node still recognizes a stale copy of a peer's directory after its own restart
+(`raftlog.engine.network.identities`). The numbers only rise, so an outdated record is still true.
+The file is therefore overwritten in place, and a damaged record is skipped. It is synced, so that a
+snapshot of the running disk has it, unless the write-ahead log has the numbers too. Earlier
+releases ignore the file.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ _RECORD_BYTES: Final = _FIELDS.size + _CRC_BYTES
 
 
 class PeerRound(NamedTuple):
-    """How far one process of a peer has come."""
+    """The last durable group commit (`round`) that one process (`incarnation`) of a peer
+    reported."""
 
     directory: bytes
     incarnation: int
@@ -35,7 +36,8 @@ class PeerRound(NamedTuple):
 
 
 def read_rounds(fs: FileSystem) -> dict[int, PeerRound]:
-    """The records that can be read, by node."""
+    """Return each peer's stored group commit by node id. Damaged or unreadable records are
+    skipped."""
     rounds: dict[int, PeerRound] = {}
     with suppress(OSError), closing(fs.open(FILE_NAME)) as file:
         data = file.pread(min(file.size(), ENTRIES_MAX * _RECORD_BYTES), 0)
@@ -47,7 +49,10 @@ def read_rounds(fs: FileSystem) -> dict[int, PeerRound]:
 
 
 def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound], *, sync: bool = False) -> None:
-    """Overwrite the records. It blocks. Raises OSError, and DiskFailed after a failed sync."""
+    """Overwrite the peers' stored group commits in place, and block until that is done.
+
+    Raises OSError, and DiskFailed after a failed sync.
+    """
     with closing(fs.open(FILE_NAME, create=True)) as file:
         is_new = not file.size()
         file.pwrite([b"".join([_encode(*each) for each in rounds.items()])], 0)
@@ -61,7 +66,8 @@ def write_rounds(fs: FileSystem, rounds: Mapping[int, PeerRound], *, sync: bool 
 
 
 def forget_rounds(fs: FileSystem) -> None:
-    """Accept the peers' directories as they are, durably."""
+    """Durably delete the peers' stored group commits, so that their directories are accepted as
+    is."""
     if fs.exists(FILE_NAME):
         fs.unlink(FILE_NAME)
         fs.sync_directory("")

@@ -53,17 +53,18 @@ FILE_NAME: Final = "meta.properties"
 LOCK_NAME: Final = ".lock"
 FORMAT_VERSION: Final = 1
 RECOVERED_VERSION: Final = 2
-"""The version of a directory with a recovery id or abandoned replicas."""
+"""A directory with a recovery id or abandoned replicas needs at least this `format.version`."""
 FORMATTING_VERSION: Final = 3
-"""The version of a directory with a `formatting`, which all new directories have."""
+"""A directory with the key `formatting`, as all new ones have, needs at least this version."""
 UPGRADED_VERSION: Final = 4
-"""The first of the markers."""
+"""Versions from this one on add no keys. They only make earlier releases refuse the directory."""
 VERSION_MAX: Final = 7
 DIRECTORY_ID_BYTES: Final = 16
 FILE_BYTES_MAX: Final = 256 * 1024
 NODE_ID_MAX: Final = 2**31 - 1
 ABANDONED_MAX: Final = 128
-"""The most abandoned replicas. Every hello between peers lists them, and has a limited size."""
+"""At most this many replicas can be abandoned, because the handshake between peers lists them
+all."""
 _KEYS: Final = ("format.version", "cluster.id", "node.id", "directory.id", "voters")
 _RECOVERY_KEYS: Final = ("recovery", "abandoned")
 _FORMATTING_KEYS: Final = ("formatting",)
@@ -72,44 +73,48 @@ _RECOVERY: Final = re.compile(r"([1-9][0-9]{0,8})\.[0-9a-f]{16}")
 
 
 class Voter(NamedTuple):
-    """An initial voter of the metadata quorum and where its peer listener is."""
+    """An initial voter of the metadata quorum, with the address at which it listens for peers."""
 
     node_id: int
     directory_id: bytes
-    """16 bytes."""
+    """These 16 bytes identify the voter's data directory."""
     host: str
     port: int
 
     @property
     def address(self) -> str:
-        """`host:port`"""
+        """The address of the voter's peer listener, as `host:port`."""
         return join(self.host, self.port)
 
     def __str__(self) -> str:
-        """The format used in the file and in `controller.quorum.voters`."""
+        """Format the voter as in `meta.properties` and in `controller.quorum.voters`."""
         return f"{self.node_id}@{self.address}:{self.directory_id.hex()}"
 
 
 class Properties(NamedTuple):
-    """The content of `meta.properties`."""
+    """The identity of a data directory, as stored in its file `meta.properties`."""
 
     cluster_id: str
     node_id: int
     directory_id: bytes
-    """16 bytes."""
+    """These 16 bytes identify the data directory, and are never given to another one."""
     voters: tuple[Voter, ...] = ()
     recovery: str = ""
-    """Id of the last forced recovery of the metadata quorum; "" if there was none."""
+    """This identifies the last forced recovery of the metadata quorum, and is "" if there was
+    none."""
     abandoned: tuple[ReplicaId, ...] = ()
-    """Replicas whose messages must be refused for ever, sorted."""
+    """A forced recovery gave up these replicas, so their messages are refused for ever. They are
+    sorted."""
     formatting: bytes = b""
-    """16 random bytes; empty for a directory of a former release."""
+    """These 16 random bytes let peers notice that the directory was formatted again under the same
+    id. They are empty if an earlier release formatted it."""
     upgraded: int = 0
-    """By how much a marker has raised the version above 3; 0 without a marker."""
+    """`mark_directory` has raised `format.version` this far above 3. It is 0 in an unmarked
+    directory."""
 
     @property
     def format_version(self) -> int:
-        """The lowest version that supports all fields in use."""
+        """The `format.version` to write: the lowest one that supports all fields in use."""
         if self.upgraded:
             return FORMATTING_VERSION + self.upgraded
         if self.formatting:
@@ -118,23 +123,24 @@ class Properties(NamedTuple):
 
     @property
     def replica(self) -> ReplicaId:
-        """The replica id of this directory's copies."""
+        """The node id and directory id, which identify this directory's replica in every Raft
+        group."""
         return ReplicaId(self.node_id, self.directory_id)
 
     @property
     def founders(self) -> tuple[ReplicaId, ...]:
-        """The replica ids of the voters."""
+        """The replica ids of the initial voters of the metadata quorum."""
         return tuple([ReplicaId(voter.node_id, voter.directory_id) for voter in self.voters])
 
 
 def next_recovery(present: str, digits: bytes) -> str:
-    """The recovery id that follows `present`; `digits` are 8 random bytes."""
+    """Return the id of the forced recovery that follows `present`. `digits` are 8 random bytes."""
     found = _RECOVERY.fullmatch(present)
     return f"{1 + (int(found[1]) if found else 0)}.{digits.hex()}"
 
 
 def encode_properties(properties: Properties) -> bytes:
-    """Encode the file; ValueError for an invalid value."""
+    """Return the content of `meta.properties`, or raise ValueError for an invalid value."""
     _check(properties)
     values = {
         "format.version": str(properties.format_version),
@@ -185,7 +191,7 @@ def _check_recovery(properties: Properties) -> None:
 
 
 def decode_properties(data: bytes, where: str = FILE_NAME) -> Properties:
-    """Parse the file; Misconfigured, with the line or key, if it is invalid."""
+    """Parse `meta.properties`, or raise Misconfigured with the invalid line or key."""
     values = _parse_lines(data, where)
     try:
         properties = Properties(
@@ -225,7 +231,8 @@ def _parse_lines(data: bytes, where: str) -> dict[str, str]:
 
 
 def _keys_of(version: str | None, where: str) -> tuple[str, ...]:
-    """The keys of a file of this version; Misconfigured for an unknown version."""
+    """Return the keys that this `format.version` requires. Raises Misconfigured if it is
+    unknown."""
     if version in [str(each) for each in range(FORMATTING_VERSION, VERSION_MAX + 1)]:
         return _ALL_KEYS
     if version == str(RECOVERED_VERSION):
@@ -259,7 +266,7 @@ def _parse_voter(text: str) -> Voter:
 
 
 def write_properties(fs: FileSystem, properties: Properties) -> None:
-    """Write the file atomically and durably; Misconfigured if the directory has one."""
+    """Write `meta.properties` atomically and durably. Raises Misconfigured if the file exists."""
     if fs.exists(FILE_NAME):
         raise Misconfigured(
             f"the directory is formatted already ({FILE_NAME} exists): its id cannot be changed. "
@@ -269,9 +276,10 @@ def write_properties(fs: FileSystem, properties: Properties) -> None:
 
 
 def replace_properties(fs: FileSystem, properties: Properties) -> None:
-    """Replace the file of a formatted directory, atomically and durably.
+    """Replace `meta.properties` of a formatted directory, atomically and durably.
 
-    ValueError if that would change its directory, node or cluster id. A marker is never lowered.
+    Raises ValueError if that would change the directory, node or cluster id. A version that
+    `mark_directory` has set is never lowered.
     """
     present = read_properties(fs)
     if present[:3] != properties[:3]:
@@ -292,7 +300,8 @@ def mark_directory(fs: FileSystem, version: int) -> None:
 
 
 def read_properties(fs: FileSystem) -> Properties:
-    """Read the file in the root of `fs`; Misconfigured if it is missing or invalid."""
+    """Read `meta.properties` in the root of `fs`. Raises Misconfigured if it is missing or
+    invalid."""
     try:
         file = fs.open(FILE_NAME)
     except FileNotFoundError:
@@ -336,7 +345,7 @@ class DirectoryLock:
         self._fd = -1
 
     def acquire(self) -> None:
-        """Take the lock; Misconfigured, with the other's process id, if the directory is in use."""
+        """Take the lock, or raise Misconfigured with the id of the process that holds it."""
         try:
             fd = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
@@ -362,7 +371,7 @@ class DirectoryLock:
         self._fd = fd
 
     def fileno(self) -> int:
-        """The descriptor that holds the lock, or -1."""
+        """Return the descriptor that holds the lock, or -1 if the lock is not held."""
         return self._fd
 
     def release(self) -> None:

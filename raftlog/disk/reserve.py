@@ -1,4 +1,4 @@
-"""Spare file descriptors, so that a node's files still open when its process has none left."""
+"""Keeps spare file descriptors, so that a node can still open its files at the process's limit."""
 
 from __future__ import annotations
 
@@ -17,16 +17,24 @@ T = TypeVar("T")
 
 RETRY_S = 0.01
 RETRIES_MAX = 30_000
-"""An open waits for five minutes if the reserve does not help. After that it is a failed write."""
+"""If the reserve does not help, an open is retried for five minutes. Then it counts as a failed
+write."""
 _NAMES = {errno.EMFILE: "ulimit -n", errno.ENFILE: "fs.file-max"}
 
 
 class Reserve:
-    """It is empty until the event loop calls `refill`. `retry` may be called on any thread."""
+    """A stock of open descriptors, which are closed one by one when a file cannot be opened.
+
+    The reserve is empty until the event loop calls `refill`. `retry` may be called on any thread.
+    """
 
     def __init__(self, size: int, on_shortage: Callable[[str], None], for_loop: int = 0) -> None:
-        """`on_shortage` gets the name of the limit. Other threads wait rather than take the last
-        `for_loop` descriptors: the shortage may only pass if the loop goes on."""
+        """Create an empty reserve for `size` descriptors.
+
+        `on_shortage` is called with the name of the system limit that was hit. Other threads wait
+        rather than take the last `for_loop` descriptors, because the shortage may only end if the
+        event loop keeps running.
+        """
         self._size = size
         self._on_shortage = on_shortage
         self._for_loop = for_loop
@@ -35,17 +43,19 @@ class Reserve:
         self._refilled = threading.Event()
 
     def refill(self) -> str | None:
-        """Complete the reserve; returns the name of the limit that prevents that."""
+        """Fill the reserve, on the loop's thread. Return the name of a limit that prevents it, or
+        None."""
         self._loop = threading.get_ident()
         return self.take_back()
 
     @property
     def is_low(self) -> bool:
-        """Whether only the descriptors for the loop are left."""
+        """Whether the reserve has only the descriptors left that are kept for the event loop."""
         return len(self._spare) <= self._for_loop
 
     def take_back(self) -> str | None:
-        """`refill` on any thread, after a descriptor was closed and before others take it."""
+        """Fill the reserve like `refill`, on any thread, before others take a descriptor just
+        closed."""
         try:
             while self._loop and len(self._spare) < self._size:
                 self._spare.append(system.spare_descriptor())
@@ -55,7 +65,8 @@ class Reserve:
         return None
 
     def retry(self, call: Callable[[], T]) -> T:
-        """The result of `call`, which is repeated while it fails for lack of a descriptor."""
+        """Return the result of `call`. While it lacks a descriptor, free a spare one or wait, and
+        retry."""
         for _ in range(RETRIES_MAX):
             try:
                 return call()
@@ -66,7 +77,8 @@ class Reserve:
         return call()
 
     def retry_briefly(self, call: Callable[[], T]) -> T:
-        """The same for a call that may fail: it does not wait, and leaves half of the reserve."""
+        """Retry a `call` that is allowed to fail: never wait, and use at most half of the
+        reserve."""
         while len(self._spare) > self._size // 2:
             try:
                 return call()
@@ -93,7 +105,7 @@ class Reserve:
 
 
 class ReserveFileSystem(OsFileSystem):
-    """A file system whose calls use the reserve if they get no descriptor."""
+    """A file system that draws on a `Reserve` when the process has no free file descriptor."""
 
     def __init__(self, root: str | os.PathLike[str], reserve: Reserve, *, sync: bool) -> None:
         super().__init__(root, sync=sync)

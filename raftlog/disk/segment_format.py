@@ -1,8 +1,9 @@
-"""The bytes of a SegmentLog's files. All integers are little-endian, every CRC is CRC-32C.
+"""Encodes the files of a SegmentLog. All integers are little-endian, and every CRC is CRC-32C.
 
 segment   header (magic, version, first index, CRC), then frames
 frame     CRC, payload bytes, index, term, base, span, kind; then the payload
-snapshot  header (magic, version, position, lengths, CRC of the header and of what follows),
+snapshot  header (magic, version, position, length of the configuration, CRC of the content,
+          length of the application's bytes, CRC of the header),
           then the encoded configuration, then the application's bytes
 """
 
@@ -32,7 +33,8 @@ SNAPSHOT_HEADER_BYTES: Final = _SNAPSHOT.size + _CRC.size
 
 
 class FrameHeader(NamedTuple):
-    """A frame's header: everything of an entry but its payload."""
+    """The stored header of one Raft entry, which has all of the entry's fields except its
+    payload."""
 
     crc: int
     length: int
@@ -44,7 +46,7 @@ class FrameHeader(NamedTuple):
 
     @property
     def end(self) -> int:
-        """Offset after the entry."""
+        """The log offset (not the file position) at which the next entry begins."""
         return self.base + self.span
 
 
@@ -55,7 +57,7 @@ def encode_segment_header(first: int) -> bytes:
 
 
 def segment_header_is_valid(data: bytes, first: int) -> bool:
-    """True when `data` is exactly the header of segment `first`."""
+    """Return whether `data` is exactly the header of the segment that begins with entry `first`."""
     return data == encode_segment_header(first)
 
 
@@ -76,7 +78,8 @@ def decode_frame(data: Buffer, at: int = 0) -> FrameHeader | None:
 
 
 def frame_is_valid(frame: FrameHeader, payload: Buffer) -> bool:
-    """True if the checksum is right and the kind is known."""
+    """Return whether the payload matches the frame's length and CRC, and the entry kind is
+    known."""
     if len(payload) != frame.length or frame.kind not in _KINDS:
         return False
     fixed = _FRAME.pack(frame.length, frame.index, frame.term, frame.base, frame.span, frame.kind)
@@ -84,14 +87,14 @@ def frame_is_valid(frame: FrameHeader, payload: Buffer) -> bool:
 
 
 def entry_of(frame: FrameHeader, payload: bytes) -> Entry:
-    """The entry of a valid frame."""
+    """Build the Raft entry from a frame that `frame_is_valid` has accepted."""
     return Entry(frame.index, frame.term, EntryKind(frame.kind), frame.base, frame.span, payload)
 
 
 def encode_snapshot_header(
     position: LogPosition, config_bytes: int, crc: int, data_bytes: int
 ) -> bytes:
-    """Encode the fields of a `SnapshotHeader`."""
+    """Encode the header of a snapshot file. The arguments are the fields of `SnapshotHeader`."""
     fixed = _SNAPSHOT.pack(SNAPSHOT_MAGIC, VERSION, *position, config_bytes, crc, data_bytes)
     return fixed + _CRC.pack(crc32c(fixed))
 
@@ -102,7 +105,8 @@ class SnapshotHeader(NamedTuple):
     position: LogPosition
     config_bytes: int
     crc: int
-    """The CRC of everything after the header."""
+    """This CRC covers everything after the header: the configuration and the application's
+    bytes."""
     data_bytes: int
 
 
@@ -119,7 +123,7 @@ def decode_snapshot_header(path: str, raw: bytes) -> SnapshotHeader:
 
 
 def content_has_changed(path: str) -> CorruptLog:
-    """The error for a snapshot whose content does not match its header."""
+    """Return the error to raise for a snapshot whose content does not match its header."""
     return CorruptLog(f"{path}: the content's checksum is wrong; restore the file")
 
 

@@ -1,12 +1,12 @@
-"""SegmentLog: the generic `raftlog.storage.GroupLog`, one directory per group.
+"""Implements `raftlog.storage.GroupLog` for any Raft group, with one directory per group.
 
-It is used by the metadata group and by embedders; partitions have their own log. The directory
-holds append-only segments of framed entries and one `snapshot` file, replaced atomically. Only the
-snapshot is synced when written. Entries are durable in the write-ahead log, which keeps them until
-`sync_job` has run and the checkpoint taken before it is recorded there.
+The metadata group and applications that embed raftlog use it; partitions have their own log. The
+directory holds append-only segments of framed entries and one `snapshot` file, which is replaced
+atomically. Only the snapshot is synced when written. Entries are durable in the write-ahead log,
+which keeps them until `sync_job` has run and the checkpoint taken before it is recorded there.
 
-Costs per entry in memory: 16 bytes (position and end offset), until `compact`; and the newest
-entries themselves, some TAIL_BYTES of them, so that replicating them reads no file.
+Each entry costs 16 bytes of memory (its position and end offset) until `compact`. About TAIL_BYTES
+of the newest entries are cached too, so that replicating them reads no file.
 """
 
 from __future__ import annotations
@@ -38,13 +38,15 @@ from raftlog.types import Configuration, Entry, EntryKind, LogPosition, Snapshot
 
 SEGMENT_BYTES: Final = 16 * 1024 * 1024
 AHEAD_BYTES = threshold(2 * 1024 * 1024, tiny=(4096,))
-"""A read that had to wait brings this much more into the page cache."""
+"""A read that missed the page cache also reads this many bytes ahead."""
 _DETAIL: Final = struct.Struct("<QQ")
 TAIL_BYTES = threshold(1024 * 1024, tiny=(500,))
-"""The minimum size of a full `Tail`; the maximum is twice as much (or one entry)."""
+"""The cache of the newest entries grows to twice this size, and is then trimmed to this size, or to
+one entry."""
 
 _ENTRY_BYTES: Final = 160
-"""Memory of an entry without its payload, which limits the number of empty ones."""
+"""An entry takes this much memory without its payload. Counting it bounds a cache of empty
+entries."""
 
 
 class Tail:
@@ -71,11 +73,11 @@ class Tail:
         del self._entries[:drop]
 
     def reaches(self, index: int) -> bool:
-        """True if all entries from `index` on are cached."""
+        """Return whether all entries from `index` on are cached."""
         return bool(self._entries) and self._entries[0].index <= index
 
     def read(self, low: int, high: int) -> list[Entry]:
-        """Entries low..high-1. Requires `reaches(low)`."""
+        """Return the cached entries from `low` to `high - 1`. `reaches(low)` must be true."""
         first = self._entries[0].index
         return self._entries[low - first : high - first]
 
@@ -99,7 +101,10 @@ class Tail:
 
 
 class SegmentLog:
-    """One group's log, made by `create` or `open`. Errors: OSError from the disk, CorruptLog."""
+    """The log and snapshot of one Raft group. Get one from `create` or `open`.
+
+    Its methods raise OSError if the disk fails, and CorruptLog if the files are damaged.
+    """
 
     def __init__(self, fs: FileSystem, path: str, meta: SnapshotMeta, segment_bytes: int) -> None:
         self._fs = fs
@@ -109,20 +114,23 @@ class SegmentLog:
         self._reader = SnapshotReader(fs, path)
         self._segments: list[RaftSegment] = []
         self._renames = self._renames_synced = 0
-        """Number of files made and removed, and how many of these changes are durable."""
+        """These count the files created, renamed or removed, and how many of those changes are
+        durable."""
         self._failed: OSError | None = None
         self._last = meta.position
         self._terms: list[tuple[int, int]] = []
-        """(first index, term) of each run of equal terms in the log, rising."""
+        """Each run of entries with the same term has its (first index, term) here, in log order."""
         self._configurations: list[tuple[int, Configuration]] = []
         self._tail = Tail()
         self._cold = ColdReads()
         self._jobs: list[object] = []
-        """One token per unfinished sync job; storage threads remove theirs."""
+        """Each unfinished sync job has a token here, which its storage thread removes."""
         self._removed: list[File] = []
-        """Unlinked files that a sync job may still use; see `release_job`."""
+        """These files are unlinked but still open, because a sync job may use them; see
+        `release_job`."""
         self._covered: list[RaftSegment] = []
-        """Segments covered by the snapshot. `release_job` unlinks them once that is durable."""
+        """The snapshot covers these segments. `release_job` unlinks them once the snapshot is
+        durable."""
 
     @classmethod
     def create(
@@ -134,10 +142,10 @@ class SegmentLog:
         *,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> SegmentLog:
-        """A new log that begins after `meta.position`; durable when this returns.
+        """Durably create a log with the snapshot `data`, whose entries begin after `meta.position`.
 
-        The caller syncs the parent directory. An unfinished directory of the same name is
-        replaced: a group exists from its CREATE record in the write-ahead log on.
+        The caller syncs the parent directory. An existing directory of the same name is replaced as
+        unfinished: a group exists only once its CREATE record is in the write-ahead log.
         """
         if fs.exists(path):
             fs.rmtree(path)
@@ -157,18 +165,19 @@ class SegmentLog:
         *,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> SegmentLog:
-        """The log up to `trusted` (RecoveredGroup.trusted), or its snapshot if that is newer.
+        """Open the log up to index `trusted` (`RecoveredGroup.trusted`), or at its snapshot if
+        newer.
 
         Later entries are truncated, because the write-ahead log has them. Raises CorruptLog if the
         files do not reach `trusted`.
         """
-        # A killed process may have renamed the snapshot without syncing the directory. Sync it now,
-        # before anything relies on the snapshot.
         if not fs.exists(f"{path}/snapshot"):
             raise CorruptLog(
                 f"{path}: the log's directory or its snapshot file is missing. Is its disk mounted?"
             )
         remove_unfinished(fs, path)
+        # A killed process may have renamed the snapshot without syncing the directory. Sync it now,
+        # before anything relies on the snapshot.
         fs.sync_directory(path)
         log = cls(fs, path, SnapshotReader(fs, path).meta(), segment_bytes)
         log._load(trusted)
@@ -180,7 +189,7 @@ class SegmentLog:
 
     @staticmethod
     def has_entries(fs: FileSystem, path: str) -> bool:
-        """True if there is a log at `path` that was ever appended to. Raises CorruptLog."""
+        """Return whether `path` has a log that was ever appended to. Raises CorruptLog."""
         if not fs.exists(f"{path}/snapshot"):
             return fs.exists(path) and bool(list_segments(fs, path))
         return bool(list_segments(fs, path)) or SnapshotReader(fs, path).meta().position.index > 0
@@ -188,6 +197,9 @@ class SegmentLog:
     def _load(self, trusted: int) -> None:
         base = self._meta.position.index
         firsts = list_segments(self._fs, self._path)
+        # Keep the segments from the one with the first entry after the snapshot to the one with
+        # `trusted`. For example, with segments at 1, 100, 200 and 300, a snapshot at 150 and
+        # `trusted` 250, those at 100 and 200 are kept.
         usable = [first for first in firsts if first <= trusted] if trusted > base else []
         if usable:
             usable = usable[max(0, bisect_right(usable, base + 1) - 1) :]
@@ -209,6 +221,7 @@ class SegmentLog:
                 f"{trusted} had been durable; this replica must not vote: restore them, or "
                 "format the data directory again under a new id"
             )
+        # The other segments are removed only now, after the log has proved to reach `trusted`.
         for first in firsts:
             if first not in usable:
                 self._fs.unlink(segment_path(self._path, first))
@@ -228,15 +241,16 @@ class SegmentLog:
     # LogReader ------------------------------------------------------------------------
 
     def snapshot(self) -> SnapshotMeta:
-        """The snapshot before the log's first entry."""
+        """Return the position and configuration of the snapshot that precedes the log's first
+        entry."""
         return self._meta
 
     def last(self) -> LogPosition:
-        """The last entry's position; the snapshot's when the log is empty."""
+        """Return the position of the last entry, or that of the snapshot if the log is empty."""
         return self._last
 
     def term(self, index: int) -> int:
-        """Term of `index`, which is at least the snapshot's."""
+        """Return the term of entry `index`. Raises Compacted for an index below the snapshot's."""
         self._check(index)
         if index == self._meta.position.index:
             return self._meta.position.term
@@ -244,7 +258,8 @@ class SegmentLog:
         return self._terms[run][1]
 
     def end_offset(self, index: int) -> int:
-        """Offset after entry `index`, which is at least the snapshot's."""
+        """Return the offset after entry `index`. Raises Compacted for an index below the
+        snapshot's."""
         self._check(index)
         if index == self._meta.position.index:
             return self._meta.position.offset
@@ -252,7 +267,8 @@ class SegmentLog:
         return segment.ends[index - segment.first]
 
     def position(self, index: int) -> LogPosition:
-        """Position of entry `index`, which is at least the snapshot's."""
+        """Return the index, term and end offset of entry `index`. Raises Compacted below the
+        snapshot."""
         return LogPosition(index, self.term(index), self.end_offset(index))
 
     def _check(self, index: int) -> None:
@@ -265,7 +281,10 @@ class SegmentLog:
         return self._segments[bisect_right(self._segments, index, key=_first_index) - 1]
 
     def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
-        """Entries low..high-1 up to `max_bytes` of payload, at least one; [] for an empty range."""
+        """Return the entries from `low` to `high - 1`, up to `max_bytes` of payload.
+
+        At least one entry is returned, however large, unless the range is empty.
+        """
         if low <= self._meta.position.index:
             raise Compacted(f"{self._path}: entry {low} is part of the snapshot")
         high = min(high, self._last.index + 1)
@@ -285,7 +304,8 @@ class SegmentLog:
         return _within(entries, max_bytes)
 
     def _read_nowait(self, low: int, high: int, max_bytes: int) -> list[Entry]:
-        """Entries of one file."""
+        """Read entries from the segment that has `low`, or raise WouldBlock on a page cache
+        miss."""
         segment = self._segment_of(low)
         start, end, stop = segment.extent(low, high, max_bytes)
 
@@ -300,21 +320,23 @@ class SegmentLog:
         return self._cold.read(low, at_once, job)[: high - low]
 
     def use_background(self, reactor: Reactor) -> None:
-        """Let `nowait` take effect."""
+        """Set the reactor that runs background reads. Without one, `nowait` has no effect."""
         self._cold.reactor = reactor
 
     def nowait(self) -> AbstractContextManager[None]:
-        """Within it, `read` and `read_snapshot` raise WouldBlock rather than wait for the disk."""
+        """Return a context in which `read` and `read_snapshot` raise WouldBlock instead of
+        blocking."""
         return self._cold
 
     def configurations(self) -> list[tuple[int, Configuration]]:
-        """The CONFIG entries of the log, oldest first."""
+        """Return the index and configuration of each CONFIG entry after the snapshot, oldest
+        first."""
         return list(self._configurations)
 
     # GroupLog -------------------------------------------------------------------------
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Write entries that follow `last()`; ValueError when they do not."""
+        """Append entries without a sync. Raises ValueError if they do not continue the log."""
         if not entries:
             return
         expected, offset = self._last.index + 1, self._last.offset
@@ -344,7 +366,8 @@ class SegmentLog:
             self._last = LogPosition(entry.index, entry.term, entry.end)
 
     def truncate(self, first: int) -> None:
-        """Delete `first` and everything after it; ValueError below the snapshot."""
+        """Delete entry `first` and all later ones. Raises ValueError if the snapshot covers
+        `first`."""
         base = self._meta.position.index
         if first <= base:
             raise ValueError(f"{self._path}: cannot cut at {first}, the snapshot is at {base}")
@@ -369,10 +392,12 @@ class SegmentLog:
         self._removed.append(segment.file)
 
     def release_job(self) -> Callable[[], None]:
-        """A blocking job, for any thread, that removes the files that `compact` replaced.
+        """Return a blocking job, for any thread, that removes the files that `compact` made
+        obsolete.
 
-        First it makes the new snapshot durable. The disk space of a file is freed when it is
-        closed. Files that a sync job may still use are left for the next job of either kind.
+        The job first makes the new snapshot durable, so that a crash cannot leave the old snapshot
+        without its entries. The disk space of a file is freed when it is closed. Files that a sync
+        job may still use are left open for the next release job or sync job.
         """
         covered, self._covered = self._covered, []
         self._removed += [segment.file for segment in covered]
@@ -392,13 +417,14 @@ class SegmentLog:
         return work
 
     def checkpoint(self) -> Checkpoint:
-        """The current end. Record it once a sync job made now, or later, has run."""
+        """Return the log's current end. Record it only after a sync job made now or later has
+        run."""
         segment = self._segments[-1] if self._segments else None
         detail = _DETAIL.pack(segment.first, segment.end) if segment else b""
         return Checkpoint(self._last, detail)
 
     def sync_job(self) -> Callable[[], None]:
-        """A blocking job that makes all appends, truncations and removals so far durable.
+        """Return a blocking job that makes all appends, truncations and removals so far durable.
 
         Run it at most once, on any thread. The log may be used meanwhile, but not closed. After a
         failed sync every later job raises DiskFailed, because a retry would prove nothing.
@@ -443,21 +469,24 @@ class SegmentLog:
     # Snapshots ------------------------------------------------------------------------
 
     def snapshot_bytes(self) -> bytes:
-        """The application's bytes of the newest snapshot, with their checksum verified."""
+        """Return the application's data from the newest snapshot, after verifying its checksum."""
         return self._reader.whole()
 
     def snapshot_size(self) -> int:
-        """The number of these bytes."""
+        """Return the size in bytes of the application's data in the newest snapshot."""
         return self._reader.size()
 
     def check_snapshot(self) -> None:
-        """Verify the file of the newest snapshot piece by piece; CorruptLog if it has changed."""
+        """Verify the newest snapshot's file piece by piece, and raise CorruptLog if it has
+        changed."""
         self._reader.meta()
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """The application's bytes from `cursor` on, and whether they are the last.
+        """Return the snapshot's metadata, its data from byte `cursor` on, and whether that is the
+        end.
 
-        Raises CorruptLog if the file has changed, at the latest instead of the last bytes.
+        Raises CorruptLog if the file has changed, at the latest instead of returning the last
+        piece.
         """
         reader = self._reader
 
@@ -477,20 +506,25 @@ class SegmentLog:
         return self._meta, part, done
 
     def read_ahead_job(self, cursor: int, size: int) -> Callable[[], None]:
-        """A blocking job, after which `read_snapshot` of these bytes does not wait for the disk."""
+        """Return a blocking job that loads `size` bytes of the snapshot at `cursor` into the page
+        cache."""
         return partial(self._reader.read_ahead, cursor, size)
 
     def snapshot_job(self, meta: SnapshotMeta, parts: Sequence[bytes]) -> Callable[[], None]:
-        """A blocking job, for any thread, that durably writes a snapshot next to the current one.
+        """Return a blocking job, for any thread, that durably writes a snapshot beside the current
+        one.
 
-        It takes effect with `compact`; until then another may overwrite it. Run one job at a time.
-        Raises SnapshotDiskFull if the disk is full, which changes nothing. Other OSErrors are
-        final.
+        The snapshot takes effect with `compact`; until then another job may overwrite it. Run one
+        job at a time. The job raises SnapshotDiskFull if the disk is full, which changes nothing.
+        Other OSErrors are final.
         """
         return partial(self.snapshot_writer(meta).write, parts, last=True)
 
     def snapshot_writer(self, meta: SnapshotMeta, *, received: bool = False) -> SnapshotWriter:
-        """Does the work of `snapshot_job` in several steps. A `received` one is for `install`."""
+        """Return a writer that does the work of `snapshot_job` in several steps.
+
+        Set `received` for a snapshot that comes from the leader, and will be passed to `install`.
+        """
         return SnapshotWriter(self._fs, self._path, RECEIVED if received else TAKEN, meta)
 
     def compact(self, meta: SnapshotMeta, data: bytes | None = None) -> None:
@@ -516,6 +550,8 @@ class SegmentLog:
         self._cold.forget()
         self._renames += 1
         term = self.term(index + 1) if index < self._last.index else None
+        # The rename is not durable yet, so the covered segments are only set aside for
+        # `release_job`.
         while self._segments and self._segments[0].last <= index:
             self._covered.append(self._segments.pop(0))
         self._meta = meta
@@ -535,6 +571,7 @@ class SegmentLog:
         self._removed += put_in_place(self._fs, self._path, RECEIVED)
         self._reader = SnapshotReader(self._fs, self._path)
         self._cold.forget()
+        # The new snapshot must be durable before the first segment is removed.
         self._fs.sync_directory(self._path)
         while self._segments:
             self._remove(self._segments.pop(0))

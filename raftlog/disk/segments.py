@@ -1,4 +1,4 @@
-"""The append-only files of a SegmentLog, with the position of each entry."""
+"""Reads and writes the append-only files of a SegmentLog, and indexes their entries in memory."""
 
 from __future__ import annotations
 
@@ -29,7 +29,10 @@ CHUNK_BYTES: Final = 1 << 20
 
 
 class RaftSegment:
-    """One file. Entry `first + i` lies at byte `positions[i]` and ends at offset `ends[i]`."""
+    """One segment file of a SegmentLog.
+
+    Entry `first + i` is stored at byte `positions[i]`, and ends at the log offset `ends[i]`.
+    """
 
     __slots__ = ("changes", "end", "ends", "file", "first", "path", "positions", "synced")
 
@@ -41,17 +44,17 @@ class RaftSegment:
         self.ends = array("Q")
         self.end = SEGMENT_HEADER_BYTES
         self.changes = 1
-        """Number of changes to the file, of which `synced` are durable. It starts at 1, because an
-        earlier process may have truncated the file and ended before a sync."""
+        """This counts the changes to the file, of which `synced` are durable. It starts at 1,
+        because an earlier process may have truncated the file and exited before a sync."""
         self.synced = 0
 
     @property
     def last(self) -> int:
-        """Index of the last entry; `first - 1` when there is none."""
+        """The index of the segment's last entry, or `first - 1` if the segment is empty."""
         return self.first + len(self.positions) - 1
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Write entries in one call; readable when this returns, not durable."""
+        """Append the entries with one write. They are then readable, but not yet durable."""
         vectors: list[Buffer] = []
         start = at = self.end
         if not self.positions:
@@ -81,12 +84,13 @@ class RaftSegment:
         self.changes += 1
 
     def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
-        """The entries low..high-1 of this file, up to `max_bytes` of frames but at least one."""
+        """Read this file's entries from `low` to `high - 1`, up to `max_bytes` but at least one."""
         start, end, stop = self.extent(low, high, max_bytes)
         return self.decode(self.file.pread(end - start, start), low, stop)
 
     def extent(self, low: int, high: int, max_bytes: int) -> tuple[int, int, int]:
-        """For `read`: the first byte, the end, and the index after the last entry."""
+        """Return the start and end of the bytes that `read` needs, and the index after their last
+        entry."""
         start = self.positions[low - self.first]
         stop = low + 1
         end = self._end_of(low)
@@ -96,7 +100,7 @@ class RaftSegment:
         return start, end, stop
 
     def decode(self, data: bytes, low: int, stop: int) -> list[Entry]:
-        """The entries low..stop-1 from their bytes. Raises CorruptLog."""
+        """Decode and verify the entries from `low` to `stop - 1` in `data`. Raises CorruptLog."""
         entries = []
         at = 0
         for index in range(low, stop):
@@ -145,13 +149,13 @@ class RaftSegment:
 
 
 def list_segments(fs: FileSystem, directory: str) -> list[int]:
-    """First indices of the segment files, rising."""
+    """Return the first index of each segment file in `directory`, in ascending order."""
     stems = [n.removesuffix(SUFFIX) for n in fs.listdir(directory) if n.endswith(SUFFIX)]
     return sorted(int(stem) for stem in stems if stem.isdigit() and len(stem) == 20)
 
 
 def last_in_files(fs: FileSystem, directory: str) -> int:
-    """The index of the last intact entry of the last segment file; 0 if there is no file."""
+    """Return the index of the last intact entry in the last segment file, or 0 without a file."""
     for first in list_segments(fs, directory)[-1:]:
         segment = RaftSegment(fs, directory, first, create=False)
         with closing(segment.file):
@@ -160,5 +164,5 @@ def last_in_files(fs: FileSystem, directory: str) -> int:
 
 
 def segment_path(directory: str, first: int) -> str:
-    """Path of the segment that begins with entry `first`."""
+    """Return the path of the segment that begins with entry `first`."""
     return f"{directory}/{first:020d}{SUFFIX}"

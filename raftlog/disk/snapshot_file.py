@@ -1,4 +1,4 @@
-"""The `snapshot` file of a SegmentLog, replaced atomically; written and read in parts."""
+"""Writes and reads the `snapshot` file of a SegmentLog in pieces, and replaces it atomically."""
 
 from __future__ import annotations
 
@@ -25,15 +25,16 @@ from raftlog.volumes import usable_bytes
 from raftlog.wal.spare_files import NO_SPACE
 
 SNAPSHOT_BYTES_MAX: Final = 2**31
-"""The largest snapshot that is read as a whole."""
+"""A snapshot larger than this can only be read in pieces."""
 TAKEN: Final = "snapshot.taken"
-"""A snapshot of the local state. RECEIVED has another name, as both may be written at once."""
+"""A snapshot of the local state is written under this name. One from the leader is written under
+RECEIVED, because both may be written at the same time."""
 RECEIVED: Final = "snapshot.new"
 _PIECE_BYTES: Final = 1024 * 1024
 
 
 class SnapshotDiskFull(OSError):
-    """The disk is full. The unfinished snapshot was removed."""
+    """A snapshot did not fit on the disk. Its unfinished file has been removed."""
 
 
 class SnapshotWriter:
@@ -42,9 +43,10 @@ class SnapshotWriter:
     def __init__(self, fs: FileSystem, path: str, name: str, meta: SnapshotMeta) -> None:
         self.meta = meta
         self.data_bytes = 0
-        """The application's bytes that are written."""
+        """This counts the bytes of the application's data that were written so far."""
         self.free_bytes_min = 0
-        """The disk counts as full if a write would leave less."""
+        """A write raises SnapshotDiskFull if it would leave fewer free bytes than this on the
+        disk."""
         self._fs = fs
         self._directory = path
         self._path = f"{path}/{name}"
@@ -85,6 +87,8 @@ class SnapshotWriter:
         for part in parts:
             self._crc = crc32c(part, self._crc)
             self.data_bytes += len(part)
+        # The header stays zeroed until the last write, so an unfinished file is never a valid
+        # snapshot.
         header = bytes(SNAPSHOT_HEADER_BYTES)
         if last:
             position = self.meta.position
@@ -102,10 +106,11 @@ class SnapshotWriter:
 
 
 def put_in_place(fs: FileSystem, path: str, name: str) -> list[File]:
-    """Make the file `name` the snapshot of the log at `path`; durable once the directory is synced.
+    """Rename the file `name` to be the snapshot of the log at `path`. The caller syncs the
+    directory.
 
-    The replaced file is returned open. Closing it frees its disk space, which takes long for a
-    large file.
+    The replaced file, if any, is returned open. Closing it frees its disk space, which takes long
+    for a large file.
     """
     place = f"{path}/snapshot"
     old = [fs.open(place)] if fs.exists(place) else []
@@ -121,21 +126,24 @@ def remove_unfinished(fs: FileSystem, path: str) -> None:
 
 
 class SnapshotReader:
-    """Reads the snapshot of the log at `path`, until it is replaced. Raises CorruptLog."""
+    """Reads and verifies the snapshot of the log at `path`. Its methods raise CorruptLog.
+
+    Make a new reader when the snapshot is replaced.
+    """
 
     def __init__(self, fs: FileSystem, path: str) -> None:
         self._fs = fs
         self._path = f"{path}/snapshot"
         self._crcs: dict[int, int] = {}
-        """The checksum of what was read before each cursor."""
+        """This maps each cursor at which a read has ended to the running CRC up to there."""
 
     def size(self) -> int:
-        """The number of the application's bytes."""
+        """Return the size in bytes of the application's data in the snapshot."""
         with self._opened() as (_, header):
             return header.data_bytes
 
     def meta(self) -> SnapshotMeta:
-        """The meta, after the whole file was verified."""
+        """Verify the whole file, and return the snapshot's log position and configuration."""
         with self._opened() as (file, header):
             if _crc(file, header, header.data_bytes) != header.crc:
                 raise content_has_changed(self._path)
@@ -146,15 +154,16 @@ class SnapshotReader:
             raise CorruptLog(f"{self._path}: {error}") from None
 
     def whole(self) -> bytes:
-        """All of the application's bytes, verified."""
+        """Read and verify all of the application's data in the snapshot."""
         if (size := self.size()) > SNAPSHOT_BYTES_MAX:
             raise CorruptLog(f"{self._path}: {size} bytes are too many to be read at once")
         return self.read(0, size)[0]
 
     def read(self, cursor: int, max_bytes: int) -> tuple[bytes, bool]:
-        """The application's bytes from `cursor` on, and whether they are the last.
+        """Return up to `max_bytes` of the application's data at `cursor`, and whether that is the
+        end.
 
-        The last ones are only returned if all that were read before them are right too.
+        The last piece is returned only if the checksum of all the pieces before it is right too.
         """
         with self._opened() as (file, header):
             cursor = min(cursor, header.data_bytes)
@@ -169,7 +178,10 @@ class SnapshotReader:
         return part, done
 
     def is_in_memory(self, cursor: int, max_bytes: int) -> bool:
-        """Would `read` end soon? At an unknown cursor, it checks all bytes before it."""
+        """Return whether `read` with these arguments would be quick, and not wait for the disk.
+
+        At a cursor where no earlier read ended, `read` has to checksum all the bytes before it.
+        """
         first = cursor if cursor in self._crcs else 0
         if cursor - first > _PIECE_BYTES:
             return False
@@ -183,7 +195,8 @@ class SnapshotReader:
             return pread_nowait(file, size, SNAPSHOT_HEADER_BYTES + first) is not None
 
     def read_ahead(self, cursor: int, size: int) -> None:
-        """Bring bytes into the page cache; for any thread. Errors are left for `read` to find."""
+        """Load a part of the snapshot into the page cache, on any thread. Errors are left to
+        `read`."""
         with suppress(OSError, CorruptLog), self._opened() as (file, _):
             for at in range(cursor, cursor + size, _PIECE_BYTES):
                 file.pread(_PIECE_BYTES, at)
@@ -201,7 +214,7 @@ class SnapshotReader:
 
 
 def _crc(file: File, header: SnapshotHeader, cursor: int) -> int:
-    """The checksum of the configuration and of the application's bytes before `cursor`."""
+    """Return the checksum of the configuration and of the application's data before `cursor`."""
     crc, end = 0, SNAPSHOT_HEADER_BYTES + header.config_bytes + cursor
     for at in range(SNAPSHOT_HEADER_BYTES, end, _PIECE_BYTES):
         crc = crc32c(file.pread(min(_PIECE_BYTES, end - at), at), crc)

@@ -1,7 +1,7 @@
-"""The marker of a directory that was found to be stale: an earlier copy of itself.
+"""Marks a data directory that was found to be stale: replaced by an earlier copy of itself.
 
-Not every peer may know that (`raftlog.engine.network.identities`), so the marker keeps the
-directory from starting again. It is a text file with the reason.
+Only some peers may be able to notice that (`raftlog.engine.network.identities`), so a marker file
+keeps the directory from starting again. The file has the reason as text.
 """
 
 from __future__ import annotations
@@ -18,19 +18,20 @@ _BYTES_MAX: Final = 4096
 
 
 def mark_stale(fs: FileSystem, reason: str) -> None:
-    """Write the marker durably. Raises OSError and DiskFailed."""
+    """Durably mark the directory as stale, so that it cannot start. Raises OSError and
+    DiskFailed."""
     replace_file(fs, FILE_NAME, f"{reason}\n".encode())
 
 
 def remove_marker(fs: FileSystem) -> None:
-    """Let the directory start again, durably. Raises OSError."""
+    """Durably remove the stale marker, so that the directory can start again. Raises OSError."""
     if fs.exists(FILE_NAME):
         fs.unlink(FILE_NAME)
     fs.sync_directory("")
 
 
 def refuse_stale_directory(fs: FileSystem) -> None:
-    """Raise CorruptLog if the directory has the marker."""
+    """Raise CorruptLog, with the recorded reason, if the directory is marked as stale."""
     if fs.exists(FILE_NAME):
         with closing(fs.open(FILE_NAME)) as file:
             reason = bytes(file.pread(_BYTES_MAX, 0)).decode(errors="replace").strip()

@@ -1,6 +1,6 @@
-"""A ticket shows a node that another process may write to its data directory.
+"""Lets another process prove to a node that it has write access to the node's data directory.
 
-It is a random position in the directory's properties file, at which that process holds a write
+The proof is a *ticket*: a random position in `meta.properties`, at which that process holds a write
 lock. Nothing is written, so it works on a full disk, and a killed process leaves nothing behind.
 """
 
@@ -15,12 +15,13 @@ from pathlib import Path
 from raftlog.disk.properties import FILE_NAME
 
 DIGITS_MAX = 18
-"""A number of so many digits is a valid position in a file."""
+"""A ticket has at most this many decimal digits, so that it is a valid position in a file."""
 
 
 @contextmanager
 def ticket_in(directories: Iterable[Path]) -> Iterator[int]:
-    """Hold a new ticket in those of the directories that are formatted and writable."""
+    """Yield a new ticket, and hold its lock in each of `directories` that is formatted and
+    writable."""
     ticket = secrets.randbelow(10**DIGITS_MAX)
     with ExitStack() as files:
         for directory in directories:
@@ -31,7 +32,7 @@ def ticket_in(directories: Iterable[Path]) -> Iterator[int]:
 
 
 def is_held(directory: Path, ticket: int) -> bool:
-    """Does another process hold this ticket in the directory?"""
+    """Return whether another process holds the lock for `ticket` in this data directory."""
     with suppress(OSError), (directory / FILE_NAME).open("rb") as file:
         try:
             fcntl.lockf(file, fcntl.LOCK_SH | fcntl.LOCK_NB, 1, ticket)
