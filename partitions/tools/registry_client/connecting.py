@@ -130,9 +130,8 @@ def _tls(own: Mapping[str, str], kafka: Mapping[str, str], timeout_s: float) -> 
     try:
         context = parse(settings | {"security.protocol": "ssl"}, timeout_s).tls
     except Failed as error:
-        raise _usage(
-            error.message.replace(" ssl.", f" {PREFIX}ssl." if given else " ssl.")
-        ) from None
+        which = f"the registry's TLS settings, whose names begin with {PREFIX}ssl., are wrong: "
+        raise _usage(which + error.message if given else error.message) from None
     assert context is not None
     if not given:
         context.load_default_certs()

@@ -143,6 +143,8 @@ def test_tls_trusts_its_own_authority_or_the_clusters(quorate, file, tmp_path):
         assert "set schema.registry.ssl.ca.location" in quorate(*command).err
         for trust in ("schema.registry.ssl.truststore", "security.protocol=SSL\nssl.ca"):
             assert quorate(*command, *file(f"{trust}.location=ca.pem")).code == 0
+        wrong = quorate(*command, *file("schema.registry.ssl.ca.pem=none"))
+        assert wrong.code == 2 and "registry's TLS" in wrong.err and "ssl.ca" in wrong.err
 
 
 def test_the_next_instance_is_tried(quorate, registry):
