@@ -209,10 +209,21 @@ class _Prune:
     async def _read_drafts(self, kept: _Needs, oldest_key: str, point_keys: Iterable[str]) -> None:
         for key in point_keys:
             if key >= oldest_key:
-                draft = layout.draft_key(key)
-                found = await history.point_or_damage(self._repository, draft)
-                if isinstance(found, RecoveryPoint) or await self._repository.exists(draft):
-                    kept.add(draft, found)
+                await self._read_draft(kept, layout.draft_key(key))
+
+    async def _read_draft(self, kept: _Needs, draft: str) -> None:
+        """Keep what a draft needs. One that has been removed since the listing needs nothing.
+
+        A repeated request can write a removed draft again, so a draft that exists after a failed
+        read only counts as damaged if a second read fails too.
+        """
+        for is_last_attempt in (False, True):
+            found = await history.point_or_damage(self._repository, draft)
+            if isinstance(found, BackupDamaged) and not await self._repository.exists(draft):
+                return
+            if isinstance(found, RecoveryPoint) or is_last_attempt:
+                kept.add(draft, found)
+                return
 
     async def _read_points(self, kept: _Needs, oldest_key: str, keys: Iterable[str]) -> None:
         await history.each_point(self._repository, filter(oldest_key.__le__, keys), kept.add)

@@ -50,6 +50,11 @@ def test_no_recovery_point_is_damaged_and_no_backup_stopped(batch):
     assert min(counts[name] for name in ("rounds", "prunes", "crashes", "removed segments")) > 50
 
 
+@pytest.mark.sim
+def test_a_draft_that_is_written_again_after_its_removal_is_no_damage():
+    assert run_seed(380)["prunes"]
+
+
 @pytest.mark.guard
 @pytest.mark.parametrize("name", MUTANTS)
 def test_mutant_is_caught(name, monkeypatch):
