@@ -36,6 +36,17 @@ def test_cancelled_timeouts_are_gone_at_once() -> None:
     added[0].cancel()
 
 
+def test_slices_that_have_become_empty_wake_nobody() -> None:
+    reactor = ManualReactor()
+    timeouts = Timeouts(reactor)
+    due = reactor.now_us() + 30_000_000
+    for number in range(100):
+        timeouts.add(due + number * SLICE_US, pytest.fail).cancel()
+    assert reactor.armed == 1
+    reactor.advance(30_000_000 + SLICE_US)
+    assert reactor.armed == 0
+
+
 def test_a_callback_may_cancel_and_add() -> None:
     reactor = ManualReactor()
     timeouts = Timeouts(reactor)
