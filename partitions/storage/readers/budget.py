@@ -18,7 +18,8 @@ CALL_BYTES = 8 * 1024
 
 
 class ReadBudget:
-    """One per broker. A turn begins with a timer: deferred calls would run before the sockets."""
+    """One per broker. For those who wait, a turn begins with a timer: deferred calls would run
+    before the sockets. If nobody waits, the turn just ends with its pass."""
 
     __slots__ = ("_is_due", "_queues", "_reactor", "spent")
 
@@ -36,9 +37,13 @@ class ReadBudget:
 
     def spend(self, size: int) -> None:
         """These bytes were read."""
+        if self.spent < TURN_BYTES <= self.spent + size and not self._is_due:
+            self._reactor.call_soon(self._end_turn)
         self.spent += size
-        if self.spent >= TURN_BYTES:
-            self._schedule()
+
+    def _end_turn(self) -> None:
+        if not self._is_due:
+            self.spent = 0
 
     def later(self, callback: Callable[[], None], *, from_disk: bool = False) -> None:
         """Run `callback` in a turn. Those who have waited for the disk have a queue of their

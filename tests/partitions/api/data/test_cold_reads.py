@@ -8,11 +8,11 @@ from partitions import wire
 from partitions.api.data.fetch_plan import PATIENCE_US, READ_BYTES_MAX
 from partitions.api.data.list_offsets import SEARCH_US, WAITING_MAX
 from partitions.errors import ErrorCode
-from partitions.storage.readers.budget import TURN_BYTES
+from partitions.storage.readers.budget import TURN_BYTES, ReadBudget
 from partitions.storage.readers.pool import ReadLimits
 from raftlog.errors import ReadFailed, WouldBlock
 from tests.partitions.api.client import Client
-from tests.partitions.api.fakes import FakeServices
+from tests.partitions.api.fakes import FakeServices, ManualReactor
 from tests.partitions.api.requests import fetch
 
 LIST = wire.list_offsets
@@ -193,3 +193,17 @@ def test_look_ups_by_time_wait_for_the_disk_a_few_at_a_time():
     found = [part.error_code or part.offset for part in body.topics[0].partitions]
     errors = [STORAGE_ERROR, ErrorCode.NOT_LEADER_OR_FOLLOWER]
     assert found == [7, *errors, *[7] * (count - 4), ErrorCode.OFFSET_NOT_AVAILABLE]
+
+
+@pytest.mark.parametrize("somebody_waits", [False, True])
+def test_a_turn_needs_a_timer_only_if_somebody_waits_for_the_next(somebody_waits):
+    reactor = ManualReactor()
+    budget = ReadBudget(reactor)
+    budget.spend(TURN_BYTES)
+    assert budget.is_over
+    if somebody_waits:
+        budget.later(lambda: None)
+    reactor.settle()
+    assert (budget.is_over, reactor.armed) == (somebody_waits, somebody_waits)
+    reactor.advance(1)
+    assert not budget.is_over
