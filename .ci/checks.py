@@ -22,6 +22,7 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from queue import SimpleQueue
@@ -89,6 +90,8 @@ class Outcome:
     name: str
     passed: bool
     seconds: float
+    processor_s: float
+    """User and system time of the step, with that of the processes whose end it has awaited."""
     note: str
 
 
@@ -146,12 +149,18 @@ class Run:
                 for line in process.stdout:
                     lines.put(line)
                     totals = line.strip() if TOTALS.search(line) else totals
+                processor_s = self._wait(process)
         finally:
             lines.put("")
         seconds = time.monotonic() - started
-        if command[: len(PYTEST)] != PYTEST:
-            return Outcome(name, process.returncode == 0, seconds, "")
-        return Outcome(name, process.returncode == 0, seconds, totals.strip("= "))
+        note = totals.strip("= ") if command[: len(PYTEST)] == PYTEST else ""
+        return Outcome(name, process.returncode == 0, seconds, processor_s, note)
+
+    def _wait(self, process: subprocess.Popen[str]) -> float:
+        """Wait for the end of a step, and return its processor time, which `Popen.wait` drops."""
+        _, status, usage = os.wait4(process.pid, 0)
+        process.returncode = os.waitstatus_to_exitcode(status)
+        return usage.ru_utime + usage.ru_stime
 
     def _start(self, command: list[str]) -> subprocess.Popen[str]:
         with self._lock:
@@ -175,16 +184,21 @@ class Run:
     def _stop(self) -> None:
         with self._lock:
             self._stopped = True
+            # Not `send_signal`: it would collect a process that has ended, ahead of `_wait`.
             for process in self._processes:
-                process.send_signal(signal.SIGINT)
+                if process.returncode is None:
+                    with suppress(ProcessLookupError):
+                        os.kill(process.pid, signal.SIGINT)
 
 
 def summarize(level: str, outcomes: list[Outcome], seconds: float, counts: dict[str, int]) -> bool:
     """Print the table; True when all passed. `counts` has the number of tests of each level."""
     print(f"\n=== summary of `make {level}`")
+    print(f"  {'step':8} {'result':7} {'elapsed':>9} {'processor':>9}")
     for outcome in outcomes:
         verdict = "ok" if outcome.passed else "FAILED"
-        print(f"  {outcome.name:8} {verdict:7} {outcome.seconds:7.1f} s  {outcome.note}")
+        times = f"{outcome.seconds:7.1f} s {outcome.processor_s:7.1f} s"
+        print(f"  {outcome.name:8} {verdict:7} {times}  {outcome.note}")
     left_out = [name for name in LEVELS[level] if name not in {each.name for each in outcomes}]
     skipped = [outcome.name for outcome in outcomes if re.search(r"\bskipped\b", outcome.note)]
     failed = [outcome.name for outcome in outcomes if not outcome.passed]
@@ -195,7 +209,8 @@ def summarize(level: str, outcomes: list[Outcome], seconds: float, counts: dict[
     if skipped:
         print(f"partial: tests skipped in: {', '.join(skipped)}")
     verdict = f"FAILED: {', '.join(failed)}" if failed else "all steps that ran passed"
-    print(f"{verdict}, after {seconds:.0f} s")
+    processor_s = sum(outcome.processor_s for outcome in outcomes)
+    print(f"{verdict}, after {seconds:.0f} s, with {processor_s:.0f} s of processor time")
     return not failed
 
 

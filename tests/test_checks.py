@@ -89,6 +89,16 @@ def test_nothing_runs_if_the_build_fails(tmp_path: Path) -> None:
     assert not never.exists()
 
 
+WORK = "import time\nwhile time.process_time() < 0.3: pass"
+DELEGATE = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {WORK!r}])"
+
+
+def test_the_processor_time_of_a_step_includes_the_processes_that_it_starts() -> None:
+    done = checks({"unit": python(DELEGATE)})
+    (row,) = [line.split() for line in done.stdout.splitlines() if line.startswith("  unit ")]
+    assert float(row[4]) >= 0.3, done
+
+
 COUNT = """
 import os, pathlib
 counted = pathlib.Path(os.environ["SHARED_TESTS"], "levels.json")
