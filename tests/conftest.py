@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import gc
 import json
 import os
@@ -9,6 +10,7 @@ import re
 import signal
 from collections import Counter
 from collections.abc import Generator, Iterator
+from contextlib import contextmanager
 from functools import cache
 from pathlib import Path
 
@@ -149,9 +151,27 @@ def pytest_runtestloop(session: pytest.Session) -> bool | None:
     return True
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_collection_finish() -> None:
+@contextmanager
+def one_at_a_time() -> Iterator[None]:
+    """A lock for the processes of one run. The first to collect a module compiles it, and stores
+    the result. Side by side, they would all compile the same modules."""
+    if not SHARED:
+        yield
+        return
+    with Path(SHARED, "collecting").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
     """Thousands of tests and their modules stay: the collector of cycles need not look at them."""
-    gc.collect()
-    gc.freeze()
-    gc.set_threshold(20_000)  # simulations make millions of objects that live shortly
+    gc.disable()
+    try:
+        with one_at_a_time():
+            return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.set_threshold(20_000)  # Simulations make millions of objects that live shortly.
+        gc.enable()
