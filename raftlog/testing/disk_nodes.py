@@ -81,7 +81,10 @@ class Inode:
             self._touch(offset, end)
         elif page not in self.at_risk:
             self._put_aside(page)
-        content[offset:end] = data
+        if offset >= size:
+            content.extend(data)  # Assigning to a slice would copy the data twice.
+        else:
+            content[offset:end] = data
         if self.cold:
             self.cold.difference_update(self.pages(end - offset, offset))
         if end > size:
