@@ -39,11 +39,13 @@ needs a new `directory_version`.
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from metadata.cluster.errors import ErrorCode, MetadataError, UnknownRecord
-from metadata.cluster.image.state import MetadataImage
 from metadata.cluster.records import FeatureRange
+
+if TYPE_CHECKING:  # Commands need only the constants, and start sooner without the image.
+    from metadata.cluster.image.state import MetadataImage
 
 LEVEL_FEATURE: Final = "quorate.version"
 """The feature whose level is the cluster's feature level."""

@@ -129,6 +129,16 @@ def test_the_overview_imports_neither_client_nor_trio() -> None:
     assert done.returncode == 0
 
 
+@pytest.mark.parametrize("subject", ["configs", "groups", "health", "topics"])
+def test_admin_commands_start_without_the_brokers_tables_and_codecs(subject: str) -> None:
+    script = (
+        f"import sys, partitions.tools.admin.{subject};"
+        "heavy = {'metadata.cluster.image', 'metadata.settings', 'partitions.records'};"
+        "print(*sorted(heavy & set(sys.modules)))"
+    )
+    assert subprocess.check_output([sys.executable, "-c", script], text=True).split() == []
+
+
 def test_version(quorate: Runner) -> None:
     result = quorate("--version")
     assert result.code == ExitCode.OK

@@ -13,8 +13,6 @@ from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
 from metadata.cluster.feature_levels import STORE_MEMBERS
-from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
-from metadata.settings.tiering import REMOTE_STATE
 from partitions import wire
 from partitions.client import (
     ALL_ERRORS,
@@ -177,6 +175,10 @@ async def _with_findings(client: Client, address: Address, view: BrokerView) -> 
         _raise_if_silent(error)
         found = None
     if found is None:
+        # The table of settings is slow to import, and only earlier releases make it necessary.
+        from metadata.settings.table import CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
+        from metadata.settings.tiering import REMOTE_STATE
+
         keys = REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS
         own = await own_settings(client, address, view.brokers, keys)
         return replace(

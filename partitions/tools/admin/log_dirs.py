@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Container, Iterable
 from typing import TypedDict
 
-from metadata.cluster.decisions.balance import TopicAndPartition
 from partitions import wire
 from partitions.client import Client, ClientError, by_topic
 from partitions.errors import ErrorCode
@@ -13,7 +12,7 @@ from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.cluster_description import brokers
 from partitions.tools.admin.connecting import ask_each, failure, told
 from partitions.tools.admin.error_codes import code_name, type_of
-from partitions.tools.admin.topic_partitions import why_unlisted
+from partitions.tools.admin.topic_partitions import TopicAndPartition, why_unlisted
 from partitions.tools.errors import Denied
 from partitions.tools.target import step_s
 from raftlog.addresses import Address

@@ -10,10 +10,8 @@ from metadata.cluster.acls import AclOperation
 from partitions import wire
 from partitions.client import ALL_ERRORS, ANY, Address, Client, ClientError, TopicPartition, topics
 from partitions.client.configs import ConfigOwnerType, describe
-from partitions.client.imports import SOURCE
 from partitions.client.offsets import EARLIEST, LATEST, list_offsets
 from partitions.errors import ErrorCode, KafkaError
-from partitions.internal_topics import check_registry_can_go
 from partitions.tools.admin import configs, log_dirs
 from partitions.tools.admin.broker_views import ASK_S
 from partitions.tools.admin.connecting import ask, doing, failure
@@ -220,6 +218,10 @@ async def _kept_for_registry(client: Client, names: Sequence[str]) -> dict[str, 
     name = next((own[key].value for own in brokers.values() if key in own), None)
     if name is None or name not in names:
         return {}
+    # These bring the codecs of records and the table of settings, which are slow to import.
+    from partitions.client.imports import SOURCE
+    from partitions.internal_topics import check_registry_can_go
+
     found = await describe(client, ConfigOwnerType.TOPIC, [name], accept=ALL_ERRORS)
     values = {key: entry.value for key, entry in found[name].items()}
     try:
