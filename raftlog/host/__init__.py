@@ -1,16 +1,24 @@
-"""The trio host: the event loop, storage threads and sockets that an engine runs on.
+"""Runs a Raft engine on trio: the event loop, the storage threads and the sockets.
 
-Only this package (and the other `host` modules) imports trio. It is built for a cheap hot path: one
-task per connection reads from a non-blocking socket and dispatches without spawning tasks; output
-is written directly at the end of a pass, and a task waits only if the socket is full; one
-long-lived thread does every sync of the WAL, and wakes the loop through a descriptor.
+Within raftlog only this package imports trio. It is built for a cheap hot path. Input is read from
+non-blocking sockets and dispatched without spawning tasks. Output is written directly at the end of
+a *pass* (one iteration of the loop that has work), and a task waits only if the socket is full. One
+long-lived thread syncs the write-ahead log, and wakes the loop through a descriptor.
 
-Start with `reactor.TrioReactor`, then `stream.Stream` (a framed, buffered socket) and `mesh.Mesh`
-(two connections per pair of brokers, each begun by an `authentication`); `peer_listener` makes both
-from a formatted directory. `tls_socket` encrypts any of these connections, below the stream,
-with the certificates of `tls_context`.
-`service.RaftHost` combines them for applications that embed raftlog and replicate a state machine
+Start with `reactor.TrioReactor`, then read `stream.Stream` and `mesh.Mesh`. `service.RaftHost`
+combines them for applications that embed raftlog and replicate a state machine
 (docs/embed/raftlog.md).
+
+- The loop: `reactor` has timers and storage threads, `poller` and `direct_wait` serve readable
+  sockets, `loop_watch` measures pauses, and `faults` restarts tasks that fail.
+- Connections: `stream` is a framed, buffered socket. `accepting` and `connecting` open sockets, and
+  `limited_log` limits the log lines about them.
+- Peers: `mesh` keeps two connections to each, which begin with an `authentication`. `peer_listener`
+  makes the listening socket and the mesh from a formatted directory.
+- TLS: `tls_socket` encrypts any connection below its stream, with a `tls_session` and the
+  certificates of `tls_context`.
+- The process: `threads` and `parallel` run blocking calls, `forks` keeps descriptors out of child
+  processes, and `heap` returns free memory to the system.
 """
 
 from __future__ import annotations

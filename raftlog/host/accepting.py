@@ -1,4 +1,4 @@
-"""Accepts connections, also when the process is out of file descriptors for a while."""
+"""Accepts connections, and survives a temporary lack of file descriptors or memory."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ _OUT_OF_RESOURCES: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENO
 
 
 async def accept(listener: socket.socket, lines: Complaints) -> tuple[socket.socket, str]:
-    """The next connection to a non-blocking listener, and its peer as `host:port`. An IPv4 client
-    has its IPv4 address also on an IPv6 listener.
+    """Accept the next connection on a non-blocking listener, and return it with its `host:port`.
 
-    Without free resources it logs the reason, and tries again after a pause. Other errors mean that
-    the client has gone.
+    An IPv4 client is given its IPv4 address even on an IPv6 listener. If the process lacks
+    descriptors or memory, that is logged, and the accept is retried after a pause. Other errors
+    mean that the client has disconnected, and are ignored.
     """
     while True:
         await wait_readable(listener)
@@ -42,10 +42,10 @@ async def accept(listener: socket.socket, lines: Complaints) -> tuple[socket.soc
 
 
 class Newcomers:
-    """Accepted connections that have not said yet what they want.
+    """Limits the number of accepted connections that have not yet completed their handshake.
 
-    If there are too many, the oldest is closed, and not the newest: honest clients need only a
-    moment, so that silent ones cannot keep them out.
+    At the limit the oldest is closed, and not the newest. Honest clients need only a moment, so
+    silent connections cannot keep them out.
     """
 
     def __init__(self, limit: int) -> None:
@@ -61,7 +61,8 @@ class Newcomers:
 
     @contextmanager
     def one(self) -> Iterator[None]:
-        """Count a connection. The block is cancelled, and left, if it has to make space."""
+        """Count one connection during the `with` block, which is cancelled if a newer one evicts
+        it."""
         if self.full:
             self._scopes.pop(0).cancel()
         with trio.CancelScope() as scope:

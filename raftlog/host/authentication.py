@@ -1,10 +1,10 @@
-"""The handshake of a connection: a hello from each side, and proofs that both know the secret.
+"""Authenticates a connection: each side sends a hello, and proves that it knows the shared secret.
 
 The hellos are those of `raftlog.engine.network.handshake`, or of the application's clients. With a
 secret, each hello has a nonce, and the side that dialled sends its proof first. Neither side
 accepts anything else before the other's proof.
 
-While a secret is being changed, the side that accepts knows an alternate one too. It answers with
+While a secret is being rotated, the side that accepts knows an alternate one too. It answers with
 the secret that the other side has proved.
 
 This authenticates only the start of a connection, and encrypts nothing. Without TLS, an attacker
@@ -34,13 +34,16 @@ async def read_hello_frame(sock: socket.socket) -> bytes:
 
 
 def draw_nonce(secret: bytes) -> bytes:
-    """Draw the nonce of a hello; empty if there is no secret."""
+    """Return a random nonce for a hello, or empty bytes if no secret is configured."""
     return os.urandom(NONCE_BYTES) if secret else b""
 
 
 async def prove(sock: socket.socket, secret: bytes, sent: bytes, heard: bytes) -> None:
-    """Exchange proofs as the side that dialled, after the hellos `sent` (the whole frame) and
-    `heard`. Raises PeerFault and OSError."""
+    """Prove the secret as the side that dialled, and then verify the other side's proof.
+
+    `sent` is this side's hello with its length prefix, and `heard` is the other's without. Without
+    a secret nothing is exchanged. Raises PeerFault and OSError.
+    """
     if secret:
         hellos = (sent[PREFIX.size :], heard)
         sock.sendall(proof(secret, True, *hellos))
@@ -52,9 +55,11 @@ async def prove(sock: socket.socket, secret: bytes, sent: bytes, heard: bytes) -
 async def demand_proof(
     sock: socket.socket, secret: bytes, heard: bytes, hello: bytes, alternate: bytes = b""
 ) -> bytes:
-    """Demand a proof as the side that accepted, after the hello `heard`, answering with the frame
-    `hello`. Returns the bytes that are left to send once the other side is authenticated. Raises
-    PeerFault and OSError."""
+    """Answer the hello `heard` with the frame `hello`, and verify the dialling side's proof.
+
+    Return the bytes that the caller must still send to complete the handshake: this side's proof,
+    or `hello` itself if there is no secret. Raises PeerFault and OSError.
+    """
     if not secret:
         return hello
     sock.sendall(hello)
@@ -73,7 +78,8 @@ async def _read_exactly(sock: socket.socket, count: int) -> bytes:
         try:
             more = sock.recv(count - len(data))
         except BlockingIOError:
-            # only after reading: data that has arrived counts, even if this process was late
+            # Read first and wait second, so that data which has arrived counts even if this process
+            # was stalled past its timeout.
             await wait_readable(sock)
             continue
         if not more:

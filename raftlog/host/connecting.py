@@ -1,5 +1,8 @@
-"""Outgoing connections, with a short time-out. The kernel repeats a lost SYN with a growing
-back-off, which could delay a connection long after a network cut has ended."""
+"""Resolves host names and opens outgoing connections, with a short timeout.
+
+The kernel repeats a lost SYN with a growing backoff. Without the timeout, that could delay a
+connection long after a network partition has healed.
+"""
 
 from __future__ import annotations
 
@@ -14,23 +17,24 @@ from raftlog.addresses import is_name, join
 from raftlog.host.forks import keep_from_children
 
 CONNECT_S = 1.0
-"""Time-out for each address of a host name."""
+"""Each address of a host name gets this many seconds to accept a connection."""
 RESOLVE_S = 1.0
-"""After this time, the former addresses of a name are tried while the look-up goes on."""
+"""If a DNS lookup takes longer than this, the cached addresses are tried while it continues."""
 RESOLVE_MAX_S = 120.0
-"""For a resolver that never ends a look-up. glibc's gives up long before."""
+"""A DNS lookup is abandoned after this time, in case the resolver hangs. glibc gives up long
+before."""
 PATIENCE_MAX = 4
 
 Found = list[tuple[Any, ...]]
-"""The result of getaddrinfo."""
+"""These are the addresses of a host, as getaddrinfo returns them."""
 
 
 class Unresolved(OSError):
-    """A name has no address now. The text is a sentence that says why."""
+    """A host name does not resolve to a usable address at present. The message says why."""
 
 
 async def resolve(host: str, port: int) -> Found:
-    """The addresses of a host, however slow the name server is. Raises Unresolved."""
+    """Look up the addresses of a host, waiting up to RESOLVE_MAX_S. Raises Unresolved."""
     reason = f"no answer within {RESOLVE_MAX_S:g} s"
     with trio.move_on_after(RESOLVE_MAX_S):
         try:
@@ -42,9 +46,9 @@ async def resolve(host: str, port: int) -> Found:
 
 
 class Patience:
-    """A factor for time-outs, so that retries outlast a slow link or machine: 1, 2, 4, and 1 again.
+    """A multiplier for timeouts, so that retries outlast a slow link or machine: 1, 2, 4, 1, 2...
 
-    It begins anew because a long attempt may wait for something that is gone.
+    It returns to 1 because a long attempt may be waiting for a peer that no longer exists.
     """
 
     def __init__(self, most: int = PATIENCE_MAX) -> None:
@@ -52,7 +56,8 @@ class Patience:
         self._most = most
 
     def failed(self, took_s: float) -> None:
-        """An attempt has failed. More time does not help one that was refused at once."""
+        """Double the factor after a slow failure. Reset it at its maximum, or after a quick
+        refusal."""
         grows = took_s >= CONNECT_S and self.factor < self._most
         self.factor = 2 * self.factor if grows else 1
 
@@ -61,26 +66,30 @@ class Patience:
 
 
 class _Name:
-    """The addresses of a host, and its latest look-up."""
+    """The cached addresses of a host, and the state of its latest DNS lookup."""
 
     def __init__(self) -> None:
         self.found: Found = []
         self.problem = ""
         self.answered: trio.Event | None = None
-        """Of the look-up that runs, or whose answer no attempt has used yet."""
+        """This event is set when the current lookup finishes. It is None once its answer has been
+        used."""
 
 
 class Connector:
-    """Connects to host names. A look-up outlasts the attempt that began it, so that no answer is
-    too late, and its addresses are kept in case the name server is unreachable."""
+    """Opens TCP connections to host names, and caches their addresses in case DNS is unreachable.
+
+    A lookup continues after the attempt that began it, so that even a slow answer is used.
+    """
 
     def __init__(self) -> None:
         self._names: dict[tuple[str, int], _Name] = {}
         self.refused: set[tuple[str, int]] = set()
-        """The hosts and ports that refused the latest attempt."""
+        """These hosts and ports refused the latest attempt to connect (ECONNREFUSED)."""
 
     def look_up(self, host: str, port: int) -> trio.Event:
-        """Begin the look-up for the next `connect`, unless there is one."""
+        """Start the DNS lookup for the next `connect` unless one is pending, and return its
+        event."""
         name = self._names.setdefault((host, port), _Name())
         if name.answered is None:
             name.answered = trio.Event()
@@ -88,7 +97,8 @@ class Connector:
         return name.answered
 
     def unresolved(self, host: str, port: int) -> str:
-        """A sentence if the host's latest look-up has failed, or its first one still runs."""
+        """Return a message if the host's latest lookup failed or its first still runs, and else
+        ""."""
         name = self._names.get((host, port))
         if name is None:
             return ""
@@ -96,12 +106,14 @@ class Connector:
         return name.problem or (f"waiting for the name server to resolve {host}" if waits else "")
 
     def why_not(self, host: str, port: int) -> str:
-        """Why `connect` has returned None: a sentence that begins with the address."""
+        """Return a message, beginning with the address, that explains why `connect` returned
+        None."""
         problem = self.unresolved(host, port)
         return f"{join(host, port)} cannot be reached{problem and f': {problem}'}"
 
     async def connect(self, host: str, port: int, patience: int = 1) -> socket.socket | None:
-        """Open a non-blocking connection; None if none of the host's addresses answers in time."""
+        """Open a non-blocking connection, or return None if no address of the host accepts in
+        time."""
         refusals = []
         for found in await self._resolve(host, port):
             try:
@@ -135,7 +147,10 @@ async def _look_up(name: _Name, answered: trio.Event, host: str, port: int) -> N
 
 
 async def _first_connection(found: tuple[Any, ...], patience: int) -> socket.socket:
-    """Begin an attempt every CONNECT_S, while the earlier ones go on. Raises OSError."""
+    """Connect to one address with up to `patience` overlapping attempts, CONNECT_S apart.
+
+    The first attempt that succeeds or fails decides. Raises OSError.
+    """
     family, kind, protocol, _, address = found
     opened: list[socket.socket] = []
     errors: list[OSError] = []
@@ -161,7 +176,7 @@ async def _first_connection(found: tuple[Any, ...], patience: int) -> socket.soc
 
 
 async def _connect(sock: socket.socket, address: Any, limit_s: float) -> socket.socket:
-    """Raises OSError."""
+    """Connect `sock` within `limit_s` seconds, or close it and raise OSError."""
     keep_from_children(sock).setblocking(False)
     try:
         code = sock.connect_ex(address)

@@ -20,15 +20,21 @@ from trio.lowlevel import Task
 from raftlog.host.loop_watch import LoopWatch
 
 STAY_MAX_S: Final = 0.2
-"""A deadline that a callback gives to a cancel scope is noticed after this time at the latest."""
+"""The poller returns to trio at least this often, so that trio notices a deadline that a callback
+has set on a cancel scope."""
 
 
 class DirectWait:
-    """An instrument of trio, which knows until when no other task has anything to do."""
+    """Waits for the poller's input without returning to trio, while no other task has work.
+
+    It is registered as a trio instrument, and so learns of trio's deadlines and woken tasks.
+    """
 
     def __init__(self, task: Task, own: int, of_trio: int, watch: LoopWatch) -> None:
-        """`task` is the poller's, and `own` its descriptor. `watch` is told of each wait, as trio
-        tells it of its own."""
+        """Prepare to wait on the poller's descriptor `own` and on trio's, for the poller's `task`.
+
+        Each wait is reported to `watch`, as trio reports its own.
+        """
         self._task = task
         self._only_own = [(own, select.POLLIN)]
         self._poll = select.poll()
@@ -45,7 +51,8 @@ class DirectWait:
             self._until = 0.0  # also after it has run: it may have set an earlier deadline
 
     def wait(self) -> bool:
-        """Block until the poller has input. Returns False if it is trio's turn instead."""
+        """Block until the poller has input and return True, or return False if trio has work to
+        do."""
         left_s = self._until - monotonic()
         if left_s <= 0:
             return False
@@ -56,7 +63,7 @@ class DirectWait:
 
 
 def descriptor_of_trio(task: Task) -> int | None:
-    """The epoll of the loop that runs `task`: it is readable when trio has an event."""
+    """Return the epoll descriptor of the trio loop that runs `task`, or None if it is not found."""
     try:
         return int(getattr(task._runner.io_manager, "_epoll").fileno())  # noqa: B009
     except AttributeError:

@@ -1,4 +1,4 @@
-"""The boundary of a fault (`raftlog.boundary`) for trio's tasks."""
+"""Restarts trio tasks after unexpected exceptions, which it reports to `raftlog.boundary`."""
 
 from __future__ import annotations
 
@@ -11,14 +11,18 @@ from raftlog.boundary import PAUSE_US, Boundary
 
 
 def plain_boundary() -> Boundary:
-    """For a process without an engine."""
+    """Create the `Boundary`, which handles unexpected exceptions, for a process without an
+    engine."""
     return Boundary(lambda: time.monotonic_ns() // 1000)
 
 
 async def keep_running(
     boundary: Boundary, name: str, work: Callable[[], Awaitable[object]]
 ) -> None:
-    """Run a periodic task on trio, and begin it again after an unexpected exception."""
+    """Run `work` until it returns, and restart it after a pause if it raises an exception.
+
+    Each exception goes to `boundary`, which decides whether it is fatal.
+    """
     while True:
         try:
             await work()

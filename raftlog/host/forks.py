@@ -16,24 +16,24 @@ from typing import Final, Protocol, TypeVar
 from weakref import WeakSet
 
 CHILD_S: Final = 5.0
-"""The longest time that the parent waits for its child."""
+"""After a fork, the parent waits at most this long for the child to give up its descriptors."""
 
 
 class Descriptor(Protocol):
-    """A socket or a lock."""
+    """An object that holds a file descriptor, such as a socket or a directory lock."""
 
     def fileno(self) -> int:
-        """The descriptor, or -1 while there is none."""
+        """Return the file descriptor, or -1 if the object is closed."""
 
 
 D = TypeVar("D", bound=Descriptor)
 
 
 class _Fork(threading.local):
-    """The fork that this thread is making."""
+    """The state of the fork that the current thread is making."""
 
     ends: tuple[socket.socket, socket.socket] | None = None
-    """The parent's end, and the one that the child closes when it is done."""
+    """The parent waits on the first socket, and the child writes to the second when it is done."""
 
 
 _kept: WeakSet[Descriptor] = WeakSet()
@@ -41,7 +41,8 @@ _fork = _Fork()
 
 
 def keep_from_children(descriptor: D) -> D:
-    """Return `descriptor`, which processes that are forked from now on do not keep open."""
+    """Register `descriptor` so that children forked from now on do not keep it open, and return
+    it."""
     _kept.add(descriptor)
     return descriptor
 

@@ -1,8 +1,8 @@
-"""Gives the gaps in the heap back to the system, when they have grown.
+"""Returns the free gaps in the heap to the operating system once they have grown large.
 
 Large values pass through several buffers of nearly their size. glibc's allocator is left with gaps
-that are a little too small for the next one, up to half as much memory as the values have.
-And the batches that queue in a busy broker leave gaps below whatever was allocated after them.
+that are a little too small for the next one, up to half as much memory as the values have. The
+batches that queue in a busy broker also leave gaps below whatever was allocated after them.
 """
 
 from __future__ import annotations
@@ -16,22 +16,26 @@ from raftlog import system
 
 SLACK_BYTES: Final = 12 * 1024 * 1024
 SLACK_SHARE: Final = 0.04
-"""The gaps may grow by both, the latter of the data. Those that are in use again soon are not worth
-giving back: touching fresh memory is slow."""
+"""The heap is trimmed when its gaps have grown by SLACK_BYTES plus this fraction of the live data.
+Gaps that will soon be reused are not worth returning, because touching fresh memory is slow."""
 LOOK_S: Final = 5.0
 BUSY_CORES: Final = 0.1
-"""A process that never uses this much has no load that could end."""
+"""The process counts as having been under load only if it has used at least this many cores."""
 
 
 class Heap:
-    """Watches the memory of this process, beside that of some data."""
+    """Trims the heap when the process's memory grows by more than its live data explains."""
 
     def __init__(self) -> None:
         self._least: int | None = None
-        """The least memory beside the data since the last trim."""
+        """This is the lowest overhead (resident memory minus live data) seen since the last
+        trim."""
 
     def tidy(self, data_bytes: int) -> None:
-        """Call it whenever some megabytes were allocated or freed; `data_bytes` are in use."""
+        """Trim the heap if its overhead has grown. `data_bytes` is the size of the live data.
+
+        Call this whenever some megabytes were allocated or freed.
+        """
         if (beside := _beside(data_bytes)) is None:
             return
         if self._least is None or beside < self._least:
@@ -42,16 +46,19 @@ class Heap:
 
 
 class AfterLoad:
-    """Trims the heap of a process whose load has fallen by half. During the load, the gaps would be
-    in use again at once."""
+    """Trims the heap once the process's CPU load has fallen by half.
+
+    Trimming during the load would not help, because the gaps would be reused at once.
+    """
 
     def __init__(self) -> None:
         self._least = _beside(0)
         self._peak_cores = 0.0
-        """The highest load since the last trim."""
+        """This is the highest CPU load, in cores, since the last trim."""
 
     def look(self, cores: float) -> None:
-        """The process has used so many cores since the last call."""
+        """Record the average CPU load since the last call, and trim the heap if the load has
+        fallen."""
         resident = _beside(0)
         if resident is None or self._least is None:
             return
@@ -63,7 +70,7 @@ class AfterLoad:
             self._peak_cores = cores
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Sample the CPU load every LOOK_S seconds, and trim the heap when due, until cancelled."""
         while True:
             began_s, used_s = time.monotonic(), time.process_time()
             await trio.sleep(LOOK_S)

@@ -21,23 +21,27 @@ LINES_MAX = 200
 
 
 class Complaints:
-    """A rate-limited logger. `peer` is the `host:port` that a line is about."""
+    """A logger for problems with connections, which limits its lines per address and in total.
+
+    Each method takes `peer`, the `host:port` that the line is about.
+    """
 
     def __init__(self, reactor: Reactor) -> None:
         self._limit = LineLimit(reactor, ADDRESS_LINES_MAX, LINES_MAX, _sum_up)
 
     def info(self, event: str, *, peer: str, **values: Any) -> None:
-        """Log an event that is not an error of the peer."""
+        """Log a harmless event about a connection, unless the rate limit is reached."""
         if self._may(peer):
             log.info(event, peer=peer, **values)
 
     def warning(self, event: str, *, peer: str, **values: Any) -> None:
-        """Log an error of the peer."""
+        """Log a mistake that the client or peer has made, unless the rate limit is reached."""
         if self._may(peer):
             log.warning(event, peer=peer, **values)
 
     def error(self, event: str, *, peer: str, **values: Any) -> None:
-        """Log a request of the peer that failed here."""
+        """Log that this process failed to serve a client or peer, unless the rate limit is
+        reached."""
         if self._may(peer):
             log.error(event, peer=peer, **values)
 

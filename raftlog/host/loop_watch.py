@@ -1,4 +1,4 @@
-"""Measures the pauses of trio's event loop: the times between two of its looks for input."""
+"""Measures the pauses of trio's event loop: how long it works between two polls for input."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ COUNTED_FROM_NS: Final = 1_000_000
 
 
 class LoopWatch:
-    """An instrument of trio; a compiled class cannot inherit from `trio.abc.Instrument`.
+    """Records how long the event loop goes without polling for input.
 
-    The thread's clock is a system call, so it is read once in a millisecond of work. A pause's
-    processor time may include that much from before it.
+    It is a trio instrument, although a compiled class cannot inherit from `trio.abc.Instrument`.
+    Reading the thread's CPU clock is a system call, so that is done only once per millisecond of
+    work. A pause's CPU time may therefore include up to a millisecond from before the pause.
     """
 
     def __init__(self) -> None:
@@ -24,7 +25,7 @@ class LoopWatch:
         self._begin_ns = self._used_ns = self._worked_ns = 0
 
     def start(self) -> None:
-        """Watch the running loop from now on."""
+        """Begin to measure the pauses of the trio loop that runs in this thread."""
         self._begin_ns, self._used_ns = monotonic_ns(), thread_time_ns()
         trio.lowlevel.add_instrument(cast(Any, self))
 
@@ -43,5 +44,5 @@ class LoopWatch:
             self._pauses.add(now_ns // 1000, length_ns // 1000, used_ns // 1000)
 
     def statistics(self) -> PauseStatistics:
-        """The pauses that have ended."""
+        """Return the statistics of the event loop's pauses, not counting the current one."""
         return self._pauses.statistics(monotonic_ns() // 1000)

@@ -1,7 +1,7 @@
-"""Two connections per pair of brokers, control and bulk, on trio sockets.
+"""Keeps two connections between each pair of nodes: one for control messages, one for bulk data.
 
-One node of a pair dials first, so that there is one connection of each kind; see `dials`. A peer
-counts as connected when both connections are up. When either breaks, both are closed.
+One node of a pair dials first, so that there is only one connection of each kind; see `dials`. A
+peer counts as connected when both connections are up. When either breaks, both are closed.
 """
 
 from __future__ import annotations
@@ -47,37 +47,39 @@ log = get_logger()
 
 DIAL_BACKOFF_MIN_S = 0.05
 DIAL_BACKOFF_MAX_S = 1.0
-"""The longest back-off, from the start of one attempt to the start of the next."""
+"""The backoff between two attempts to dial a peer grows to this, measured from start to start."""
 OTHER_DIALS_WITHIN_S = 3.0
-"""A node whose turn it is not dials after this time: the other one may not know its address yet, or
-was formatted with other voters."""
+"""A node that expects to be dialled dials by itself after this time. The other node may not know
+its address yet, or may have been formatted with other voters."""
 HANDSHAKE_TIMEOUT_S = 3.0
-"""Longer after it has run out: see `Patience`."""
+"""A handshake must finish within this time, which `Patience` multiplies after a timeout."""
 ANYBODY = -1
-"""In place of the node id of a dialled address, if that is unknown."""
+"""This stands for the node id when an address is dialled without knowing which node is there."""
 BREAK_GRACE_S = 2.0
-"""Connections to a node may fail for this long before it is logged: it may be restarting."""
+"""Connections to a node may fail for this long before that is logged, since it may be
+restarting."""
 ACKNOWLEDGED_WITHIN_S = 1.0
 UNACKNOWLEDGED_S = 10.0
-"""TCP user time-out: a connection ends if the other side acknowledges nothing for this long. The
-engine ends it earlier if both connections are silent."""
+"""The kernel closes a connection whose data stays unacknowledged for this long (TCP_USER_TIMEOUT).
+The engine closes it earlier if both connections to the peer are silent."""
 BULK_PART = 8
-"""Bulk frames may use 1/BULK_PART of a peer's output limit. Later ones would be resent anyway."""
+"""Bulk frames may fill 1/BULK_PART of a peer's output limit. Further ones are dropped, since they
+would be resent anyway."""
 HANDSHAKES_MAX = 128
-"""Accepted connections in the handshake."""
+"""At most this many accepted connections may be in their handshake at once."""
 
 
 class PeerEvents(Protocol):
-    """The callbacks of the mesh."""
+    """The callbacks through which the mesh reports connections and frames to the engine."""
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """Both connections to `replica` are up."""
+        """Handle the event that both connections to `replica` are now up."""
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """At least one connection to `replica` is down."""
+        """Handle the loss of the connections to `replica`, which was connected before."""
 
     def receive(self, replica: ReplicaId, frame: memoryview) -> None:
-        """One whole frame; PeerFault closes the connection."""
+        """Handle one complete frame from `replica`. Raise PeerFault to close the connection."""
 
 
 class PeerAddress(NamedTuple):
@@ -91,37 +93,41 @@ class Guests(Protocol):
     """Serves the connections that are not from peers but from clients of the application."""
 
     magic: bytes
-    """The first bytes of a client's first frame."""
+    """A connection whose first frame begins with these bytes comes from a client, and not a
+    peer."""
 
     async def serve(self, sock: socket.socket, hello: bytes) -> None:
         """Serve a connection until it ends, and close it. `hello` is the first frame."""
 
 
 class PeerTls(Protocol):
-    """TLS between nodes. Each has a certificate that shows it to be a node."""
+    """The TLS settings for connections between nodes, each of which has a certificate as a node."""
 
     advice: str
-    """What the operator of a node without TLS has to do."""
+    """This advice is logged for the operator when a node without TLS is refused."""
 
     @property
     def required(self) -> bool:
-        """False: connections without TLS are accepted too, and others are dialled without it."""
+        """Whether TLS is mandatory. If not, plaintext is accepted too, and is tried first in
+        dialling."""
 
     def context(self, *, server: bool) -> ssl.SSLContext:
-        """The context for the next connection, which asks for a certificate of the other side.
-        `server`: it was accepted."""
+        """Return the TLS context for a new connection, which requests the other side's certificate.
+
+        `server` is true if this node accepted the connection.
+        """
 
     def check(self, session: TlsSession, node: int) -> None:
-        """Raises PeerFault unless the other side's certificate lets it be this node."""
+        """Raise PeerFault unless the other side's certificate entitles it to act as `node`."""
 
 
 def node_uri(node: int) -> str:
-    """The alternative name in the certificate of a node."""
+    """Return the URI that a node's certificate must have among its subject alternative names."""
     return f"quorate:node:{node}"
 
 
 def check_node(session: TlsSession, node: int) -> None:
-    """Raises PeerFault unless the other side's certificate has the `node_uri` of this node."""
+    """Raise PeerFault unless the other side's certificate has the `node_uri` of `node`."""
     if ("URI", node_uri(node)) not in session.alternative_names():
         raise PeerFault(
             f"node {node} has a certificate for {listed_names(session)}: it needs the URI "
@@ -130,7 +136,7 @@ def check_node(session: TlsSession, node: int) -> None:
 
 
 def listed_names(session: TlsSession) -> str:
-    """The alternative names in the other side's certificate, for messages."""
+    """Format the subject alternative names of the other side's certificate for an error message."""
     names = [f"{kind}:{name}" for kind, name in session.alternative_names()]
     return ", ".join(names) or "no alternative name"
 
@@ -140,27 +146,30 @@ class _ClientHello(NamedTuple):
 
 
 class _Met(NamedTuple):
-    """The other side of a connection after the hellos."""
+    """A connection that has completed its handshake, and the hello of its other side."""
 
     sock: socket.socket
-    """Plain or TLS, ready for a stream."""
+    """This plaintext or TLS socket is ready to be wrapped in a `Stream`."""
     theirs: Hello | _ClientHello
 
 
 @dataclass(slots=True)
 class _Link:
-    """The connections to one node."""
+    """The control and bulk connections to one peer. The link is `up` when both exist."""
 
     replica: ReplicaId
     incarnation: int
     connections: dict[int, Stream] = field(default_factory=dict)
     up: bool = False
     down: trio.Event = field(default_factory=trio.Event)
-    """Set when the connections are closed."""
+    """This event is set when the link's connections are closed."""
 
 
 class Mesh:
-    """Implements `engine.Transport`. `run` serves the listener and keeps dialling."""
+    """Connects a node to all its peers, and implements `engine.Transport` on these connections.
+
+    `run` accepts connections, and keeps dialling the peers that are not connected.
+    """
 
     def __init__(
         self,
@@ -179,9 +188,9 @@ class Mesh:
         acquaintances: KnownPeers | None = None,
         finish_pass: Callable[[], None] | None = None,
     ) -> None:
-        """`voters`: the node ids whose addresses every broker is formatted with.
+        """Create the mesh. `voters` are the node ids whose addresses every node is formatted with.
 
-        With a `secret`, only nodes that know it or the alternate are accepted; see
+        With a `secret`, only nodes that know it or `alternate_secret` are accepted; see
         `authentication`.
         """
         self._tls = tls
@@ -203,25 +212,32 @@ class Mesh:
         self._nursery: trio.Nursery | None = None
         self._newcomers = Newcomers(HANDSHAKES_MAX)
         self.refused = 0
-        """Accepted connections whose handshake has failed."""
+        """This counts the accepted connections whose handshake failed."""
         self._logged_reasons: dict[int, str] = {}
-        """The last logged reason for each dialled node, so that a repeated one is logged once."""
+        """This has the last failure logged for each dialled node, so that repeats are not
+        logged."""
         self._breaks_since: dict[int, float] = {}
-        """Node -> since when it has closed every connection that was dialled from here."""
+        """This maps a node to the time since which it has closed every connection dialled from
+        here."""
         self._not_refusing: set[int] = set()
         self._refuse_plain: set[int] = set()
-        """Nodes that have closed a connection without TLS. If TLS is optional, it is tried next."""
+        """A plaintext handshake with these nodes failed. If TLS is optional, the next attempt uses
+        it."""
         self.events: PeerEvents
-        """Must be set before `run`."""
+        """These callbacks receive the peers' frames and connection events. Set them before
+        `run`."""
         self.bootstrap: Sequence[PeerAddress] = ()
-        """Nodes with unknown ids, to find the first peer. Must be set before `run`."""
+        """These addresses of unknown nodes are dialled while no peer is connected. Set them before
+        `run`."""
         self.guests: Guests | None = None
         self.identities = Identities(self._me, lambda node: node in self.connected())
         self.initial_voters_of: dict[int, tuple[ReplicaId, ...]] = {}
-        """The first quorum that each of `voters` named when it was last dialled."""
+        """This maps each of `voters` to the initial voters that it reported when it was last
+        dialled."""
 
     def disagreement(self) -> str | None:
-        """A sentence if a voter was formatted for another quorum than this node."""
+        """Return a message if a voter was formatted with other initial voters, or None.
+        Deprecated."""
         former_names.warn("Mesh.disagreement()", "Mesh.initial_voters_of")
         for node, initial_voters in sorted(self.initial_voters_of.items()):
             if initial_voters and set(initial_voters) != set(self._me.voters):
@@ -229,7 +245,7 @@ class Mesh:
         return None
 
     async def inquire(self) -> None:
-        """Ask the voters that are not connected who they are."""
+        """Exchange hellos with each unconnected voter, to fill `initial_voters_of`. Deprecated."""
         former_names.warn("Mesh.inquire()", "Mesh.run, which dials all voters")
         for node in sorted(self._voters - {self._me.replica.node, *self.connected()}):
             address = self._dialling.get(node)
@@ -242,7 +258,8 @@ class Mesh:
     # --- Transport
 
     def send(self, node: int, buffers: list[Buffer], *, bulk: bool) -> None:
-        """Write frames to a peer; dropped if it is disconnected or too much bulk is queued."""
+        """Send frames to a peer. They are dropped if it is disconnected, or too much bulk is
+        queued."""
         link = self._links.get(node)
         if link is None or not link.up:
             return
@@ -253,14 +270,18 @@ class Mesh:
             stream.write(buffers)
 
     def disconnect(self, node: int) -> None:
-        """Close both connections to a silent peer, and reconnect."""
+        """Close both connections to a peer that has gone silent, so that they are dialled again."""
         link = self._links.get(node)
         if link is not None:
             log.warning("peer is silent", peer=node)
             self._take_down(link)
 
     def answers(self, node: int) -> bool:
-        """True if the node's kernel acknowledged data lately, which heartbeats provide."""
+        """Return whether the peer's kernel has acknowledged TCP data within the last second.
+
+        Heartbeats provide that data. The peer's machine is then reachable, even if its process
+        stalls.
+        """
         link = self._links.get(node)
         return (
             link is not None
@@ -269,14 +290,18 @@ class Mesh:
         )
 
     def refuses(self, node: int) -> bool:
-        """True unless an attempt since the last connection to `node` had another result than a
-        refusal, and no later one was refused."""
+        """Return whether the peer's port is assumed to refuse connections, as when its process is
+        down.
+
+        That is so from a disconnection on, until an attempt to dial has another result than a
+        refusal, and again after each refusal.
+        """
         return node not in self._not_refusing
 
     # --- who to talk to
 
     def set_peers(self, addresses: dict[int, PeerAddress]) -> None:
-        """Set the addresses of nodes, and dial those that this node has to dial."""
+        """Add or update the addresses of peers, and keep connected to them from now on."""
         for node, address in addresses.items():
             known = node in self._dialling
             self._dialling[node] = address
@@ -284,7 +309,8 @@ class Mesh:
                 self._start_dialling(node)
 
     def limit_handshakes(self, most: int) -> None:
-        """Before `run`: allow fewer connections without a hello than HANDSHAKES_MAX."""
+        """Lower the limit on accepted connections that are in their handshake. Call it before
+        `run`."""
         self._newcomers = Newcomers(min(most, HANDSHAKES_MAX))
 
     def forget(self, node: int) -> None:
@@ -310,8 +336,11 @@ class Mesh:
                     nursery.start_soon(self._keep_connected, node, kind, dialled)
 
     async def _find_peers(self) -> None:
-        """Find a node of `bootstrap` whenever no other is connected: the known ones may all have
-        moved. This node gets the addresses of the others from it."""
+        """Dial the `bootstrap` addresses whenever no peer is connected: all known ones may have
+        moved.
+
+        Once one peer is found, this node gets the addresses of the others from it.
+        """
         patience = Patience()
         while self.bootstrap:
             link = next((link for link in self._links.values() if link.up), None)
@@ -340,23 +369,24 @@ class Mesh:
             await trio.sleep(DIAL_BACKOFF_MAX_S)
 
     def unresolved(self) -> list[str]:
-        """A sentence for each name of another node that has no address now."""
+        """Return a message for each host name of another node that does not resolve at present."""
         others = [each for node, each in self._dialling.items() if node not in self._links]
         found = {self._connector.unresolved(*each) for each in (*others, *self.bootstrap)}
         return sorted(found - {""})
 
     def unanswered(self) -> list[str]:
-        """The nodes that are not connected, each with the address at which it is dialled."""
+        """Return `id@host:port` for each known peer that is not connected."""
         known = {self._me.replica.node, *self.connected()}
         missing = sorted(self._dialling.keys() - known)
         return [f"{node}@{join(*self._dialling[node])}" for node in missing]
 
     def connected(self) -> list[int]:
-        """Nodes with both connections up."""
+        """Return the sorted ids of the peers to which both connections are up."""
         return sorted(node for node, link in self._links.items() if link.up)
 
     async def run(self) -> None:
-        """Accept and dial until cancelled."""
+        """Accept connections from peers, and keep dialling the disconnected ones, until
+        cancelled."""
         self._listener.setblocking(False)
         async with trio.open_nursery() as self._nursery:
             for node in sorted(self._dialling):
@@ -383,8 +413,11 @@ class Mesh:
             await self._serve(met.sock, met.theirs)
 
     async def _keep_connected(self, node: int, kind: int, dialled: set[int]) -> None:
-        """`dialled` has the kinds of connection that this node has opened. It completes a link that
-        it began."""
+        """Keep dialling the connection of this `kind` to `node` whenever it is down.
+
+        `dialled` has the kinds of connection that this node has open to the peer. If there is one,
+        this node has begun the link, and completes it even if the peer should have dialled.
+        """
         backoff, patience = Backoff(DIAL_BACKOFF_MIN_S, DIAL_BACKOFF_MAX_S), Patience()
         while True:
             link = self._links.get(node)
@@ -457,14 +490,18 @@ class Mesh:
         return _Met(sock, theirs)
 
     async def _uses_tls(self, tls: PeerTls, sock: socket.socket, node: int | None) -> bool:
-        """If TLS is optional, the first byte of an accepted connection tells."""
+        """Decide whether a new connection uses TLS. `node` is None if the connection was accepted.
+
+        If TLS is optional, the first byte of an accepted connection decides.
+        """
         if tls.required or node is not None:
             return tls.required or node in self._refuse_plain
         await wait_readable(sock)
         return sock.recv(1, socket.MSG_PEEK) == bytes([HANDSHAKE_RECORD])
 
     def _may_be_restarting(self, node: int | None) -> bool:
-        """True if connections to the node have only just begun to fail, as during a restart."""
+        """Return whether connections to the node have only just begun to fail, as during a
+        restart."""
         if node is None:
             return False
         now = trio.current_time()
@@ -482,7 +519,7 @@ class Mesh:
             log.warning("peer refused", peer=peer, dialled=node, reason=reason)
 
     async def _serve(self, sock: socket.socket, theirs: Hello) -> None:
-        """Receive frames until the connection ends."""
+        """Add the connection to its peer's link, and receive frames until the connection closes."""
         stream = Stream(sock, max_pending_bytes=self._max_pending_bytes)
         self._established(theirs, stream)
         try:
@@ -496,6 +533,9 @@ class Mesh:
     async def _handshake(
         self, sock: socket.socket, node: int | None, kind: int, peer: str
     ) -> Hello | _ClientHello:
+        # In both directions the proof of the secret comes before `identities.check` and `remember`,
+        # which can change this node's state. The peer's directory is durably remembered before any
+        # of its frames is handled.
         nonce = draw_nonce(self._secret)
         if node is not None:
             mine = self._hello(kind, self._known_peers.latest(node), nonce)
@@ -534,14 +574,16 @@ class Mesh:
         return theirs
 
     def _identified(self, sock: socket.socket, heard: bytes) -> Hello:
-        """The hello of a node. PeerFault if its certificate does not let it be that node."""
+        """Decode a peer's hello. Raise PeerFault if its certificate is not valid for its node
+        id."""
         theirs = decode_hello(heard)
         if self._tls is not None and isinstance(sock, TlsSocket):
             self._tls.check(sock.session, theirs.replica.node)
         return theirs
 
     def _hello(self, kind: int, other: ReplicaId | None, nonce: bytes) -> Hello:
-        """The hello for `other`, which is None if the peer is not known yet."""
+        """Build this node's hello for the peer `other`, which is None if the peer is not known
+        yet."""
         hello = self._me._replace(
             connection_kind=kind, met=self._known_peers.met(other), nonce=nonce
         )
@@ -554,6 +596,8 @@ class Mesh:
             theirs.replica,
             theirs.incarnation,
         )
+        # Both connections must lead to the same process. A new process, or a second connection of
+        # one kind, means that the old link is dead even if this node has not noticed yet.
         if link is None or not same or theirs.connection_kind in link.connections:
             if link is not None:
                 self._take_down(link)
@@ -593,7 +637,7 @@ def _bad_frame(replica: ReplicaId, stream: Stream, error: PeerFault) -> None:
 def _reason(
     error: trio.TooSlowError | PeerFault | OSError, tls: PeerTls | None, limit_s: float
 ) -> str:
-    """Why a connection was refused, for the operator."""
+    """Return the message for the operator that explains why a handshake failed."""
     if isinstance(error, trio.TooSlowError):
         return f"no whole hello within {limit_s:g} s: it is still starting, or is no quorate broker"
     if isinstance(error, NotTls) and tls is not None:
@@ -611,7 +655,8 @@ def _mesh_arguments(
     acquaintances: KnownPeers | None,
     finish_pass: Callable[[], None] | None,
 ) -> tuple[KnownPeers, RunPass]:
-    """`known_peers` and `run_pass` of a Mesh, under either name."""
+    """Return `known_peers` and `run_pass` for a Mesh, also if given under their deprecated
+    names."""
     if acquaintances is not None:
         former_names.warn("acquaintances of Mesh", "known_peers", 2)
         known_peers = acquaintances

@@ -10,14 +10,16 @@ from queue import SimpleQueue
 
 
 class ParallelJobs:
-    """Threads that help the caller. They start when needed, and end with this object."""
+    """A thread pool that helps the calling thread to run jobs. Its threads start only when needed,
+    and exit when this object is freed."""
 
     def __init__(self, threads: int, name: str) -> None:
         self._threads = threads
         self._pool = ThreadPoolExecutor(threads, name)
 
     def run_all(self, jobs: Sequence[Callable[[], None]]) -> None:
-        """Run every job once, and wait for all; then raise the first error. On any thread."""
+        """Run the jobs in parallel, wait for all, and raise the first error. Any thread may call
+        this."""
         waiting = deque(jobs)
         results: SimpleQueue[BaseException | None] = SimpleQueue()
 

@@ -35,10 +35,10 @@ FRAME_HEADERS_BYTES_MAX = 1024 * 1024
 async def listen(
     host: str, port: int, setting: str = "", on_wait: Callable[[str], None] = lambda reason: None
 ) -> socket.socket:
-    """Make a listening socket. Raises Misconfigured, which names the setting.
+    """Open a listening socket, or raise Misconfigured with the name of `setting`.
 
-    A name may lead nowhere yet, or to the machine's former address. Then this waits, without a
-    time-out, and says why in the log and to `on_wait`.
+    A host name may not resolve yet, or may still resolve to the machine's former address. This then
+    waits without a timeout, and reports the reason to the log and to `on_wait`.
     """
     if not is_name(host):
         return bind(host, port, setting)
@@ -73,7 +73,8 @@ async def listen(
 
 
 def _own_address(host: str, found: Found) -> str:
-    """The name's first address on this machine; IPv4 comes first. Raises Unresolved."""
+    """Return the first address in `found` that this machine has, IPv4 first, or raise
+    Unresolved."""
     ordered = [each[4] for each in sorted(found, key=lambda each: each[0] != socket.AF_INET)]
     addresses = [f"{ip}%{rest[-1]}" if rest and rest[-1] else ip for ip, _, *rest in ordered]
     for address in addresses:
@@ -83,7 +84,8 @@ def _own_address(host: str, found: Found) -> str:
 
 
 def bind(host: str, port: int, setting: str = "") -> socket.socket:
-    """Listen on an IP address; an empty one means all, of IPv4 and IPv6. Raises Misconfigured."""
+    """Listen on an IP address, or on all IPv4 and IPv6 ones if it is empty. Raises
+    Misconfigured."""
     both = not host and socket.has_dualstack_ipv6()
     family = socket.AF_INET6 if both or ":" in host else socket.AF_INET
     sock = None
@@ -116,9 +118,10 @@ def make_mesh(
     tls: PeerTls | None = None,
     alternate_secret: str = "",
 ) -> Mesh:
-    """Make the mesh of the node with directory `fs`, which holds the initial voters' addresses.
+    """Create the mesh of the node whose data directory is `fs`, with the initial voters as peers.
 
-    `secret` is shared by all nodes; "" for none. Others may also prove `alternate_secret`.
+    `secret` is shared by all nodes, and "" turns authentication off. A node that dials this one may
+    use `alternate_secret` instead.
     """
     mesh = Mesh(
         hello_of(properties, reactor.random.getrandbits(63)),

@@ -1,10 +1,10 @@
-"""Serves the readable sockets of a loop in one pass, by callbacks instead of tasks.
+"""Serves all readable sockets of an event loop in one pass, by callbacks instead of tasks.
 
-Trio wakes a task for each readable socket, and each would end a pass of its own: a group commit of
-the write-ahead log, a sync, and a send to each peer. Here the sockets stay registered with one
-`ReadWatch`, whose descriptor is all that trio waits for. What they have received at the same time
-shares a pass, and a busy loop reads again without a task switch. `direct_wait` spares that switch
-between passes too.
+Trio wakes a task for each readable socket, and each task would finish a pass of its own: a group
+commit of the write-ahead log, a sync, and a send to each peer. Here the sockets stay registered
+with one `ReadWatch`, whose descriptor is all that trio waits for. Input that arrives at the same
+time shares a pass, and a busy loop reads again without a task switch. `direct_wait` saves that
+switch between passes too.
 """
 
 from __future__ import annotations
@@ -33,13 +33,14 @@ from raftlog.system.readiness import ReadWatch
 
 SHARED_MAX: Final = 32
 SHARED_BYTES: Final = 256 * 1024
-"""A pass ends after so many sockets, or once it has received so much."""
+"""A pass of the poller ends once it has received this many bytes, or read SHARED_MAX sockets."""
 TURN_S: Final = 0.002
-"""After this time, other tasks run before the next sockets are chosen."""
+"""After this many seconds of work, the poller lets other trio tasks run before it polls again."""
 
 
 class _Reader:
-    """A task that has left its descriptor to the poller."""
+    """A suspended task, with the callback that the poller runs when the task's descriptor is
+    readable."""
 
     __slots__ = ("error", "read", "task")
 
@@ -50,22 +51,26 @@ class _Reader:
 
 
 class Poller:
-    """There is one for each call of `trio.run`; see `current`."""
+    """Runs the read callbacks of all readable descriptors of one trio loop. Get it from
+    `current`."""
 
     def __init__(self) -> None:
         self._watch = ReadWatch()
         self._readers: dict[int, _Reader] = {}
         self._ends: list[Callable[[], None]] = []
         self.is_sharing = False
-        """True within a callback whose pass others may join."""
+        """This is true while the poller runs a read callback, whose pass other callbacks may
+        join."""
         self.shared_bytes = 0
-        """What the callbacks of this pass have received; they add to it."""
+        """The read callbacks add the bytes that they receive in the current pass to this count."""
         self._direct: DirectWait | None = None
         self._task = spawn_system_task(self._run, name="poller", context=copy_context())
 
     def wait_directly(self, watch: LoopWatch) -> bool:
-        """From now on, use a `DirectWait` that reports to `watch`. Returns False if that is not
-        possible here."""
+        """Wait for input without returning to trio from now on, and report each wait to `watch`.
+
+        Return False if this system or this release of trio does not allow that.
+        """
         own, of_trio = self._watch.descriptor, descriptor_of_trio(self._task)
         if own is None or of_trio is None:
             return False
@@ -89,7 +94,11 @@ class Poller:
                 raise reader.error
 
     def after_input(self, end: Callable[[], None]) -> None:
-        """Call `end`, which must not raise, once at the end of the pass, or now outside of one."""
+        """Call `end` once when the current pass has read all its input, or at once outside of a
+        pass.
+
+        `end` must not raise.
+        """
         if not self.is_sharing:
             end()
         elif end not in self._ends:
@@ -104,7 +113,7 @@ class Poller:
             self._watch.remove(descriptor)
 
     async def _run(self) -> None:
-        """Serve until the loop ends."""
+        """Serve the readable descriptors until the trio loop exits."""
         descriptor = self._watch.descriptor
         try:
             while descriptor is not None:
@@ -119,7 +128,7 @@ class Poller:
             self._watch.close()
 
     def _read_all(self) -> bool:
-        """Returns False if other tasks shall run now, or nothing was readable."""
+        """Serve each readable descriptor once. Return False if none was, or if a task was woken."""
         readable = self._watch.readable(SHARED_MAX)
         goes_on = bool(readable)
         for descriptor, _ in readable:
@@ -133,7 +142,7 @@ class Poller:
         return goes_on
 
     def _read(self, descriptor: int, reader: _Reader) -> bool:
-        """Returns False if the reader's task goes on."""
+        """Run one read callback. If it is finished or raises, wake its task and return False."""
         self.is_sharing = True
         try:
             if reader.task.context.run(reader.read):
@@ -158,7 +167,7 @@ _CURRENT: Final[RunVar[Poller]] = RunVar("poller")
 
 
 def current() -> Poller:
-    """The poller of this loop, which starts with its first use."""
+    """Return the poller of the running trio loop, and start it at the first call."""
     try:
         return _CURRENT.get()
     except LookupError:

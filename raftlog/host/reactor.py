@@ -1,4 +1,4 @@
-"""`seams.Reactor` on trio: one flusher task, one timer task, and the storage threads."""
+"""Implements `seams.Reactor` on trio, with timers, deferred callbacks and storage threads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from raftlog.host import poller
 ROUNDS_PER_PASS = 4
 """Callbacks that call `call_soon` again are run in the same pass, up to this depth."""
 TICK_US: Final = 1000
-"""Timers are rounded up to this, so that those which are close share a pass."""
+"""Deadlines are rounded up to a multiple of this, so that timers that are close share a pass."""
 ALARM_MAX_US: Final = 3_600_000_000
 
 Job = Callable[[], object]
@@ -63,7 +63,7 @@ class Wake:
 
 
 class TrioTimer:
-    """A callback in the reactor's heap."""
+    """The handle of a callback that `TrioReactor.call_at` has scheduled."""
 
     __slots__ = ("callback",)
 
@@ -71,12 +71,12 @@ class TrioTimer:
         self.callback: Callable[[], None] | None = callback
 
     def cancel(self) -> None:
-        """Cancel the callback."""
+        """Keep the callback from running. Nothing happens if it has run already."""
         self.callback = None
 
 
 class _StorageThread:
-    """One thread that runs jobs in order and reports through a descriptor."""
+    """A thread that runs blocking jobs in order, and wakes the event loop after each."""
 
     def __init__(self, name: str) -> None:
         self.jobs: SimpleQueue[tuple[Job, Done] | None] = SimpleQueue()
@@ -86,7 +86,7 @@ class _StorageThread:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Run the thread. At the end of the block it finishes the queued jobs."""
+        """Run the thread during the `with` block, whose exit waits for all queued jobs."""
         self.event = system.WakeupDescriptor()
         with closing(self.event):
             self.thread.start()
@@ -109,9 +109,10 @@ class _StorageThread:
 
 
 class _Readers:
-    """A thread for each job that runs at the same time. They report like a storage thread.
+    """A pool for blocking reads, which grows so that each concurrent read has its own thread.
 
-    Nobody waits for them at the end, since a read may hang.
+    Results go through the queue of a storage thread. Shutdown does not wait for these threads,
+    because a read may hang.
     """
 
     def __init__(self, storage_thread: _StorageThread) -> None:
@@ -122,7 +123,7 @@ class _Readers:
         self._is_closed = False
 
     def add(self, job: Job, done: Done) -> None:
-        """Run `job`. If the system allows no thread at all, the storage thread does."""
+        """Run `job` on a reader thread, or on the storage thread if not even one can be started."""
         if self._busy >= self._threads:
             with suppress(RuntimeError):
                 threading.Thread(target=self._run, name="reader", daemon=True).start()
@@ -156,7 +157,7 @@ class _Readers:
         return True
 
     def close(self) -> None:
-        """The threads end after their jobs, whose results are dropped."""
+        """Let each thread exit after its current job, and drop the results that still arrive."""
         with self._reporting:
             self._is_closed = True
         for _ in range(self._threads):
@@ -168,39 +169,46 @@ def _at_once(end: Callable[[], None]) -> None:
 
 
 class TrioReactor:
-    """Time, deferral and storage threads for one process. Use `run` in a nursery."""
+    """Gives an engine its clock, timers, deferred callbacks and storage threads, on trio.
+
+    Start `run` in a nursery.
+    """
 
     def __init__(self, random: Random | None = None) -> None:
         self.random: Random = random if random is not None else SystemRandom()
         self.contains_faults = True
-        """The boundary of an engine on this reactor is not strict (`raftlog.boundary`)."""
+        """An engine on this reactor survives unexpected exceptions where that is safe; in
+        simulations all are fatal (`raftlog.boundary`)."""
         self._soon: list[Callable[[], None]] = []
         self._soon_wake = Wake()
         self._running_soon = False
-        """True while callbacks run. It stays true after one has failed, so that no other runs."""
+        """This is true while deferred callbacks run. It stays true after one fails, so that no
+        other runs."""
         self._failure: BaseException | None = None
         self._in_pass = False
-        """True while a task handles its input; it runs the deferred callbacks afterwards."""
+        """This is true while input is handled. Its handler runs the deferred callbacks afterwards,
+        so `call_soon` need not wake a task."""
         self._timers: list[tuple[int, int, TrioTimer]] = []
         self._sequence = 0
         self._timer_wake = Wake()
         self._armed_us = 0
         self._alarm: system.Alarm | None = None
-        """With it, the poller runs the timers. A time-out of trio costs as much as a whole pass."""
+        """If the system has a timer descriptor, the poller runs the timers through it, because a
+        trio timeout costs as much as a whole pass."""
         self._storage_threads = (_StorageThread("storage"), _StorageThread("storage-background"))
         self._readers = _Readers(self._storage_threads[1])
         self._after_input: Callable[[Callable[[], None]], None] = _at_once
 
     def now_us(self) -> int:
-        """Monotonic microseconds."""
+        """Return the time of the monotonic clock in microseconds."""
         return time.monotonic_ns() // 1000
 
     def wall_ms(self) -> int:
-        """Wall clock in milliseconds since 1970."""
+        """Return the time of the wall clock in milliseconds since 1970."""
         return time.time_ns() // 1_000_000
 
     def call_at(self, when_us: int, callback: Callable[[], None]) -> TrioTimer:
-        """Run `callback` at `when_us`."""
+        """Schedule `callback` for the time `when_us` on the clock of `now_us`."""
         timer = TrioTimer(callback)
         self._sequence += 1
         heappush(self._timers, (when_us, self._sequence, timer))
@@ -227,7 +235,10 @@ class TrioReactor:
         self._readers.add(job, done)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run until cancelled. Exceptions of callbacks are raised here, whichever task ran them."""
+        """Run the timers, deferred callbacks and storage threads until cancelled.
+
+        An exception of a callback is raised here, whichever task ran the callback.
+        """
         self._after_input = poller.current().after_input
         with (
             self._storage_threads[0].running(),
@@ -327,7 +338,7 @@ class TrioReactor:
                 await self._timer_wake.wait()
 
     def _ring(self, alarm: system.Alarm) -> bool:
-        """Run the timers that are due, after what earlier input has deferred."""
+        """Run the callbacks that earlier input has deferred, and then the timers that are due."""
         self.finish_pass()
         self._in_pass = True
         try:
@@ -344,7 +355,7 @@ class TrioReactor:
         return True
 
     def _set_alarm(self, alarm: system.Alarm, when_us: int) -> None:
-        """No effect if it is set to an earlier time."""
+        """Set the alarm for `when_us`, unless it is already set for an earlier time."""
         now_us = self.now_us()
         when_us = min(when_us, now_us + ALARM_MAX_US)
         at_us = -(-when_us // TICK_US) * TICK_US if when_us > now_us else now_us
@@ -353,7 +364,7 @@ class TrioReactor:
             alarm.set(at_us - now_us)
 
     def _run_due(self) -> None:
-        """Afterwards the first timer is one that is not cancelled."""
+        """Run the timers that are due, and drop cancelled ones from the top of the heap."""
         timers, now_us = self._timers, self.now_us()
         while timers and timers[0][0] <= now_us:
             callback = heappop(timers)[2].callback

@@ -1,12 +1,12 @@
-"""One node of a replicated service on trio: add state machines, run it, propose and read.
+"""Runs one node of a replicated service on trio: add state machines, run it, propose and read.
 
     host = RaftHost(directory)                  formatted once, see `format_quorum`
     counter = host.add(1, Counter())            group 1, on every node
     await nursery.start(host.run)
     await counter.propose(b"1")                 returns what Counter.apply returned
 
-Everything below is `raftlog.engine`: this module only opens the directory, connects the nodes and
-turns callbacks into awaitable methods. A host that has ended cannot be run again; make a new one.
+`raftlog.engine` does the replication. This module only opens the directory, connects the nodes and
+turns callbacks into awaitable methods. A host that has stopped cannot be run again; make a new one.
 """
 
 from __future__ import annotations
@@ -74,11 +74,11 @@ from raftlog.wal.witness import NAME as WITNESS
 log = get_logger()
 
 WAL_SEGMENT_BYTES = 16 * 1024 * 1024
-"""Size of a segment of the write-ahead log; two are allocated at the start."""
+"""This is the default size of a segment of the write-ahead log. Two are allocated at the start."""
 RESERVE = 24
-"""Spare descriptors, for a time in which the program around the node has used up all others."""
+"""The node keeps this many spare file descriptors, in case the application uses up all others."""
 CHECK_S = 0.25
-"""The reserve is completed, and the directory is looked for, this often."""
+"""This often, the node refills its spare descriptors and checks that its files still exist."""
 _STALE_DIRECTORY_CURE = "Replace this member by one with an empty directory"
 
 R = TypeVar("R")
@@ -87,9 +87,10 @@ R = TypeVar("R")
 def format_quorum(
     base: str | os.PathLike[str], cluster_id: str, addresses: Mapping[int, tuple[str, int]]
 ) -> None:
-    """Format `base`/NODE for each initial voter in `addresses`. Does nothing if `base` exists.
+    """Format the directory `base`/NODE for each initial voter in `addresses`, all or none.
 
-    For nodes on one machine; otherwise use `format_directory`. Atomic.
+    Nothing happens if `base` exists. This is for nodes on one machine; otherwise use
+    `format_directory`.
     """
     base = Path(base)
     if base.exists():
@@ -134,7 +135,10 @@ def format_directory(
 
 
 class Replicated(Generic[R]):
-    """The service's interface to a state machine on one node. Made by `RaftHost.add`."""
+    """The handle through which an application proposes commands to a state machine, and reads it.
+
+    `RaftHost.add` returns one.
+    """
 
     def __init__(self, replica: MachineReplica[R], now_us: object = None) -> None:
         former_names.ignore_clock("Replicated", now_us)
@@ -148,7 +152,8 @@ class Replicated(Generic[R]):
 
     @property
     def group(self) -> Group:
-        """The engine's group, for membership changes, transfer and statistics. GroupOffline."""
+        """The Raft group, for membership changes, leader transfer and statistics. Raises
+        GroupOffline."""
         return self.replica.group
 
     async def propose(self, command: bytes) -> R:
@@ -176,7 +181,8 @@ class Replicated(Generic[R]):
         return result  # type: ignore[return-value]  # None only if `apply` returned that
 
     async def read(self) -> None:
-        """Return when the local machine has applied everything that any node acknowledged before.
+        """Wait until the local state machine has applied every command that was acknowledged so
+        far.
 
         Reading the machine's state is linearizable from then until the next `await`. Only the
         leader supports this. Raises NotLeader, Overloaded (too many pending reads) and
@@ -212,7 +218,10 @@ class Replicated(Generic[R]):
 
 
 class RaftHost:
-    """One node: a data directory, its engine and its connections. One per directory."""
+    """Runs one node of a replicated service: its data directory, Raft engine and peer connections.
+
+    Only one host can run on a directory at a time.
+    """
 
     def __init__(
         self,
@@ -226,12 +235,12 @@ class RaftHost:
         tls: PeerTls | None = None,
         alternate_secret: str = "",
     ) -> None:
-        """`listen` overrides the node's address in the directory's properties. `secret` is shared
-        by all nodes, or empty; see `raftlog.host.authentication`. Without `sync` nothing waits for
-        the disk, so that a power loss can lose acknowledged commands. `tls` encrypts connections.
-        `alternate_secret` is accepted too, while the secret is being changed.
+        """Prepare a node on `directory`, or raise Misconfigured if that is not formatted.
 
-        Misconfigured when the directory is not formatted.
+        `listen` overrides the node's address in the directory's properties. `secret` is shared by
+        all nodes, or empty; see `raftlog.host.authentication`. `alternate_secret` is accepted too,
+        while the secret is being rotated. Without `sync` nothing waits for the disk, so that a
+        power loss can lose acknowledged commands. `tls` encrypts the connections.
         """
         if not Path(directory, FILE_NAME).exists():  # before a mistyped path is created
             raise Misconfigured(
@@ -254,10 +263,11 @@ class RaftHost:
             voter.node_id: PeerAddress(voter.host, voter.port) for voter in self.properties.voters
         }
         self.on_engine: Callable[[Engine], None] = lambda engine: None
-        """Called by `run` before the groups start, for applications that send their own frames."""
+        """`run` calls this before the groups start, for applications that send their own frames."""
         self._engine: Engine | None = None
         self._unstarted = ExitStack()
-        """Closes the files that were opened before there is an engine."""
+        """This closes the files that recovery has opened, if the start fails before the engine
+        exists."""
         self.mesh: Mesh | None = None
         self._failure: Exception | None = None
         self._scope = trio.CancelScope()
@@ -265,7 +275,8 @@ class RaftHost:
 
     @property
     def fs(self) -> OsFileSystem:
-        """The node's directory, for the application's own files."""
+        """The file system of the node's data directory, where the application may keep its own
+        files."""
         return self._fs
 
     def add(
@@ -287,19 +298,24 @@ class RaftHost:
         return Replicated(replica)
 
     def add_replica(self, group: int, replica: MachineReplica[Any]) -> None:
-        """Like `add`, for a replica that is used by callbacks instead of `await`."""
+        """Replicate a state machine like `add`, for a caller that uses callbacks instead of
+        `await`."""
         if group <= METADATA_GROUP or group in self._machines or self._engine is not None:
             raise ValueError(f"group {group}: ids are 1 or more, given once, before the host runs")
         self._machines[group] = replica
         replica.before_proposal = self._require_descriptors
 
     def _require_descriptors(self) -> None:
-        """A growing log opens files, and without a descriptor that would block the loop."""
+        """Refuse a proposal while descriptors are short: opening a new segment would block the
+        loop."""
         if self._reserve.is_low:
             raise Overloaded("this process has no file descriptors left; try again later")
 
     def _can_follow(self, group: Group, message: Message, size: int) -> bool:
-        """The same for what a leader sends. It goes on with the others, and sends it again."""
+        """Return False for a leader's message with data while this process is short of descriptors.
+
+        The leader continues with the other followers, and sends the data again later.
+        """
         return not (self._reserve.is_low and frames.has_data(message))
 
     def set_peers(self, addresses: Mapping[int, tuple[str, int]]) -> None:
@@ -317,13 +333,14 @@ class RaftHost:
             self.mesh.forget(node)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run the node until cancelled or stopped. It has started once its own name has resolved,
-        and the directory is recovered.
+        """Run the node until it is cancelled or stopped.
 
-        Before that it raises Misconfigured (the directory is in use, or holds other groups; the
-        address is taken) and CorruptLog. DiskFailed and exceptions of a state machine end it at any
-        time, and so does CorruptLog if a peer shows the directory to be stale. The process
-        should then end. No promise was sent that is not on the disk.
+        `nursery.start` returns once the node's own name has resolved and its directory is
+        recovered. Before that, this raises Misconfigured (the directory is in use or holds other
+        groups, or the address is taken) and CorruptLog. At any time it raises DiskFailed, the
+        exceptions of a state machine, and CorruptLog if a peer shows the directory to be stale. The
+        process should then exit. Every vote and acknowledgement that the node has sent is on its
+        disk.
         """
         with (
             keep_from_children(DirectoryLock(self._fs.root)),
@@ -352,11 +369,16 @@ class RaftHost:
             raise self._failure
 
     def _witness(self) -> os.stat_result:
-        """A file that the write-ahead log keeps open, so that no other one gets its inode."""
+        """Stat a file that the write-ahead log keeps open, so that no other file can get its
+        inode."""
         return os.stat(self._fs.root / "wal" / WITNESS)
 
     async def _check_files(self, witness: os.stat_result) -> None:
-        """Writes to open files succeed after their deletion, but no restart would find them."""
+        """Stop the node if its files are deleted, moved or replaced, and keep refilling the
+        reserve.
+
+        Writes to open files succeed after their deletion, but no restart would find the data.
+        """
         while not self._is_deleted(witness):
             self._reserve.refill()
             await trio.sleep(CHECK_S)
@@ -413,8 +435,11 @@ class RaftHost:
     async def _recover(
         self, reactor: TrioReactor, machines: StateMachines
     ) -> tuple[Wal, Recovered]:
-        """Read the files on a storage thread, and the snapshots in steps: the loop may be that of
-        a program with other work. If this is cancelled, the reactor waits for the thread."""
+        """Recover the WAL and the logs on a storage thread, and then load the snapshots in steps.
+
+        The loop may belong to an application with other work, so it must not block. If this is
+        cancelled, the reactor waits for the thread.
+        """
         opened: list[tuple[Wal, Recovered]] = []
         errors: list[BaseException | None] = []
         finished = trio.Event()
@@ -443,7 +468,8 @@ class RaftHost:
         return opened[0]
 
     async def _open(self, reactor: TrioReactor, mesh: Mesh) -> None:
-        """Recover the directory and start the engine; errors end the host."""
+        """Recover the directory and start the engine. An error stops the host, and `run` raises
+        it."""
         machines = StateMachines(self._fs, self._machines, Configuration(self.properties.founders))
         try:
             wal, recovered = await self._recover(reactor, machines)

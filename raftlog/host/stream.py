@@ -1,16 +1,15 @@
-"""A non-blocking socket with a framed reader and an ordered, inline writer.
+"""Reads frames from a non-blocking socket, and writes to it in order without a task switch.
 
 Reading: the `poller` calls a stream whenever its socket is readable. All streams of a thread share
-one receive buffer, because received data is handled before the next await.
-Only the rest of an incomplete frame is kept, in a buffer of its own into which the
-socket is then read directly. That buffer grows with the received data: the length field alone,
-which an attacker may forge, allocates nothing. These buffers come from a small pool, because
-touching fresh memory costs as much as receiving into it.
+one receive buffer, because received data is handled before the next await. Only an incomplete frame
+is kept, in a buffer of its own into which the socket is then read directly. That buffer grows with
+the received data: the length field alone, which an attacker may forge, allocates nothing. These
+buffers come from a small pool, because touching fresh memory costs as much as receiving into it.
 
-Writing: `write` sends at once what the socket takes; a task waits only when it is full, or
-for its next turn with megabytes.
+Writing: `write` sends at once what the socket takes. A task takes over only when the socket is
+full, or after SEND_BYTES, so that other tasks can run.
 
-TLS is below the stream, in the socket: see `tls`.
+TLS is below the stream, in the socket: see `tls_socket`.
 """
 
 from __future__ import annotations
@@ -35,30 +34,34 @@ from raftlog.types import Buffer
 RECEIVE_BYTES: Final = 256 * 1024
 _SHARED_BUFFER_BYTES: Final = poller.SHARED_BYTES + RECEIVE_BYTES
 SEND_BYTES = 2 * 1024 * 1024
-"""After so much, other tasks run first, even if the socket would take more."""
+"""After sending this many bytes a stream lets other tasks run, even if the socket would take
+more."""
 GROWTH = 8
 """A frame's buffer is at most this many times as large as the data received (and at least
 `_Pool.STEP_BYTES`). That means one or two copies for frames of a megabyte, and bounds the memory
 for frames that are never completed."""
 
 Consume = Callable[[memoryview], tuple[int, int]]
-"""Handles the whole frames at the start of a view. Returns (bytes consumed, size of the next frame
-or 0 if unknown). If it consumes nothing of a whole frame, it is paused, and gets the frame again on
-resume."""
+"""A callback that handles the complete frames at the start of a buffer.
+
+It returns the bytes consumed, and the size of the next frame or 0 if that is unknown. It may leave
+a complete frame only if it has paused the stream, and then gets the frame again after `resume`.
+"""
 RunPass = Callable[[Consume, memoryview], tuple[int, int]]
-"""The signature of `TrioReactor.run_pass`."""
+"""A function that runs a `Consume` callback and then its deferred work, as `TrioReactor.run_pass`
+does."""
 
 
 class ReadAhead(Protocol):
-    """Limits how much is received before it is parsed; shared by many streams."""
+    """A limit, shared by many streams, on how much they receive before it is parsed."""
 
     @property
     def read_bytes(self) -> int:
-        """The size of the next read, at most RECEIVE_BYTES."""
+        """The most bytes that the next read may receive. It is never above RECEIVE_BYTES."""
 
 
 class FullReadAhead:
-    """Always allows the size of the shared buffer."""
+    """The default `ReadAhead`, which always allows a read of RECEIVE_BYTES."""
 
     read_bytes = RECEIVE_BYTES
 
@@ -98,7 +101,7 @@ _of_thread: Final = threading.local()
 
 
 def _buffers() -> tuple[memoryview, _Pool]:
-    """The receive buffer and the pool of the loop in this thread. A program may run several."""
+    """Return this thread's receive buffer and buffer pool. Each loop's thread has its own."""
     if not hasattr(_of_thread, "pool"):
         _of_thread.received = memoryview(bytearray(_SHARED_BUFFER_BYTES))
         _of_thread.pool = _Pool()
@@ -106,12 +109,12 @@ def _buffers() -> tuple[memoryview, _Pool]:
 
 
 def _capacity_for(needed: int, have: int) -> int:
-    """Size of the buffer for a frame of `needed` bytes of which `have` were received."""
+    """Return the buffer size for a frame of `needed` bytes, of which `have` were received."""
     return max(have + 1, min(needed, max(_Pool.STEP_BYTES, GROWTH * have)))
 
 
 def _first(buffers: list[Buffer], size: int) -> list[Buffer]:
-    """Their first `size` bytes."""
+    """Return the first `size` bytes of `buffers`, without copying them."""
     for count, buffer in enumerate(buffers):
         if size <= len(buffer):
             return [*buffers[:count], memoryview(buffer)[:size]]
@@ -120,7 +123,7 @@ def _first(buffers: list[Buffer], size: int) -> list[Buffer]:
 
 
 class Stream:
-    """A connection that owns `sock`. `run` it in a nursery; it returns when the connection ends."""
+    """A framed connection that owns its socket. `run` serves it until the connection closes."""
 
     def __init__(
         self,
@@ -130,7 +133,8 @@ class Stream:
         on_sent: Callable[[int], None] | None = None,
         ahead: ReadAhead | None = None,
     ) -> None:
-        """`on_sent(bytes)` is called whenever the kernel has taken written bytes."""
+        """Take over `sock`. `on_sent` is called with a byte count whenever the kernel accepts
+        output."""
         sock.setblocking(False)
         system.send_at_once(sock)
         self._sock = sock
@@ -141,18 +145,20 @@ class Stream:
         self._wake = Wake()
         self._resume = Wake()
         self.paused = False
-        """True while reading is paused until `resume`."""
+        """This is true between `pause` and `resume`, while nothing is read."""
         self._repeats = False
-        """Reading was paused: the buffered bytes are handled again before others are received."""
+        """This is true after a pause, until the buffered bytes are handled again. Nothing new is
+        received meanwhile."""
         self._ahead = ahead or FullReadAhead()
         self._rest: tuple[memoryview, int, int] | None = None
-        """What `_take` has left: a buffer, the bytes in it, and the size of their frame."""
+        """Input that is not handled yet is kept here as (buffer, bytes in it, size of its first
+        frame)."""
         self._is_at_end = False
         self.kept_bytes = 0
-        """Bytes received of a frame that is incomplete or not handled yet."""
+        """This counts the received bytes of frames that are incomplete or not handled yet."""
         self._scope = trio.CancelScope()
         self.pending_bytes = 0
-        """Bytes queued and not yet taken by the kernel."""
+        """This counts the bytes that are queued for sending, and not yet accepted by the kernel."""
         self._max_pending_bytes = max_pending_bytes
         self.closed = False
         self._on_sent = on_sent
@@ -160,7 +166,11 @@ class Stream:
     # --- writing
 
     def write(self, buffers: list[Buffer]) -> bool:
-        """Send buffers in order. Returns False, and closes, if the peer reads too slowly."""
+        """Send the buffers in order, and queue what the socket does not take at once.
+
+        Return False if the stream was closed before, or is closed now because the queue has
+        exceeded `max_pending_bytes`.
+        """
         if self.closed:
             return False
         self._out += buffers
@@ -229,7 +239,7 @@ class Stream:
             self._blocked = False
 
     def unacknowledged_s(self) -> float:
-        """Seconds since the peer's kernel last acknowledged data; inf if that is unknown."""
+        """Return the seconds since the peer's kernel last acknowledged data, or inf if unknown."""
         return float("inf") if self.closed else system.unacknowledged_s(self._sock)
 
     # --- reading
@@ -245,7 +255,8 @@ class Stream:
             self._resume.set()
 
     async def _receive(self, into: memoryview, size: int) -> int:
-        """Wait for at most `size` bytes. Returns 0 at the end, also if the connection broke."""
+        """Receive up to `size` bytes, waiting if needed. Return 0 if the connection closed or
+        broke."""
         sock, tls = self._sock, self._tls
         while True:
             try:
@@ -272,7 +283,11 @@ class Stream:
                 await self._until_resumed()
 
     def _take(self, polling: poller.Poller, consume: Consume) -> bool:
-        """Receive once, and handle that. Returns False if the stream's task has to go on."""
+        """Receive once in the poller's callback, and consume the frames that are complete.
+
+        Return False to hand control back to the stream's task: at the end of the stream, after a
+        pause, or when the input needs more than another plain read, as with TLS.
+        """
         rest = self._rest
         if rest is None:
             into = self._received[polling.shared_bytes :]  # the pass may still use the bytes before
@@ -300,7 +315,7 @@ class Stream:
         return not self._repeats and (self._tls is None or not self._tls.buffered)
 
     def _keep(self, rest: memoryview, needed: int) -> bool:
-        """Keep what was not consumed. Returns True if it only needs more bytes of the socket."""
+        """Copy unconsumed input to its own buffer. Return True if the poller can read the rest."""
         held = memoryview(bytearray(rest)) if self.paused else self._copy(rest, needed)
         self._rest = held, len(rest), needed
         self.kept_bytes = len(rest)
@@ -309,7 +324,11 @@ class Stream:
     def _complete(
         self, polling: poller.Poller, consume: Consume, held: memoryview, have: int, needed: int
     ) -> bool:
-        """Like `_take`, after more of a frame was received into `held`."""
+        """Continue a partial frame of which `held` now has `have` bytes, and consume it if
+        complete.
+
+        Return False if the stream's task has to take over.
+        """
         if have < needed:
             if have == len(held):
                 held = self._carry(held, 0, have, needed)
@@ -318,11 +337,14 @@ class Stream:
         self._rest, self.kept_bytes = None, 0
         consumed, needed = consume(held[:have])
         goes_on = self._keep(held[consumed:have], needed) if consumed < have else not self._repeats
+        # The rest of the pass may still use the frame's bytes, so the buffer is reused only after
+        # it.
         polling.after_input(partial(self._pool.give_back, held))
         return goes_on
 
     async def _read_rest(self, consume: Consume, held: memoryview, have: int, needed: int) -> bool:
-        """Add to `held` until its frame is complete and handled; False at the end of the stream."""
+        """Receive into `held` until all its frames are consumed. Return False if the stream ends
+        first."""
         try:
             while True:
                 count = await self._fill(held, have, needed)
@@ -359,9 +381,10 @@ class Stream:
         return held
 
     async def _fill(self, held: memoryview, have: int, needed: int) -> int:
-        """Receive until `held` is full or has `needed` bytes (0: any more); 0 at the end.
+        """Receive until `held` is full or has `needed` bytes, and return how many it has.
 
-        While paused nothing is received; the buffered data is handled again on resume.
+        If `needed` is 0, any new byte is enough. The result is 0 at the end of the stream. While
+        the stream is paused nothing is received, and the buffered data is handled again on resume.
         """
         self.kept_bytes = have
         more = have < needed or not needed

@@ -1,4 +1,4 @@
-"""Blocking calls in threads, also on a machine that allows no further thread."""
+"""Runs blocking calls in threads, and raises OSError if the machine allows no further thread."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ T = TypeVar("T")
 
 
 async def in_thread(call: Callable[[], T], limiter: trio.CapacityLimiter | None = None) -> T:
-    """The result of `call`, which is abandoned if the task is cancelled. Raises OSError if there is
-    no thread for it."""
+    """Run `call` in a thread and return its result. Raises OSError if no thread can be started.
+
+    If the task is cancelled, the thread is abandoned and keeps running.
+    """
     has_begun = False
 
     def run() -> T:

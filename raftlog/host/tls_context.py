@@ -1,7 +1,7 @@
-"""The TLS context of one port, from PEM files and texts.
+"""Builds the TLS context of a listener or client from PEM files and texts, and reloads it.
 
-When the files have changed, new connections get a new context; established ones keep theirs. A file
-that is broken is logged once, and the former context stays.
+When the files have changed, new connections get a new context, and established ones keep theirs. A
+broken file is logged once, and the previous context stays in use.
 """
 
 from __future__ import annotations
@@ -26,16 +26,16 @@ log = get_logger()
 
 READ_AGAIN_S: Final = 5.0
 HTTP_VERSIONS: Final = ("http/1.1", "h2")
-"""For ALPN, the preferred one first. HTTP/2 only carries gRPC, whose clients offer nothing else;
-curl and Prometheus offer both."""
+"""An HTTP listener offers these protocols by ALPN, the preferred one first. HTTP/2 only carries
+gRPC, whose clients offer nothing else; curl and Prometheus offer both."""
 _VERSIONS: Final = {"TLSv1.2": ssl.TLSVersion.TLSv1_2, "TLSv1.3": ssl.TLSVersion.TLSv1_3}
 _MODERN: Final = (
     *("TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384"),
     "TLS_CHACHA20_POLY1305_SHA256",
 )
-"""The cipher suites of TLS 1.3."""
+"""These are the cipher suites of TLS 1.3."""
 _NEVER: Final = ":!aNULL:!eNULL"
-"""Suites without authentication or encryption."""
+"""This suffix of a cipher list excludes the suites without authentication or encryption."""
 _CERTIFICATE: Final = re.compile(
     r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL
 )
@@ -43,25 +43,28 @@ _CERTIFICATE: Final = re.compile(
 
 @dataclass(frozen=True)
 class Pem:
-    """A file or a text in PEM format; neither, if it is not given."""
+    """A source of keys or certificates in PEM format: a file, a literal text, or neither if
+    unset."""
 
     name: str
-    """The setting or argument, for messages."""
+    """Error messages use this name of the setting or argument that gave the source."""
     location: str = ""
     text: str = field(default="", repr=False)
 
 
 @dataclass(frozen=True)
 class TlsOptions:
-    """What a context is made of."""
+    """The keys, certificates and protocol settings from which a TLS context is built."""
 
     listener: str
-    """The name of the port, for messages."""
+    """Log lines and error messages use this name of the listener."""
     own: tuple[Pem, ...]
-    """Together, the private key and the certificate chain. A client may have none."""
+    """Together these sources give the private key and the certificate chain. A client may have
+    none."""
     trusted: Pem
     read: Callable[[str], str]
-    """Gives the PEM of a file, or raises ValueError with a sentence."""
+    """This function returns a file's content as PEM, or raises ValueError with a message for the
+    user."""
     password: str = field(default="", repr=False)
     password_name: str = "ssl.key.password"
     versions: Sequence[str] = tuple(_VERSIONS)
@@ -69,25 +72,25 @@ class TlsOptions:
 
 
 class Expiry(NamedTuple):
-    """When the certificates of a port end. None: it has none of this kind."""
+    """The times at which a listener's certificates expire."""
 
     listener: str
     own: datetime | None
-    """The first end in its own chain."""
+    """This is the earliest expiry in the listener's own chain, or None if it has no chain."""
     trusted: datetime | None
-    """The first end among the trusted certificates."""
+    """This is the earliest expiry among the trusted certificates, or None if none is configured."""
 
 
 class _Material(NamedTuple):
-    """Texts in PEM format."""
+    """The PEM texts from which a context was built. They are compared to detect changed files."""
 
     own: str
-    """The private key and the certificate chain."""
+    """This text has the private key and the certificate chain."""
     trusted: str
 
 
 class TlsContext:
-    """The current context of one listener, for connections that it accepts or that go out."""
+    """Holds a listener's current `ssl.SSLContext`, for either incoming or outgoing connections."""
 
     def __init__(
         self,
@@ -98,23 +101,28 @@ class TlsContext:
         alpn: Sequence[str] = (),
         check_hostname: bool = False,
     ) -> None:
-        """`server`: for connections that are accepted. `alpn`: the protocols of a port that clients
-        choose from. `check_hostname`: for clients, which trust the system's CAs if they are given
-        none; peers are known by other names. Raises Misconfigured, which names the setting."""
+        """Build the context, or raise Misconfigured with the name of the faulty setting.
+
+        `server` is true for accepted connections. `alpn` lists the protocols that clients can
+        choose from. `check_hostname` is for clients, which then trust the system's CAs if they are
+        given none; peers are identified by other names than their host's.
+        """
         self._options, self._listener = options, options.listener
         self._check_hostname = check_hostname
         self._verification, self._server, self._alpn = verification, server, alpn
         self._material = self._read()
         self._problem = ""
-        """Why the files cannot be used since they have changed."""
+        """This is the last logged error about changed files that cannot be used, or "" if there is
+        none."""
         self.current = self._make(self._material)
         self.expiry = self._expiry()
-        """Of the certificates in use."""
+        """This says when the certificates of the current context expire."""
         self._has_warned = False
         self._check_expiry()
 
     def refresh(self) -> None:
-        """Use the files as they are now. May be called in a thread."""
+        """Read the files again, and rebuild the context if they changed. This may run in a
+        thread."""
         try:
             material = self._read()
             if material == self._material:
@@ -134,7 +142,7 @@ class TlsContext:
 
     @property
     def verifies(self) -> bool:
-        """Whether it asks the other side for a certificate."""
+        """Whether connections request a certificate from the other side."""
         return self._verification != ssl.CERT_NONE
 
     def _refuse(self, name: str, problem: str) -> NoReturn:
@@ -215,8 +223,11 @@ class TlsContext:
             )
 
     def _set_versions(self, context: ssl.SSLContext) -> None:
-        """Set the versions of TLS, and the cipher suites of 1.2. Those of 1.3 are all secure, and
-        OpenSSL uses all or none: none, if suites are given but not one of them."""
+        """Set the TLS versions, and the cipher suites of TLS 1.2.
+
+        The suites of TLS 1.3 are all secure, and OpenSSL enables all or none. So TLS 1.3 is turned
+        off if suites are configured and none of them belongs to it.
+        """
         suites = {each: openssl_name(each) for each in self._options.cipher_suites}
         older = {each: name for each, name in suites.items() if name not in _MODERN}
         usable = {
@@ -249,7 +260,7 @@ async def follow_files(contexts: Iterable[TlsContext | None]) -> NoReturn:
 
 
 def openssl_name(suite: str) -> str:
-    """OpenSSL's name of a cipher suite of TLS 1.2 with Java's name; others stay as they are."""
+    """Translate Java's name of a TLS 1.2 cipher suite to OpenSSL's. Other names are unchanged."""
     exchange, with_, cipher = suite.removeprefix("TLS_").partition("_WITH_")
     if not with_:
         return suite
@@ -267,7 +278,7 @@ def _first_end(pem: str) -> datetime | None:
 
 
 def _problem(own: str, options: TlsOptions, error: OSError) -> str:
-    """What is wrong with a key that OpenSSL refuses."""
+    """Return a message that says why OpenSSL refused the private key or the certificate."""
     if not isinstance(error, ssl.SSLError):  # it was read from a pipe, whose ESPIPE hides why
         if "ENCRYPTED" not in own:
             return "the private key is unreadable, or does not belong to the first certificate"
@@ -282,5 +293,5 @@ def _problem(own: str, options: TlsOptions, error: OSError) -> str:
 
 
 def _as_file(text: str) -> AbstractContextManager[str]:
-    """A path for OpenSSL, which reads only files, to text that must not be on a disk."""
+    """Give OpenSSL, which reads only files, a path to secret text that should stay off the disk."""
     return system.secret_file(text.encode("latin-1"))

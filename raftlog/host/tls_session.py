@@ -1,14 +1,15 @@
-"""One side of a TLS connection without its socket: ciphertext in, plaintext out, and back.
+"""Encrypts and decrypts for one side of a TLS connection, without touching its socket.
 
-OpenSSL works on two memory buffers. They keep the size that they once had, so they are filled and
-emptied a record at a time: an idle connection then holds tens of kilobytes, not the size of its
-largest message.
+OpenSSL works on two memory buffers. They never shrink, so they are filled and emptied a record at a
+time: an idle connection then holds tens of kilobytes, not the size of its largest message.
 
 Rules:
+
 - After `shake_hands` has returned True, `decrypt` and `encrypt` may be called in any order.
-- Plaintext that did not fit stays here: ask `buffered` before waiting for the socket.
-- `PeerFault` says what is wrong with the other side's handshake. Later errors are `ssl.SSLError`,
-  an OSError like those of the socket.
+- Plaintext that did not fit into the caller's buffer stays in the session, so check `buffered`
+  before waiting for the socket.
+- A failed handshake raises `PeerFault`. Later errors are `ssl.SSLError`, which is an OSError like
+  those of the socket.
 """
 
 from __future__ import annotations
@@ -23,44 +24,48 @@ from raftlog.errors import PeerFault
 from raftlog.types import Buffer
 
 RECORD_BYTES: Final = 16 * 1024
-"""The most plaintext in one record."""
+"""One TLS record carries at most this many bytes of plaintext."""
 RECORD_OVERHEAD_BYTES: Final = 256
 BATCH_RECORDS: Final = 16
-"""Records that are encrypted before the first of them is sent."""
+"""Up to this many TLS records are encrypted before the first of them is sent."""
 HANDSHAKE_BYTES_MAX: Final = 64 * 1024
-"""What the other side may send before the handshake is complete."""
+"""The other side may send at most this many bytes before the TLS handshake is complete."""
 CONTROL_BYTES_MAX: Final = 4 * 1024
-"""Answers to control messages, such as key updates, that wait for the next write. A peer that
-causes more without reading any is closed."""
+"""Replies to TLS control messages, such as key updates, wait for the next write. If more than this
+many bytes of them pile up, the connection is closed."""
 HANDSHAKE_RECORD: Final = 0x16
-"""The first byte of a connection with TLS."""
+"""Every TLS connection begins with this byte."""
 _CHUNK_BYTES: Final = RECORD_BYTES + RECORD_OVERHEAD_BYTES
 
 
 class NotTls(PeerFault):
-    """The first bytes are not those of TLS."""
+    """A client or peer has sent plaintext to a port that expects a TLS handshake."""
 
 
 class TlsSession:
-    """The state of one connection."""
+    """The TLS state of one connection. The caller moves the ciphertext to and from the socket."""
 
     __slots__ = ("_incoming", "_outgoing", "_server", "_tls", "ended", "handshake_bytes")
 
     def __init__(self, context: ssl.SSLContext, *, server: bool, host: str | None = None) -> None:
-        """`server`: this side accepted the connection. `host`: the name that was dialled."""
+        """Begin a session. `server` is true if this side accepted, and `host` is the name
+        dialled."""
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server, host)
         self._server = server
         self.handshake_bytes = 0
-        """Received so far."""
+        """This counts the bytes received during the handshake."""
         self.ended = False
-        """The other side has said that it sends no more."""
+        """This is true once the other side has closed its direction with a close_notify alert."""
 
     # --- handshake
 
     def shake_hands(self, data: Buffer) -> bool:
-        """Handle received bytes, which are empty at first. Returns True when the handshake is
-        complete. In any case, also after PeerFault, `take_output` has to be sent."""
+        """Advance the handshake with received bytes, and return whether it is complete.
+
+        Pass empty bytes at first. After every call, even one that raises PeerFault, send what
+        `take_output` returns.
+        """
         if self._server and not self.handshake_bytes and data and data[0] != HANDSHAKE_RECORD:
             raise NotTls("it does not use TLS")
         self.handshake_bytes += len(data)
@@ -76,25 +81,29 @@ class TlsSession:
         return True
 
     def take_output(self) -> bytes:
-        """Ciphertext to send: of the handshake, or the last words before closing."""
+        """Return the ciphertext that waits to be sent: handshake messages, or a closing alert."""
         return self._outgoing.read()
 
     def end(self) -> None:
-        """Tell the other side that nothing follows; send `take_output` afterwards."""
+        """Queue a close_notify alert for the other side. Send what `take_output` returns
+        afterwards."""
+        # unwrap raises until the other side's close_notify arrives, which nobody waits for.
         with suppress(OSError):  # it has not said the same yet, and nobody waits for that
             self._tls.unwrap()
 
     def certificate(self) -> bytes | None:
-        """The other side's verified certificate (DER); None if it has not presented one."""
+        """Return the other side's verified certificate in DER form, or None if it presented
+        none."""
         return self._tls.getpeercert(binary_form=True)
 
     def alternative_names(self) -> tuple[tuple[str, str], ...]:
-        """The alternative names in the other side's verified certificate, as (kind, name)."""
+        """Return the subject alternative names of the other side's certificate, as (kind, name)."""
         certificate: Any = self._tls.getpeercert() or {}
         return tuple(certificate.get("subjectAltName", ()))
 
     def common_name(self) -> str:
-        """The common name in the other side's verified certificate, the last if it has several."""
+        """Return the last common name in the other side's verified certificate, or "" without
+        one."""
         certificate: Any = self._tls.getpeercert() or {}
         parts = [pair for part in certificate.get("subject", ()) for pair in part]
         return str(dict(parts).get("commonName", ""))
@@ -103,11 +112,12 @@ class TlsSession:
 
     @property
     def buffered(self) -> bool:
-        """Has it received bytes that `decrypt` has not handled yet?"""
+        """Whether the session holds received data that `decrypt` has not returned yet."""
         return bool(self._incoming.pending or self._tls.pending())
 
     def decrypt(self, data: memoryview, into: memoryview) -> int:
-        """Decrypt received bytes. Returns the size of the plaintext, 0 if no record is complete."""
+        """Decrypt `data` into `into`, and return the plaintext's size: 0 if no record is
+        complete."""
         at = 0
         for start in range(0, len(data) or 1, _CHUNK_BYTES):
             self._incoming.write(data[start : start + _CHUNK_BYTES])
@@ -132,7 +142,8 @@ class TlsSession:
         return at
 
     def encrypt(self, buffers: Iterable[Buffer]) -> tuple[int, list[bytes]]:
-        """Encrypt the first bytes of `buffers`. Returns how many, and the records to send."""
+        """Encrypt the start of `buffers`, and return the plaintext bytes taken and the records to
+        send."""
         taken, out = 0, []
         for record in islice(_records(buffers), BATCH_RECORDS):
             self._tls.write(record)
@@ -142,7 +153,8 @@ class TlsSession:
 
 
 def _records(buffers: Iterable[Buffer]) -> Iterator[Buffer]:
-    """The bytes of `buffers` in pieces of a record. Only small buffers are copied."""
+    """Regroup `buffers` into pieces of one TLS record each. Only pieces that span buffers are
+    copied."""
     parts: list[Buffer] = []
     bytes_left = RECORD_BYTES
     for buffer in buffers:
@@ -186,7 +198,7 @@ _REASONS: Final = {
 
 
 def explain(error: ssl.SSLError) -> str:
-    """What OpenSSL says about a failed handshake, for the operator."""
+    """Translate OpenSSL's error about a failed handshake into a message for the operator."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return f"its certificate is refused: {error.verify_message}"
     reason = error.reason or str(error)

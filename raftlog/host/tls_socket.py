@@ -1,8 +1,8 @@
-"""A TLS connection that is used like a non-blocking socket.
+"""Wraps a TLS connection so that it can be used like a non-blocking socket.
 
 It needs no task of its own: whoever reads or writes the socket also drives TLS. Streams, and the
-handshakes of `authentication`, do not know the difference, with one exception: received bytes may
-wait in `TlsSocket` while the kernel has none.
+handshakes of `authentication`, see only one difference: received bytes may wait in `TlsSocket`
+while the kernel has none.
 """
 
 from __future__ import annotations
@@ -28,26 +28,28 @@ _RECEIVE_BYTES_MIN: Final = RECORD_BYTES + RECORD_OVERHEAD_BYTES
 
 
 class _Loop(threading.local):
-    """What the connections of this thread's loop share."""
+    """The receive buffer and the handshake lock that all TLS connections of a thread share."""
 
     def __init__(self) -> None:
         self.received = memoryview(bytearray(_RECEIVE_BYTES))
-        """Ciphertext, which is decrypted before the next await."""
+        """Ciphertext is received into this buffer, and is decrypted before the next await."""
         self.handshakes = trio.Lock()
-        """A handshake takes milliseconds: when a thousand clients connect at once, other tasks run
-        between any two."""
+        """A handshake takes milliseconds of CPU. This lock lets other tasks run between any two,
+        even when a thousand clients connect at once."""
 
 
 _loop = _Loop()
 
 
 class TlsSocket(socket.socket):
-    """A connected socket whose methods take and return plaintext. `shake_hands` comes first."""
+    """A connected socket whose methods take and return plaintext. Await `shake_hands` before
+    use."""
 
     def __init__(
         self, sock: socket.socket, context: ssl.SSLContext, *, server: bool, host: str | None = None
     ) -> None:
-        """Takes over `sock`. `server` and `host` are as in `TlsSession`."""
+        """Take over `sock`. `server` is true if this side accepted, and `host` is the name
+        dialled."""
         family, kind, protocol = sock.family, sock.type, sock.proto
         super().__init__(family, kind, protocol, fileno=sock.detach())
         keep_from_children(self).setblocking(False)
@@ -55,10 +57,11 @@ class TlsSocket(socket.socket):
         self._established = False
         self._unsent: list[Buffer] = []
         self._unsent_plain = 0
-        """Size of the plaintext of the records that are not sent completely."""
+        """This is the plaintext size of the encrypted records that the kernel has not fully
+        accepted yet."""
 
     async def shake_hands(self) -> None:
-        """Complete the handshake. Raises PeerFault and OSError."""
+        """Complete the TLS handshake within HANDSHAKE_S. Raises PeerFault and OSError."""
         with trio.move_on_after(HANDSHAKE_S):
             received = b""
             while not await self._advance(received):
@@ -71,8 +74,11 @@ class TlsSocket(socket.socket):
         raise PeerFault(f"no whole TLS handshake within {HANDSHAKE_S:g} s")
 
     def _left(self) -> NoReturn:
-        """Only a client that has sent something is at fault: load balancers connect to see whether
-        somebody listens."""
+        """Raise the error for a connection that was closed during the handshake.
+
+        It is the client's fault only if it has sent something, because load balancers connect just
+        to check that the port is open.
+        """
         if self.session.handshake_bytes:
             raise PeerFault("it has closed the connection during the TLS handshake")
         raise ConnectionResetError("the connection was closed before the TLS handshake")
@@ -89,7 +95,10 @@ class TlsSocket(socket.socket):
     # --- reading
 
     def recv_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
-        """Receive plaintext; 0 at the end. BlockingIOError: no record is complete."""
+        """Receive plaintext, and return its size or 0 at the end of the stream.
+
+        Raises BlockingIOError if no TLS record is complete yet.
+        """
         session, into = self.session, memoryview(buffer)
         into = into[:nbytes] if nbytes else into
         data = _loop.received[:0]
@@ -104,7 +113,8 @@ class TlsSocket(socket.socket):
         return count
 
     def recv(self, bufsize: int, flags: int = 0) -> bytes:
-        """Receive a few bytes, as `recv_into`."""
+        """Receive up to `bufsize` bytes of plaintext. Raises BlockingIOError if no record is
+        complete."""
         data = bytearray(bufsize)
         return bytes(data[: self.recv_into(data)])
 
@@ -128,11 +138,12 @@ class TlsSocket(socket.socket):
         return self._unsent_plain
 
     def sendall(self, data: Any, flags: int = 0) -> None:
-        """Send a few bytes, which the kernel takes at once: before any others."""
+        """Send a short handshake message, which the kernel takes at once if nothing else is
+        queued."""
         self.sendmsg([data])
 
     def close(self) -> None:
-        """Close the connection, and tell the other side that this was on purpose."""
+        """Send a close_notify alert if possible, and close the connection."""
         if self._established and not self._unsent and self.fileno() >= 0:
             self.session.end()
             with suppress(OSError):  # it has gone before

@@ -1,9 +1,13 @@
-"""The one way to start our own Python processes: `command`, and `pool` for several workers.
+"""Starts quorate's own Python subprocesses so that they run the same code as this process.
 
-Our packages have common names, and so have the libraries that they import. A user's `cli.py` or
-`click.py` in the working directory or on PYTHONPATH would replace them in a plain `python -m`.
-These processes run the same code as this one, whatever else there is; `run` has the search order.
-They also make the same choice between plain Python and the `compiled` modules.
+Our packages have common names, and so have the libraries that they import. With a plain
+`python -m`, a user's `cli.py` or `click.py` in the working directory or on PYTHONPATH would replace
+them. So always use `command` for one process, and `pool` for several workers.
+
+- `run` builds the command line, and sets the child's module search order.
+- `pools` starts pools of workers.
+- `compiled` loads the compiled modules. A child makes the same choice between them and plain Python
+  as its parent.
 """
 
 from __future__ import annotations

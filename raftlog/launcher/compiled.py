@@ -21,41 +21,44 @@ from raftlog.launcher.run import ROOT, VARIABLE, choice
 
 FOLDER: Final = os.path.join(ROOT, "build", "compiled")
 INDEX: Final = f"index{EXTENSION_SUFFIXES[0]}.txt"
-"""Each version of Python and each platform has its own."""
+"""The index file has this name, which differs for each version of Python and each platform."""
 GROUP: Final = "_quorate_hot"
-"""mypyc's name for the modules of one library."""
+"""mypyc compiles all modules of the hot path into one library, under this group name."""
 
 
 class NotCompiled(Exception):
-    """The compiled modules are demanded, and cannot be used."""
+    """QUORATE_COMPILED is invalid, or demands the compiled modules although they cannot be used."""
 
 
 class Index(NamedTuple):
-    """What a library was made from."""
+    """The description of a compiled library: the modules in it, and the sources it was built
+    from."""
 
     key: str
-    """The `digest` of the sources."""
+    """This hash of the sources shows whether they have changed since the build."""
     recipe: str
-    """A hash of the programs, the list and the options with which it was made."""
+    """This is a hash of the build's programs, module list and options."""
     modules: Sequence[str]
     sources: Sequence[str]
-    """Paths of the modules, and of all that they import: their constants and types are built in."""
+    """These are the paths of the modules and of all they import, whose constants and types are
+    built in."""
     content: str = ""
-    """The `digest` of the library. Loading one that is cut short would end the process."""
+    """This hash of the library is checked first, because loading a truncated library would
+    crash."""
 
     @property
     def library(self) -> str:
-        """The name of the library's file."""
+        """The file name of the compiled library that this index describes."""
         return f"{self.key}-{self.recipe}{EXTENSION_SUFFIXES[0]}"
 
     def text(self) -> str:
-        """The content of the index's file."""
+        """Serialize the index as the content of its file."""
         lists = " ".join(self.modules), " ".join(self.sources)
         return "\n".join([self.key, self.recipe, *lists, self.content])
 
 
 def digest(root: str, paths: Iterable[str]) -> str:
-    """A hash of the content of files. Raises OSError."""
+    """Return one hash over the content of the files `paths` below `root`. Raises OSError."""
     hashes = []
     for path in paths:
         with open(f"{root}/{path}", "rb", buffering=0) as file:
@@ -64,7 +67,8 @@ def digest(root: str, paths: Iterable[str]) -> str:
 
 
 def current(folder: str = FOLDER, root: str = ROOT) -> Index | None:
-    """The index in `folder`, if its library is intact, and made from the present sources."""
+    """Return the index of the build in `folder`, or None if that is missing, damaged or
+    outdated."""
     try:
         with open(os.path.join(folder, INDEX), encoding="utf-8") as file:
             key, recipe, modules, sources, content = file.read().split("\n")
@@ -76,12 +80,12 @@ def current(folder: str = FOLDER, root: str = ROOT) -> Index | None:
 
 
 def available() -> bool:
-    """Is there a build of these sources for this Python?"""
+    """Return whether there is an intact compiled build of the present sources for this Python."""
     return current() is not None
 
 
 def active() -> bool:
-    """Does this process run the compiled modules?"""
+    """Return whether this process runs the compiled modules instead of their sources."""
     return any(isinstance(finder, _Finder) for finder in sys.meta_path)
 
 
@@ -114,7 +118,7 @@ def use() -> bool:
 
 
 class _Finder:
-    """Finds and loads the modules of the library."""
+    """An import hook that loads the compiled modules from their shared library."""
 
     def __init__(self, index: Index, path: str) -> None:
         self._modules = frozenset(index.modules)
@@ -134,11 +138,12 @@ class _Finder:
         return module
 
     def exec_module(self, module: ModuleType) -> None:
-        """Its code has run when it was created."""
+        """Do nothing, because `create_module` has already run the module's code."""
 
 
 def _extension(name: str, path: str) -> ModuleType:
-    """One of the two extension modules in the library: mypyc's, and that of `loader.c`."""
+    """Load one of the library's two extension modules: mypyc's, or the one built from
+    `loader.c`."""
     spec = ModuleSpec(name, ExtensionFileLoader(name, path), origin=path)
     module = sys.modules[name] = module_from_spec(spec)
     module.__file__ = path

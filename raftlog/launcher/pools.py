@@ -1,4 +1,4 @@
-"""Pools of worker processes that run the same code and the same build as this one."""
+"""Starts pools of worker processes that run the same code and the same build as this process."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ def pool(
     initializer: Callable[[], object] | None = None,
     tasks_max: int | None = None,
 ) -> Iterator[Pool]:
-    """A pool of new processes, each of which is replaced after `tasks_max` tasks.
+    """Yield a pool of newly spawned workers, each of which is replaced after `tasks_max` tasks.
 
     multiprocessing imports modules before it adopts the parent's search order, and only the
-    environment reaches that far. So this process's environment is changed during the block.
+    environment takes effect that early. So this process's environment is changed during the block.
     """
     import multiprocessing
 
@@ -43,8 +43,11 @@ def pool(
 
 
 class _SameBuild:
-    """Makes a worker use the compiled modules if this process does. It acts while the worker
-    receives it, because receiving the initializer, which comes next, already imports modules."""
+    """Makes a worker use the compiled modules if this process does.
+
+    It takes effect when the worker unpickles it, because unpickling the initializer, which comes
+    next, already imports modules.
+    """
 
     def __reduce__(self) -> tuple[Callable[[], bool], tuple[()]]:
         return compiled.use if compiled.active() else compiled.active, ()

@@ -1,7 +1,9 @@
-"""Like `python -m`, with our modules before the user's: `python -P run.py MODULE [ARGUMENT]...`.
+"""Runs a module like `python -m`, but finds quorate's modules before the user's.
 
-It runs before the search order is right, so it only imports what Python has built in. So
-it also has `command`, for the pytest fixture, which runs beside the user's modules.
+    python -P run.py MODULE [ARGUMENT]...
+
+This script runs before the search order is fixed, so it imports only what Python has built in. That
+is why `command` is here too: the pytest fixture needs it, and runs beside the user's modules.
 """
 
 from __future__ import annotations
@@ -11,34 +13,37 @@ import sys
 
 SCRIPT = os.path.abspath(__file__)
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(SCRIPT)))
-"""The folder with our packages."""
+"""This folder contains quorate's packages."""
 VARIABLE = "QUORATE_COMPILED"
-"""0: plain Python; 1: compiled, or an error; otherwise compiled if there is a current build."""
+"""This environment variable chooses the build. 0 means plain Python, and 1 means compiled or an
+error. If it is unset, a current compiled build is used where there is one."""
 _OPTION = "quorate_compiled"
-"""The same as an option `-X` of Python, which wins. It hands the choice to subprocesses."""
+"""This `-X` option of Python overrides QUORATE_COMPILED, and hands the choice to subprocesses."""
 
 
 def choice() -> str:
-    """The build that the user has asked for: "0", "1", or "" for the fastest that there is."""
+    """Return the user's choice of build: "0" for plain Python, "1" for compiled, or "" for none."""
     value = sys._xoptions.get(_OPTION, os.environ.get(VARIABLE))
     return str(value) if value in ("0", "1") else ""
 
 
 def command(module: str, *arguments: str) -> list[str]:
-    """The command line to use instead of `python -m module`. It needs no environment."""
+    """Return a command line that runs `module` like `python -m`, and needs no environment
+    variable."""
     build = [f"-X{_OPTION}={choice()}"] if choice() else []
     return [sys.executable, *build, "-P", SCRIPT, module, *arguments]
 
 
 def quorate(*arguments: str) -> list[str]:
-    """The command line to use instead of `quorate`."""
+    """Return a command line that runs `quorate` with the same code and build as this process."""
     return command("cli.main", *arguments)
 
 
 def prefer_own_modules() -> None:
-    """Search our packages, then the standard library and installed packages, then PYTHONPATH.
+    """Reorder `sys.path`: our packages, the standard library and installed packages, then
+    PYTHONPATH.
 
-    The variable itself stays as it is, for the user's programs that we start.
+    PYTHONPATH itself stays as it is, for the user's programs that we start.
     """
     variable = os.environ.get("PYTHONPATH")
     users = {os.path.abspath(each) for each in variable.split(os.pathsep)} if variable else set()

@@ -1,6 +1,6 @@
-"""Rows as text: Prometheus' exposition format 0.0.4, and OpenMetrics 1.0.
+"""Writes metrics as text, in Prometheus' exposition format 0.0.4 or in OpenMetrics 1.0.
 
-For these metrics the two differ only in the header of counters and in the last line.
+For our metrics the two formats differ only in the header of counters and in the last line.
 """
 
 from __future__ import annotations
@@ -15,43 +15,47 @@ TEXT = "text/plain; version=0.0.4; charset=utf-8"
 OPENMETRICS = "application/openmetrics-text; version=1.0.0; charset=utf-8"
 PIECE_LINES = 200
 FIRST_BUCKET, LAST_BUCKET = 6, 25
-"""Histograms count microseconds and are written in seconds, from 64 us to 34 s."""
+"""Histograms export the buckets from 2**6 microseconds (64 us) to 2**25 (34 s), written in
+seconds."""
 
 Value = int | float | HistogramCounts
 Row = tuple[tuple[str, ...], Value]
-"""Label values, in the order of the metric's labels, and the value."""
+"""A row is one time series: its label values, in the order of the metric's labels, and its
+value."""
 
 
 class MetricRows(NamedTuple):
-    """A metric's rows; `make` may be called more than once, for the aliases."""
+    """A metric's name, and a function that returns its rows. That is called again for each
+    alias."""
 
     name: str
     make: Callable[[], Iterable[Row]]
 
 
 class MetricTable:
-    """All metrics that a page may have."""
+    """The definitions of all metrics that a service may export, indexed by name."""
 
     def __init__(self, *sections: Section) -> None:
         self.names: dict[str, list[Metric]] = {}
-        """For each name of rows, its metric and then the aliases."""
+        """This maps a metric's name to its definition, followed by those of its aliases."""
         metrics = [metric for section in sections for metric in section.metrics]
         for metric in sorted(metrics, key=lambda each: bool(each.alias_of)):
             self.names.setdefault(metric.alias_of or metric.name, []).append(metric)
 
 
 def one(name: str, value: Value) -> MetricRows:
-    """A metric that has no labels."""
+    """Return the single row of a metric that has no labels."""
     return MetricRows(name, lambda: (((), value),))
 
 
 def pieces(
     table: MetricTable, families: Iterable[MetricRows | None], *, openmetrics: bool
 ) -> Iterator[bytes]:
-    """The whole text, at most PIECE_LINES lines at a time; what lies between two pieces is short.
+    """Yield the text of a scrape in pieces of about PIECE_LINES lines, each quick to produce.
 
-    None among the families marks a pause for other tasks; it becomes an empty piece.
-    KeyError for a metric that is not in the table, ValueError for a row with other labels.
+    A None among `families` yields an empty piece, at which the caller can let other tasks run.
+    Raises KeyError for a metric that is not in the table, and ValueError for a row with the wrong
+    number of labels.
     """
     lines: list[str] = []
     for rows in families:
@@ -71,7 +75,7 @@ def pieces(
 
 
 def family(metric: Metric, rows: Iterable[Row], *, openmetrics: bool) -> list[str]:
-    """The lines of one metric."""
+    """Return the lines of one metric: HELP, TYPE, and the samples of each row."""
     lines = _head(metric, openmetrics=openmetrics)
     for row in rows:
         lines += _lines(metric, row)

@@ -1,4 +1,4 @@
-"""The definition of a metric."""
+"""Defines metrics by name, type, labels and help text, and renders them for the documentation."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ PARTITION = ("topic", "partition")
 
 
 class MetricKind(Enum):
-    """Prometheus' types."""
+    """The type of a metric, as it appears in Prometheus' TYPE line."""
 
     COUNTER = "counter"
     GAUGE = "gauge"
@@ -17,32 +17,35 @@ class MetricKind(Enum):
 
 
 class Metric(NamedTuple):
-    """One metric family."""
+    """The definition of a Prometheus metric family. `meaning` is its help text."""
 
     name: str
     kind: MetricKind
     labels: tuple[str, ...]
-    """In the order of a row's label values. A label with an empty value is omitted."""
+    """The label names are in the order of a row's label values. A label with an empty value is
+    omitted."""
     meaning: str
     alias_of: str = ""
-    """The metric whose rows it repeats; "" if it has its own."""
+    """An alias exports the rows of the metric with this name. It is "" for a metric with its own
+    rows."""
 
 
 class Section(NamedTuple):
-    """Metrics that belong together."""
+    """A group of related metrics, which share one table in the documentation."""
 
     title: str
     metrics: tuple[Metric, ...]
 
 
 def alias(name: str, original: Metric, labels: tuple[str, ...] | None = None) -> Metric:
-    """The rows of `original` under another name, with other labels if given."""
+    """Define a metric that exports the rows of `original` under another name, and other
+    `labels`."""
     labels = original.labels if labels is None else labels
     return Metric(name, original.kind, labels, original.meaning, original.name)
 
 
 def markdown(section: Section) -> str:
-    """A section of the documentation."""
+    """Render a section's metrics as a Markdown heading and table for the documentation."""
     head = [f"## {section.title}\n", "| name | type | labels | meaning |", "|---|---|---|---|"]
     return "\n".join([*head, *map(_row, section.metrics), ""])
 

@@ -1,7 +1,8 @@
-"""Reads the pages that `exposition` writes, in both formats. Other lines are skipped.
+"""Parses the metrics pages that `exposition` writes, in both formats, and skips other lines.
 
-Labels and values stay text until they are asked for. A machine with workers merges their pages at
-every scrape, on its event loop, and prometheus_client's parser takes many times as long.
+Labels and values stay text until they are requested. A service that runs several brokers merges
+their pages at every scrape, on its event loop, and prometheus_client's parser takes many times as
+long.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ _ESCAPED = re.compile(r"\\(.)")
 
 
 class MetricSample(NamedTuple):
-    """One value of a metric."""
+    """One parsed sample of a metrics page: the metric's name, its labels and its value."""
 
     metric: str
     labels: Mapping[str, str]
@@ -25,23 +26,24 @@ class MetricSample(NamedTuple):
 
 
 class Family(NamedTuple):
-    """One metric of a page."""
+    """One metric family of a scraped page, whose samples are still undecoded text."""
 
     name: str
     head: str
-    """The lines HELP and TYPE."""
+    """This is the text of the family's HELP and TYPE lines."""
     lines: list[tuple[str, str, str]]
-    """Of each sample the name, what is between its braces, and the value."""
+    """Each sample is kept as three strings: its name, the labels between its braces, and its
+    value."""
 
     def samples(self) -> Iterator[MetricSample]:
-        """The lines, decoded."""
+        """Yield the family's samples, with their labels and values decoded."""
         for name, labels, value in self.lines:
             pairs = {key: _ESCAPED.sub(_unescaped, text) for key, text in _LABEL.findall(labels)}
             yield MetricSample(name, pairs, float(value))
 
 
 def families(page: bytes, wanted: Container[str] | None = None) -> Iterator[Family]:
-    """The metrics of a page, or those with these names, in its order."""
+    """Yield the metric families of a scraped page in order, or only those named in `wanted`."""
     _, *parts = _HEAD.split(page.decode(errors="replace"))
     for head, name, body in zip(parts[::3], parts[1::3], parts[2::3], strict=True):
         if wanted is None or name in wanted:

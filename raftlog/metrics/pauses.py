@@ -1,4 +1,4 @@
-"""The pauses of an event loop: how many there were of each length, and the longest recent ones."""
+"""Keeps statistics on an event loop's pauses, the times in which it does not poll for input."""
 
 from __future__ import annotations
 
@@ -12,21 +12,23 @@ _KEPT_US: Final = max(WINDOWS_US.values())
 
 
 class PauseStatistics(NamedTuple):
-    """A copy of the counts."""
+    """A snapshot of an event loop's pauses: a histogram of their lengths, and the recent maxima."""
 
     all_us: HistogramCounts = HistogramCounts()
     longest_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
-    """(window, the longest pause that ended in it)"""
+    """Each recent window ("5s", "1m") is paired with the longest pause that ended in it."""
     most_processor_us: tuple[tuple[str, int], ...] = tuple(dict.fromkeys(WINDOWS_US, 0).items())
-    """The same for the processor time that the loop's thread used in one pause."""
+    """Each recent window is paired with the most CPU time that the loop's thread used in one
+    pause."""
 
 
 class _Maxima:
-    """The largest value of each window."""
+    """Tracks the maximum of a series of values over each sliding window in WINDOWS_US."""
 
     def __init__(self) -> None:
         self._unsurpassed: deque[tuple[int, int]] = deque()
-        """(time, value) of the recent values that are larger than all later ones."""
+        """Only a value that is larger than all later ones can be a maximum, so only those are kept,
+        as (time, value)."""
 
     def add(self, now_us: int, value: int) -> None:
         kept = self._unsurpassed
@@ -45,7 +47,7 @@ class _Maxima:
 
 
 class Pauses:
-    """Counts pauses."""
+    """Collects the lengths of an event loop's pauses, as a histogram and as recent maxima."""
 
     def __init__(self) -> None:
         self._all_us = Histogram()
@@ -58,6 +60,7 @@ class Pauses:
         self._processor.add(end_us, processor_us)
 
     def statistics(self, now_us: int) -> PauseStatistics:
-        """The counts as of now."""
+        """Return the histogram of all pauses, and the maxima of the windows that end at
+        `now_us`."""
         recent = self._longest.as_of(now_us), self._processor.as_of(now_us)
         return PauseStatistics(self._all_us.statistics(), *recent)

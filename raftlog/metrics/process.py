@@ -1,4 +1,4 @@
-"""Metrics of this process, from the kernel and the interpreter. Complete on Linux only."""
+"""Collects this process's metrics from the kernel and the interpreter. Some exist only on Linux."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ _started = cache(system.start_time)
 
 
 def rows(cluster_id: str, node: int) -> Iterator[MetricRows]:
-    """The rows of the process section."""
+    """Yield the current values of the metrics in `PROCESS`, such as CPU time and memory."""
     times = os.times()
     yield one("process_cpu_seconds_total", round(times.user + times.system, 2))
     yield from _memory()

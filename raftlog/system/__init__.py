@@ -1,8 +1,18 @@
-"""All that only Linux or only some builds of Python have, each with a portable way beside it.
+"""Wraps the features that only Linux or some builds of Python have, each with a portable fallback.
 
-The way is chosen at each call, by what is there: Python may lack a function that the kernel has
-(conda-forge), and a kernel or a sandbox may refuse one that Python has. Other modules use only
-POSIX; `tests/raftlog/test_system.py` holds them to it.
+The implementation is chosen at each call, by what is available: Python may lack a function that the
+kernel has (conda-forge), and a kernel or a sandbox may refuse one that Python has. Other modules
+use only POSIX, which `tests/raftlog/test_system.py` enforces.
+
+- Files: `files` syncs and writes them, `direct_writes` bypasses the page cache, and `page_cache`
+  reads without waiting for the disk.
+- The event loop: `alarm` is a timer descriptor, `readiness` finds readable descriptors, and
+  `descriptors` has wakeups and the limit on open files.
+- The network: `connections` sets TCP options, `socket_owners` finds the process behind a socket,
+  and `tcp_counts` counts traffic.
+- Processes: `processes` describes them, `memory` measures and tunes this one's memory, and
+  `service_manager` notifies systemd.
+- `kernel` reads /proc, or runs a tool instead, for the other modules.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A descriptor that becomes readable after a time: Linux's timerfd, which Python 3.11 lacks."""
+"""Wraps Linux's timerfd, a descriptor that becomes readable after a delay. Python 3.11 lacks it."""
 
 from __future__ import annotations
 
@@ -9,18 +9,19 @@ from typing import Any, Final
 
 _MONOTONIC: Final = 1
 _ONCE: Final = Struct("16xqq")
-"""`struct itimerspec` without an interval: seconds and nanoseconds."""
+"""This packs a `struct itimerspec` that fires once: no interval, then seconds and nanoseconds."""
 
 
 class Alarm:
-    """Made by `open_alarm`."""
+    """A one-shot timer whose descriptor becomes readable when it expires. `open_alarm` makes
+    one."""
 
     def __init__(self, descriptor: int, set_time: Any) -> None:
         self.descriptor = descriptor
         self._set_time = set_time
 
     def set(self, after_us: int | None) -> None:
-        """It is not readable until this time has passed, or never for None."""
+        """Reset the timer to expire after `after_us` microseconds, or disarm it with None."""
         time = (0, 0) if after_us is None else divmod(max(1, 1000 * after_us), 10**9)
         if self._set_time(self.descriptor, 0, _ONCE.pack(*time), None):
             raise OSError(f"the timer cannot be set to {after_us} us")
@@ -30,7 +31,7 @@ class Alarm:
 
 
 def open_alarm() -> Alarm | None:
-    """None if the system has none, or no epoll to watch it."""
+    """Open a timer descriptor, or return None if the system lacks timerfd, or epoll to watch it."""
     try:
         import ctypes  # few processes need it
 

@@ -1,4 +1,4 @@
-"""Options and states of TCP connections, and this machine's addresses and ports."""
+"""Sets options of TCP connections, and queries their state and this machine's addresses."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 
 def _set_tcp(sock: socket.socket, name: str, value: int) -> bool:
-    """False if the system lacks the option. macOS also refuses any on a broken connection."""
+    """Set a TCP option, and return False if the system lacks or refuses it.
+
+    macOS refuses every option on a broken connection.
+    """
     try:
         sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
     except (AttributeError, OSError):
@@ -30,7 +33,8 @@ def send_at_once(sock: socket.socket) -> None:
 
 
 def keep_alive(sock: socket.socket, idle_s: int) -> None:
-    """Probe the other side after this time without traffic, or else after the system's time."""
+    """Turn on TCP keepalive after `idle_s` idle seconds, or the system's default if that is
+    fixed."""
     with suppress(OSError):
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     if not _set_tcp(sock, "TCP_KEEPIDLE", idle_s):
@@ -38,9 +42,10 @@ def keep_alive(sock: socket.socket, idle_s: int) -> None:
 
 
 def limit_unacknowledged(sock: socket.socket, seconds: float) -> None:
-    """End the connection if the other machine acknowledges nothing for this time.
+    """Make the kernel close the connection if the other machine acknowledges nothing for `seconds`.
 
-    The portable way is keep-alive probes, which leave unacknowledged data to the system's limit.
+    Without TCP_USER_TIMEOUT this falls back to keepalive probes. They cover only an idle
+    connection, and leave unacknowledged data to the system's own limit.
     """
     if not _set_tcp(sock, "TCP_USER_TIMEOUT", int(seconds * 1000)):
         third_s = max(1, int(seconds / 3))
@@ -50,11 +55,12 @@ def limit_unacknowledged(sock: socket.socket, seconds: float) -> None:
 
 
 _LAST_ACK: Final = slice(56, 60)
-"""The field tcpi_last_ack_recv of Linux's `struct tcp_info`, in milliseconds."""
+"""These bytes of Linux's `struct tcp_info` are the field tcpi_last_ack_recv, in milliseconds."""
 
 
 def unacknowledged_s(sock: socket.socket) -> float:
-    """Seconds since the other machine last acknowledged data; inf if the system does not tell."""
+    """Return the seconds since the other machine last acknowledged data, or inf if that is
+    unknown."""
     if sys.platform == "linux" and hasattr(socket, "TCP_INFO"):
         with suppress(OSError):
             info = sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _LAST_ACK.stop)
@@ -63,9 +69,9 @@ def unacknowledged_s(sock: socket.socket) -> float:
 
 
 def has_closed(descriptor: int) -> bool:
-    """True if the other side has closed a non-blocking connection. Nothing is read.
+    """Return whether the other side has closed a non-blocking connection, without consuming data.
 
-    On some systems, unread data hides the end.
+    On some systems, unread data hides the close.
     """
     if hasattr(select, "poll"):
         events = poll_now(descriptor, select.POLLIN | getattr(select, "POLLRDHUP", 0))
@@ -89,7 +95,8 @@ class CloseWatch:
         has_epoll = hasattr(select, "epoll") and hasattr(select, "EPOLLRDHUP")
         self._epoll = select.epoll() if has_epoll else None
         self.descriptor = None if self._epoll is None else self._epoll.fileno()
-        """Readable when `closed` has a result. If it is None, call that regularly."""
+        """This descriptor is readable when `closed` has a result. If it is None, poll `closed`
+        regularly."""
 
     def add(self, descriptor: int) -> None:
         if self._epoll is None:
@@ -115,10 +122,10 @@ class CloseWatch:
 
 
 def client_context(ca_file: str | None = None) -> ssl.SSLContext:
-    """Verifies a server's chain and name in the same way on every Python.
+    """Return a client's TLS context that verifies servers in the same way on every Python version.
 
-    From 3.13 on, the default also refuses a CA without keyUsage, as `openssl req -x509` makes it
-    and Java accepts it: a newer Python would lock users out.
+    From 3.13 on, the default also refuses a CA without keyUsage, which `openssl req -x509` creates
+    and Java accepts. A newer Python would thus lock users out.
     """
     import ssl
 
@@ -128,13 +135,14 @@ def client_context(ca_file: str | None = None) -> ssl.SSLContext:
 
 
 def lowest_ephemeral_port() -> int:
-    """Outgoing connections get no port below this one."""
+    """Return the lowest port that the kernel gives to outgoing connections, or 32768 if unknown."""
     fields = kernel.read("/proc/sys/net/ipv4/ip_local_port_range").split()
     return int(fields[0]) if fields else 32768
 
 
 def is_own_address(host: str) -> bool:
-    """Whether one can listen there. Of 127.0.0.0/8, macOS has only 127.0.0.1."""
+    """Return whether this machine can listen on `host`. Of 127.0.0.0/8, macOS has only
+    127.0.0.1."""
     try:
         with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as sock:
             sock.bind(socket.getaddrinfo(host, 0)[0][4] if "%" in host else (host, 0))

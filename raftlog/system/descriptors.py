@@ -1,4 +1,4 @@
-"""The limit of open files, and descriptors that wake a loop or show a closed pipe."""
+"""Counts file descriptors, raises their limit, wakes event loops, and detects closed pipes."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from raftlog.system import kernel
 
 
 def raise_descriptor_limit(most: int) -> None:
-    """Raise the soft limit as far as the system allows, up to `most`.
+    """Raise the soft limit on open files as far as the system allows, up to `most`.
 
-    macOS begins with 256, and refuses more than kern.maxfilesperproc without a hard limit.
+    macOS begins with 256, and refuses more than kern.maxfilesperproc even if there is no hard
+    limit.
     """
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = most if hard == resource.RLIM_INFINITY else min(hard, most)
@@ -33,7 +34,7 @@ def spare_descriptor() -> int:
 
 
 class WakeupDescriptor:
-    """A descriptor that other threads make readable: an eventfd, or a pipe."""
+    """An eventfd, or else a pipe, that other threads make readable to wake the event loop."""
 
     def __init__(self) -> None:
         try:
@@ -46,14 +47,14 @@ class WakeupDescriptor:
     _ONE: Final = (1).to_bytes(8, sys.byteorder)
 
     def set(self) -> None:
-        """Make it readable. Never blocks."""
+        """Make the descriptor readable, which wakes the event loop. This never blocks."""
         try:
             os.write(self._writing, self._ONE)
         except BlockingIOError:
             pass  # the pipe is full, and so readable
 
     def clear(self) -> None:
-        """Call this when it is readable. It may be so once more afterwards."""
+        """Consume the wakeups of a readable descriptor. A spurious wakeup may still follow."""
         os.read(self.descriptor, 256)
 
     def close(self) -> None:
@@ -62,20 +63,21 @@ class WakeupDescriptor:
 
 
 def poll_now(descriptor: int, events: int) -> int:
-    """Those of `events` that a descriptor has now, with its errors."""
+    """Poll a descriptor without waiting, and return which of `events` and which errors it has."""
     poll = select.poll()
     poll.register(descriptor, events)
     return sum(found for _, found in poll.poll(0))
 
 
 def reader_left(descriptor: int) -> bool:
-    """True for a pipe whose reader has gone. Without poll, only the next write shows that."""
+    """Return whether the reader of a pipe has closed it. Without poll, this is always False."""
     if not hasattr(select, "poll"):
         return False
     return bool(poll_now(descriptor, select.POLLOUT) & (select.POLLERR | select.POLLHUP))
 
 
 def open_descriptors() -> int | None:
-    """Their number; None if the system does not tell."""
+    """Return how many file descriptors this process has open, or None if that cannot be found
+    out."""
     names = kernel.names("/proc/self/fd") or kernel.names("/dev/fd")
     return len(names) - 1 if names else None  # less the one that lists them

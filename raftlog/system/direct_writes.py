@@ -1,7 +1,7 @@
-"""Writes that bypass the page cache, where the system and the file system have O_DIRECT.
+"""Writes to files past the page cache, where the system and the file system support O_DIRECT.
 
-Only whole blocks go that way. The bytes before the first and after the last of them go through the
-page cache, so nothing is padded and no page is written both ways.
+Only whole blocks are written directly. The bytes before the first and after the last whole block go
+through the page cache, so nothing is padded and no page is written both ways.
 """
 
 from __future__ import annotations
@@ -17,19 +17,20 @@ from raftlog.types import Buffer
 
 BLOCK_BYTES: Final = max(4096, mmap.PAGESIZE)
 BUFFER_BYTES: Final = 1024 * 1024
-"""The kernel wants aligned memory, so the bytes are copied to a buffer of this size."""
+"""O_DIRECT needs aligned memory, so the data is copied through a buffer of this size."""
 BUFFERS_KEPT: Final = 4
 _buffers: Final[deque[memoryview]] = deque(maxlen=BUFFERS_KEPT)
-"""They are shared mappings, because a fork during a direct write from private memory may corrupt
-the data. So a child must not use its parent's."""
+"""The reusable aligned buffers are shared mappings, because a fork during a direct write from
+private memory may corrupt the data. So a child must not use its parent's buffers."""
 os.register_at_fork(after_in_child=_buffers.clear)
 
 
 def write_direct(descriptor: int, path: str, buffers: Sequence[Buffer], offset: int) -> bool:
-    """Write at `offset` of the open file, and wait for the device. It still needs a sync.
+    """Write `buffers` at `offset` with O_DIRECT, and wait for the device. A sync is still needed.
 
-    Returns False if that is not possible now: the caller then writes all of it as usual. The mode
-    belongs to a descriptor, which other threads may be using, so `path` is opened again.
+    Return False if that is not possible now; the caller then writes everything in the ordinary way.
+    O_DIRECT is a mode of the descriptor, which other threads may be using, so `path` is opened
+    again.
     """
     try:
         direct = os.open(path, os.O_WRONLY | os.O_CLOEXEC | os.O_NONBLOCK | getattr(os, "O_DIRECT"))  # noqa: B009
@@ -72,7 +73,10 @@ def _copy_and_write(
 
 
 def _write(cached: int, direct: int, data: memoryview, offset: int) -> bool:
-    """Returns False if the kernel has taken only a part."""
+    """Write the whole blocks of `data` directly, and its two ends through the page cache.
+
+    Return False after a short write.
+    """
     first = min(-offset % BLOCK_BYTES, len(data))
     last = len(data) - (len(data) - first) % BLOCK_BYTES
     return all(

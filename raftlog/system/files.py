@@ -1,4 +1,4 @@
-"""Syncs, writes and locks of files."""
+"""Syncs and writes files, finds the holder of a lock, and passes secrets as files in memory."""
 
 from __future__ import annotations
 
@@ -17,16 +17,17 @@ from raftlog.system import kernel
 from raftlog.types import Buffer
 
 VECTORS_MAX: Final = 1000
-"""Buffers per write or send. IOV_MAX is 1024 on Linux, macOS and the BSDs."""
+"""One write or send takes at most this many buffers. IOV_MAX is 1024 on Linux, macOS and the
+BSDs."""
 _SYNC_FILE_RANGE_WRITE: Final = 2
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
 
 
 def sync(descriptor: int, *, data_only: bool = False) -> None:
-    """Make a file or directory durable. `data_only`: its times need not be.
+    """Make a file or directory durable. With `data_only`, its timestamps need not be synced.
 
-    On macOS, fsync leaves the data in the drive's cache, and F_FULLFSYNC does not. Only a file
-    system that does not know it gets an fsync; a failed sync is never repeated in another way.
+    On macOS, fsync leaves the data in the drive's cache, so F_FULLFSYNC is used. Only a file system
+    that does not support it gets an fsync; a failed sync is never retried in another way.
     """
     if hasattr(fcntl, "F_FULLFSYNC"):
         try:
@@ -42,8 +43,11 @@ def sync(descriptor: int, *, data_only: bool = False) -> None:
 
 
 def start_write_back(descriptor: int, end: int) -> None:
-    """Have the dirty pages before `end` written soon, if the system takes such a hint. It does not
-    wait for them, since that would use up the error that the next sync has to report."""
+    """Ask the kernel to start writing the dirty pages before `end`, if it supports such a hint.
+
+    This does not wait for the writes, because that would consume an I/O error that the next sync
+    has to report.
+    """
     call = _sync_file_range()
     if call is not None:
         call(descriptor, 0, end, _SYNC_FILE_RANGE_WRITE)
@@ -70,9 +74,10 @@ def write_at(descriptor: int, buffers: Sequence[Buffer], offset: int) -> int:
 
 @contextmanager
 def secret_file(data: bytes) -> Iterator[str]:
-    """A path from which a library can read `data` once, without a copy on a disk.
+    """Yield a path from which a library can read `data` once, without writing it to a disk.
 
-    A system that has no paths for descriptors gets a temporary file that only this user can read.
+    On a system that has no paths for descriptors, this falls back to a temporary file that only
+    this user can read.
     """
     if hasattr(os, "memfd_create") and kernel.has_proc():
         try:
@@ -97,7 +102,7 @@ def secret_file(data: bytes) -> Iterator[str]:
 
 @contextmanager
 def _filled_pipe(data: bytes) -> Iterator[int]:
-    """The end for reading. A thread writes, because a pipe may hold less than `data`."""
+    """Yield the read end of a pipe with `data`. A thread writes, as the pipe may be too small."""
     reading, writing = os.pipe()
 
     def fill() -> None:
@@ -115,10 +120,11 @@ def _filled_pipe(data: bytes) -> Iterator[int]:
 
 
 def lock_holder(path: Path) -> int | None:
-    """The process that holds an flock on a file, into which holders write their id; else None.
+    """Return the id of the process that holds an flock on `path`, or None if none is found.
 
-    Trying the lock could keep another process from taking it at that moment. So it is tried only
-    without /proc, and only if the last holder still runs.
+    Holders must write their id into the file. Testing the lock could keep another process from
+    taking it at that moment. So it is tested only without /proc, and only if the last holder still
+    runs.
     """
     try:
         if not kernel.has_proc():

@@ -1,4 +1,5 @@
-"""Asks the kernel: through its files where it has them, or else through a tool."""
+"""Reads the kernel's files in /proc and /sys, and runs tools such as `ps` where those are
+missing."""
 
 from __future__ import annotations
 
@@ -8,11 +9,11 @@ from pathlib import Path
 from typing import Final
 
 TOOL_S: Final = 10.0
-"""Time-out of `ps` and `lsof`, which stand in for /proc."""
+"""`ps` and `lsof`, which stand in for /proc, are given this many seconds."""
 
 
 def read(path: str | Path) -> str:
-    """A file of the kernel; empty if there is none."""
+    """Return the text of a kernel file, as in /proc, or "" if it cannot be read."""
     try:
         return Path(path).read_text("utf-8", "replace")
     except OSError:
@@ -20,7 +21,8 @@ def read(path: str | Path) -> str:
 
 
 def names(directory: str) -> list[str]:
-    """The entries of a directory of the kernel; none if it cannot be listed."""
+    """Return the names in a kernel directory, as in /proc, or an empty list if it cannot be
+    listed."""
     try:
         return os.listdir(directory)
     except OSError:  # also for another user's process, or one that has just ended
@@ -28,12 +30,12 @@ def names(directory: str) -> list[str]:
 
 
 def has_proc() -> bool:
-    """Whether this system has Linux's /proc."""
+    """Return whether this system has Linux's /proc."""
     return bool(read("/proc/self/stat"))
 
 
 def output(*command: str) -> str:
-    """What a tool prints; empty if it is not installed."""
+    """Run a tool and return its standard output, or "" if it is not installed or times out."""
     try:
         done = subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, timeout=TOOL_S, check=False

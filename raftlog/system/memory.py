@@ -1,4 +1,4 @@
-"""The memory of this process: what it uses, what it may use, and its allocator."""
+"""Measures this process's memory, finds its cgroup limits, and tunes its allocator."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from raftlog.system import kernel
 
 
 class Memory(NamedTuple):
-    """Bytes that this process uses."""
+    """The virtual size, resident size and data size (with the stack) of this process, in bytes."""
 
     virtual: int
     resident: int
@@ -21,13 +21,14 @@ class Memory(NamedTuple):
 
 
 def memory_used(root: Path = Path("/")) -> Memory | None:
-    """None if the system does not tell."""
+    """Return this process's memory use, or None on a system without /proc."""
     pages = kernel.read(root / "proc/self/statm").split()
     return Memory(*(int(pages[n]) * resource.getpagesize() for n in (0, 1, 5))) if pages else None
 
 
 def trim_heap() -> None:
-    """Give the free pages of the heap back. Allocators other than glibc's do so by themselves."""
+    """Return the free pages of glibc's heap to the system. Other allocators do that by
+    themselves."""
     with suppress(ImportError, OSError, AttributeError):
         import ctypes  # few processes need it
 
@@ -35,8 +36,11 @@ def trim_heap() -> None:
 
 
 def keep_heap(block_bytes: int, spare_bytes: int) -> bool:
-    """Let glibc's allocator take blocks up to `block_bytes` from the heap, and keep `spare_bytes`
-    of it when they are freed. Returns False for other allocators, which are left as they are."""
+    """Make glibc reuse freed memory, instead of returning it to the system at once.
+
+    Blocks up to `block_bytes` then come from the heap, which keeps up to `spare_bytes` of free
+    memory. Return False for other allocators, which are left as they are.
+    """
     with suppress(ImportError, OSError, AttributeError):
         import ctypes  # few processes need it
 
@@ -46,8 +50,11 @@ def keep_heap(block_bytes: int, spare_bytes: int) -> bool:
 
 
 def use_one_arena() -> None:
-    """Let the threads that start from now on share glibc's main arena. `trim_heap` does not reach
-    the spare bytes of other arenas, of which there may be eight for each core."""
+    """Make the threads that start from now on share glibc's main malloc arena.
+
+    `trim_heap` does not reach the spare bytes of other arenas, of which there may be eight for each
+    core.
+    """
     with suppress(ImportError, OSError, AttributeError):
         import ctypes  # Few processes need it.
 
@@ -56,8 +63,11 @@ def use_one_arena() -> None:
 
 
 def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
-    """Bytes and name of the limits of this process's cgroup and its ancestors: version 1 or 2.
-    Above `memory.high`, the kernel slows a process down until it hardly runs."""
+    """Yield (bytes, file name) for each memory limit of this process's cgroup and its ancestors.
+
+    Both cgroup v1 and v2 are read. `memory.high` counts as a limit, because above it the kernel
+    throttles a process until it hardly runs.
+    """
     for line in kernel.read(root / "proc/self/cgroup").splitlines():
         _, controllers, path = line.split(":", 2)
         if controllers not in ("", "memory"):
@@ -71,6 +81,6 @@ def cgroup_memory_limits(root: Path = Path("/")) -> Iterator[tuple[int, str]]:
 
 
 def die_first() -> None:
-    """Without memory, the kernel shall end this process rather than others, if it can be told."""
+    """Ask Linux's OOM killer to kill this process before others. Elsewhere this does nothing."""
     with suppress(OSError), open("/proc/self/oom_score_adj", "w", encoding="ascii") as file:
         file.write("1000")

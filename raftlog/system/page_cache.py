@@ -1,7 +1,7 @@
-"""Reads that do not wait for the disk, and reads that leave nothing in the page cache.
+"""Reads files without waiting for the disk, or without leaving their data in the page cache.
 
-Linux has RWF_NOWAIT, which some file systems refuse. Elsewhere mincore tells which pages are in
-memory. A system with neither is read as if all were.
+Linux has RWF_NOWAIT, which some file systems refuse. Elsewhere mincore shows which pages are in
+memory. A system with neither is read as if all pages were cached.
 """
 
 from __future__ import annotations
@@ -17,12 +17,15 @@ from io import BytesIO
 from typing import Final
 
 LARGE_BYTES: Final = 128 * 1024
-"""A read that misses with RWF_NOWAIT makes the kernel allocate all its pages and ask the disk for
-them, on the caller's thread. So a larger one asks mincore first, which takes as long as copying
-half a megabyte..."""
+"""A read larger than this may check with mincore first whether its pages are cached.
+
+A miss with RWF_NOWAIT makes the kernel allocate all the pages and request them from the disk, on
+the caller's thread. But mincore takes as long as copying half a megabyte, so `DOUBTS` limits its
+use.
+"""
 DOUBTS: Final = 16
-"""...if it is one of so many after a miss, and once in so many otherwise: a fast disk may deliver
-the pages before the read can miss them."""
+"""After a page cache miss, this many large reads check with mincore first. Otherwise one in this
+many does, because a fast disk may deliver the pages before a read can report a miss."""
 _REFUSED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS, errno.EPERM)
 _RESIDENT: Final = bytes(byte & 1 for byte in range(256))
 
@@ -33,7 +36,7 @@ def _advise(descriptor: int, length: int, offset: int, advice: str) -> None:
 
 
 class CachedReader:
-    """Reads one open file, as far as it is in memory.
+    """Reads from one open file, but only data that is in the page cache.
 
     The kernel's read-ahead is switched off for the descriptor: it would bring old data into the
     page cache unnoticed, and nobody would drop it.
@@ -48,7 +51,8 @@ class CachedReader:
         _advise(descriptor, 0, 0, "RANDOM")
 
     def read(self, length: int, offset: int) -> bytes | None:
-        """Up to `length` bytes, fewer only at the end; None unless all are in memory."""
+        """Read `length` bytes at `offset`, or fewer at the file's end. Return None on a cache
+        miss."""
         if self._has_nowait:
             try:
                 data = self._read_nowait(length, offset)
@@ -95,7 +99,8 @@ class CachedReader:
 
 @cache
 def _allocator() -> Callable[[int], bytes]:
-    """Makes bytes of a length, with any content: zeroing them takes half as long as the read."""
+    """Return a function that allocates uninitialized bytes: zeroing takes half as long as the
+    read."""
     try:
         import ctypes  # few processes need it
 
@@ -106,7 +111,8 @@ def _allocator() -> Callable[[int], bytes]:
 
 
 def is_resident(descriptor: int, length: int, offset: int) -> bool:
-    """Are these bytes of a file in memory? True if the system does not tell."""
+    """Return whether a range of a file is in the page cache, and True if that cannot be found
+    out."""
     ask, skipped = _mincore(), offset % mmap.PAGESIZE
     pages = None if ask is None else ask(descriptor, length + skipped, offset - skipped)
     return pages is None or 0 not in pages.translate(_RESIDENT)
@@ -114,7 +120,10 @@ def is_resident(descriptor: int, length: int, offset: int) -> bool:
 
 @cache
 def _mincore() -> Callable[[int, int, int], bytes | None] | None:
-    """A function that returns a byte for each page. Python's mmap would need another descriptor."""
+    """Return a function that gives mincore's status byte for each page of a range, or None.
+
+    It maps the file through ctypes, because Python's mmap would need another descriptor.
+    """
     try:
         import ctypes  # few processes need it
 
@@ -144,7 +153,8 @@ def _mincore() -> Callable[[int, int, int], bytes | None] | None:
 
 @contextmanager
 def uncached(descriptor: int, length: int, offset: int) -> Iterator[None]:
-    """These bytes are read in the block, and do not stay in the page cache, if that can be told."""
+    """Keep a range that is read in the `with` block out of the page cache, where the system
+    allows."""
     bypass = getattr(fcntl, "F_NOCACHE", None)
     if bypass is not None:
         with suppress(OSError):

@@ -1,4 +1,4 @@
-"""When processes begin and end, and what they run."""
+"""Finds out when processes start and exit, and which command they run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ _IMPORTED: Final = time.time()
 
 
 def start_time() -> float:
-    """When this process began, or else when it imported this module: seconds since 1970."""
+    """Return when this process started, in seconds since 1970.
+
+    Without /proc, the time at which this module was imported is used instead.
+    """
     fields = kernel.read("/proc/self/stat").rpartition(")")[2].split()
     for line in kernel.read("/proc/stat").splitlines():
         if fields and line.startswith("btime "):
@@ -23,12 +26,13 @@ def start_time() -> float:
 
 
 def can_preload() -> bool:
-    """Whether LD_PRELOAD replaces functions of the C library."""
+    """Return whether LD_PRELOAD can replace functions of the C library, which it cannot on
+    macOS."""
     return sys.platform != "darwin"
 
 
 def exit_descriptor(pid: int) -> int | None:
-    """Open a descriptor that is readable when the child has ended. If None, poll the child."""
+    """Open a pidfd, which becomes readable when the child exits. If it is None, poll the child."""
     try:
         return os.pidfd_open(pid)
     except (AttributeError, OSError):
@@ -36,7 +40,7 @@ def exit_descriptor(pid: int) -> int | None:
 
 
 class RunningProcess(NamedTuple):
-    """A running process."""
+    """The name, parent process id and command line of a running process."""
 
     name: str
     parent: int
@@ -44,7 +48,7 @@ class RunningProcess(NamedTuple):
 
 
 def describe(pid: int) -> RunningProcess | None:
-    """None if there is no such process, or the system does not tell."""
+    """Return the name, parent and arguments of process `pid`, or None if it cannot be found."""
     if kernel.has_proc():
         # The name is in parentheses, and may contain anything. The state and the parent follow.
         name, _, rest = kernel.read(f"/proc/{pid}/stat").partition("(")[2].rpartition(")")

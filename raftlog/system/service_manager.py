@@ -1,4 +1,4 @@
-"""Messages to a service manager such as systemd: sd_notify(3)."""
+"""Sends and receives the notifications of a service manager such as systemd; see sd_notify(3)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ def _has_credentials() -> bool:
 
 
 def notify(name: str, message: bytes, timeout_s: float) -> None:
-    """Send a datagram to a Unix socket; a leading @ means an abstract one. Raises OSError."""
+    """Send a datagram to the Unix socket `name`, which is abstract if it begins with @. Raises
+    OSError."""
     if not _has_credentials():
         message += b"%s%d" % (_SENDER, os.getpid())
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
@@ -27,10 +28,10 @@ def notify(name: str, message: bytes, timeout_s: float) -> None:
 
 
 class NotifySocket:
-    """Receives what `notify` sends, with the process that has sent it.
+    """A Unix socket that receives the messages of `notify`, each with its sender's process id.
 
-    Any user can send to an abstract socket, so the kernel says who did. The portable one is in a
-    directory that only this user can enter, so the sender is believed.
+    On Linux any user can send to the abstract socket, so the kernel supplies the sender. Elsewhere
+    the socket is in a directory that only this user can enter, so the id in the message is trusted.
     """
 
     def __init__(self) -> None:
@@ -47,7 +48,8 @@ class NotifySocket:
             self.sock.bind(self.name)
 
     def receive(self, bytes_max: int) -> tuple[int, bytes]:
-        """The process id, 0 if unknown, and the message. Raises BlockingIOError."""
+        """Return the sender's process id (0 if unknown) and the next message. Raises
+        BlockingIOError."""
         data, ancillary, _, _ = self.sock.recvmsg(bytes_max, socket.CMSG_SPACE(_CREDENTIALS.size))
         if self._directory is not None:
             message, found, pid = data.rpartition(_SENDER)

@@ -1,4 +1,4 @@
-"""Which process listens on a port, or has an end of a connection."""
+"""Finds the process that listens on a TCP port, or that owns one end of a connection."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Address = tuple[str, int]
 
 
 def listener_of(port: int) -> int | None:
-    """The process that listens on a TCP port; None if the system does not tell."""
+    """Return the id of the process that listens on a TCP port, or None if none can be found."""
     if not kernel.has_proc():
         pids = kernel.output("lsof", "-nP", "-t", f"-iTCP:{port}", "-sTCP:LISTEN").split()
         return int(pids[0]) if pids else None
@@ -39,7 +39,7 @@ def _has_socket(pid: int, inodes: Collection[int]) -> bool:
 
 
 def is_listening(address: Address) -> bool:
-    """Whether a process listens there, on loopback. The portable way connects to it."""
+    """Return whether a process listens on a loopback address. Outside Linux this connects to it."""
     try:
         return _socket_inode(address, ("0.0.0.0", 0)) is not None
     except (AttributeError, OSError):
@@ -51,8 +51,11 @@ def is_listening(address: Address) -> bool:
 
 
 def owner_of(end: Address, other: Address, leaders: Collection[int]) -> int | None:
-    """Which of these processes, each with its descendants in a process group of its own, has this
-    end of a connection on IPv4 loopback; None if none has."""
+    """Return which of `leaders` owns the `end` of a connection on IPv4 loopback, or None.
+
+    Each of `leaders` must lead a process group of its own. A socket of one of its descendants
+    counts as its own.
+    """
     try:
         inode = _socket_inode(end, other)
     except (AttributeError, OSError):
@@ -66,7 +69,7 @@ def owner_of(end: Address, other: Address, leaders: Collection[int]) -> int | No
 
 
 def tells_owners() -> bool:
-    """Whether `owner_of` works here."""
+    """Return whether this system lets `owner_of` find the process behind a connection."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = server.getsockname()
         with suppress(AttributeError, OSError):
@@ -97,7 +100,7 @@ def _is_ours(inode: int) -> bool:
 
 
 def _family(pid: int) -> Iterator[int]:
-    """The process, its children, and all their descendants."""
+    """Yield `pid`, and the ids of all descendants of that process."""
     yield pid
     for task in kernel.names(f"/proc/{pid}/task"):
         for child in kernel.read(f"/proc/{pid}/task/{task}/children").split():
@@ -108,19 +111,22 @@ _NETLINK_SOCK_DIAG: Final = 4
 _SOCK_DIAG_BY_FAMILY: Final = 20
 _NLM_F_REQUEST: Final = 1
 _HEADER: Final = struct.Struct("=IHHII")
-"""Length, type, flags, number and port of a netlink message."""
+"""A netlink header has the message's length, type, flags, sequence number and port id."""
 _WANTED: Final = struct.Struct("=BBBBI")
-"""Family, protocol, extensions, padding, states."""
+"""A sock_diag request begins with the family, protocol, extensions, padding and socket states."""
 _ENDS: Final = struct.Struct("!HH16s16sIQ")
-"""Ports, addresses, interface, cookie."""
+"""sock_diag identifies a socket by two ports, two addresses, an interface and a cookie."""
 _INODE: Final = struct.Struct("=68xI")
-"""The position of the inode in a response, after the header."""
+"""This picks the inode out of a sock_diag response, after the netlink header."""
 _ANY: Final = 0xFFFFFFFF
 
 
 def _socket_inode(end: Address, other: Address) -> int | None:
-    """The inode of the IPv4 socket at this end of a connection. AttributeError or OSError without
-    Linux's sock_diag, which is fast, while /proc/net/tcp lists all sockets of the last minute."""
+    """Return the inode of the IPv4 socket at this `end` of a connection, or None if there is none.
+
+    Raises AttributeError or OSError without Linux's sock_diag. That is used because it is fast,
+    while /proc/net/tcp lists all sockets of the last minute.
+    """
     addresses = socket.inet_aton(end[0]), socket.inet_aton(other[0])
     request = _WANTED.pack(socket.AF_INET, socket.IPPROTO_TCP, 0, 0, _ANY)
     request += _ENDS.pack(end[1], other[1], *addresses, 0, _ANY << 32 | _ANY)

@@ -1,4 +1,4 @@
-"""The bytes that this process's TCP connections have moved, also those that a library hides."""
+"""Counts the bytes sent and received on this process's TCP connections, even a library's own."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 
 _DESCRIPTORS: Final = "/proc/self/fd"
 _TCP_INFO: Final = struct.Struct("=120xQQ")
-"""Picks `tcpi_bytes_acked` and `tcpi_bytes_received` out of Linux's `tcp_info`."""
+"""This picks `tcpi_bytes_acked` and `tcpi_bytes_received` out of Linux's `tcp_info`."""
 
 
 class TcpCounts(NamedTuple):
-    """The port is the peer's, and sent bytes count when the peer has acknowledged them."""
+    """The peer's port and the traffic of one TCP connection. Sent bytes count once acknowledged."""
 
     port: int
     sent: int
@@ -22,12 +22,15 @@ class TcpCounts(NamedTuple):
 
 
 def has_tcp_counts() -> bool:
-    """Does this system tell them?"""
+    """Return whether this system reports the bytes sent and received on each TCP connection."""
     return hasattr(socket, "TCP_INFO") and os.access(_DESCRIPTORS, os.R_OK)
 
 
 def tcp_counts() -> dict[str, TcpCounts]:
-    """Return the counts by the kernel's name of each socket, or none if it does not tell."""
+    """Return the traffic of each open TCP connection, keyed by the kernel's name of its socket.
+
+    The result is empty on a system that does not report traffic.
+    """
     found = {}
     for number in os.listdir(_DESCRIPTORS) if has_tcp_counts() else ():
         with suppress(OSError, struct.error):  # It is closed, or is not TCP.
