@@ -168,12 +168,12 @@ def _check(properties: Properties) -> None:
         if len(directory_id) != DIRECTORY_ID_BYTES:
             raise ValueError(f"a directory id has {DIRECTORY_ID_BYTES} bytes")
     if len(properties.formatting) not in (0, FORMATTING_BYTES):
-        raise ValueError(f"a formatting has {FORMATTING_BYTES} bytes")
+        raise ValueError(f"the value of `formatting` must have {FORMATTING_BYTES} bytes")
     if not properties.cluster_id or not properties.cluster_id.isprintable():
         raise ValueError("the cluster id is empty or not printable")
     for voter in properties.voters:
         if not voter.host or set(voter.host) & set(",@[] \n") or not 0 < voter.port < 65536:
-            raise ValueError(f"{voter.host!r}:{voter.port} is no address of a voter")
+            raise ValueError(f"{voter.host!r}:{voter.port} is not a valid address for a voter")
     if len({voter.node_id for voter in properties.voters}) != len(properties.voters):
         raise ValueError("a node is listed twice among the voters")
     if any(character in properties.cluster_id for character in "#= "):

@@ -534,7 +534,7 @@ class SegmentLog:
         """
         index = meta.position.index
         if not self._meta.position.index <= index <= self._last.index:
-            raise ValueError(f"{self._path}: {index} is not within the log")
+            raise ValueError(f"{self._path}: snapshot index {index} is not within the log")
         if self.position(index) != meta.position:
             raise ValueError(f"{self._path}: {meta.position} is not a position of the log")
         if data is not None:

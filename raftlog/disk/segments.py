@@ -124,7 +124,7 @@ class RaftSegment:
         """
         size = self.file.size()
         if not segment_header_is_valid(self.file.pread(SEGMENT_HEADER_BYTES, 0), self.first):
-            raise CorruptLog(f"{self.path}: it does not begin as segment {self.first} should")
+            raise CorruptLog(f"{self.path}: the header of segment {self.first} is damaged")
         while self.last < last:
             frame = decode_frame(self.file.pread(FRAME_BYTES, self.end))
             if frame is None or frame.index != self.last + 1:

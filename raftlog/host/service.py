@@ -301,7 +301,10 @@ class RaftHost:
         """Replicate a state machine like `add`, for a caller that uses callbacks instead of
         `await`."""
         if group <= METADATA_GROUP or group in self._machines or self._engine is not None:
-            raise ValueError(f"group {group}: ids are 1 or more, given once, before the host runs")
+            raise ValueError(
+                f"cannot add group {group}: its id must be 1 or more, and be given once, before "
+                "the host runs"
+            )
         self._machines[group] = replica
         replica.before_proposal = self._require_descriptors
 

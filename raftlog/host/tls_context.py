@@ -237,7 +237,10 @@ class TlsContext:
         versions = [_VERSIONS[each] for each in self._options.versions]
         versions = [each for each in versions if usable[each]]
         if not versions:
-            self._refuse("ssl.cipher.suites", "it has none for a version in ssl.enabled.protocols")
+            self._refuse(
+                "ssl.cipher.suites",
+                "none of these suites works with a TLS version in ssl.enabled.protocols",
+            )
         context.minimum_version, context.maximum_version = min(versions), max(versions)
         for suite, name in older.items():
             try:

@@ -71,7 +71,7 @@ class TlsSocket(socket.socket):
                     self._left()
             self._established = True
             return
-        raise PeerFault(f"no whole TLS handshake within {HANDSHAKE_S:g} s")
+        raise PeerFault(f"the TLS handshake did not finish within {HANDSHAKE_S:g} s")
 
     def _left(self) -> NoReturn:
         """Raise the error for a connection that was closed during the handshake.

@@ -231,7 +231,7 @@ def _refuse_missing(directory: str, found: list[Found], result: WalScan, low: in
         raise CorruptLog(
             f"{directory}: group commits {low}..{found[0].header.first_round - 1} are missing, "
             f"and those up to {durable} had been durable. This replica must not vote: restore the "
-            "missing file, or format the data directory anew"
+            "missing file, or format the data directory again under a new id"
         )
 
 

@@ -178,7 +178,7 @@ class Recovered:
             elif cursor.next_index != known.last_index + 1:
                 raise CorruptLog(
                     f"group {group}: the write-ahead log holds entries up to "
-                    f"{cursor.next_index - 1}, expected were {known.last_index}"
+                    f"{cursor.next_index - 1}, but should hold them up to {known.last_index}"
                 )
         return replaced
 

@@ -192,7 +192,7 @@ class Spares:
             start < self._segment_bytes
             and usable_bytes(self._fs, self._directory) < 2 * self._segment_bytes - start
         ):
-            raise OSError(errno.ENOSPC, "the rest of the disk is needed for a start")
+            raise OSError(errno.ENOSPC, "the remaining disk space is reserved for the next restart")
         for at in range(start, self._segment_bytes, len(ZEROS)):
             file.pwrite([memoryview(ZEROS)[: self._segment_bytes - at]], at)
 

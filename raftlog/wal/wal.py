@@ -315,7 +315,9 @@ class Wal:
             return False
         index = checkpoint.position.index
         if index > state.last:
-            raise ValueError(f"group {group}: checkpoint {index} after the last, {state.last}")
+            raise ValueError(
+                f"group {group}: checkpoint {index} is after the last entry, {state.last}"
+            )
         if index < state.trusted:
             return False
         state.checkpoint = checkpoint
