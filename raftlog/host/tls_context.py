@@ -239,7 +239,7 @@ class TlsContext:
         if not versions:
             self._refuse(
                 "ssl.cipher.suites",
-                "none of these suites works with a TLS version in ssl.enabled.protocols",
+                "of the listed suites there is none for a version in ssl.enabled.protocols",
             )
         context.minimum_version, context.maximum_version = min(versions), max(versions)
         for suite, name in older.items():
