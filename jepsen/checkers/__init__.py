@@ -1,12 +1,22 @@
-"""Checkers: find anomalies in the history of a run.
+"""This package has the checkers, which find anomalies in the history of a test run.
 
-Each checker is for one kind of workload: `queue` for logs like Kafka's (with the version orders of
-`logs`), `copies` for copied logs, `offsets` for consumer groups, `share_groups` for workers (with
-the locks of `deliveries`), `tables` for compacted topics, `topics` for topic administration,
-`linearizability` for registers, `locks`, `watches`, `sets`, `bank`, and the package `transactions`.
-The package `foreign` is for workloads of other programs.
-These are for all workloads: `availability` and `refusals` (does the system serve after the
-heal?), `crashes` (did nodes stop by themselves?) and `coverage` (was enough tested?).
+Most checkers are for one kind of workload:
+
+- `queue` checks logs like Kafka's, which `logs` reconstructs; `send_order` adds real-time order.
+- `copies` checks copied logs, `tables` compacted topics, and `topics` topic administration.
+- `offsets` checks consumer groups, and `share_groups` share groups, with `deliveries`.
+- `delays` checks delay topics, with the clock faults that `wall_clocks` tracks.
+- `schemas` checks the schema registry.
+- `linearizability` checks registers and other `models`, with `linearization_search`.
+- `locks`, `watches`, `sets`, `bank` and `total_queue` check the workloads of those names.
+- `transactions` checks isolation levels, and `foreign` the workloads of other programs.
+
+The others apply to all workloads, guided by each workload's `expectations`:
+
+- `availability` and `refusals` check that the system serves again after the faults are healed.
+- `crashes` finds nodes that stopped by themselves.
+- `answers` checks that each result matches its request.
+- `coverage` checks that the run tested enough.
 
 Checkers are pure functions from a history to a `verdict.Verdict`. An operation with an unknown
 outcome may have taken effect or not, whichever avoids an anomaly. Every anomaly is tested with

@@ -14,33 +14,33 @@ from jepsen.histories.operation import INVOKE, OK, Op, named
 
 ANOMALY: Final = "wrong-answer"
 GARBLED: Final = "got a garbled value"
-"""The beginning of the error of a client that cannot decode what the system has returned."""
+"""A client's error begins with this if it cannot decode what the system returned."""
 SHOWN_MAX: Final = 200
-"""Characters of a value in a sentence."""
+"""An anomaly's description shows at most this many characters of a value."""
 
 Answers = Callable[[Any, Any], bool]
-"""Whether a result, the second argument, answers a request. Both are as they are read from JSON."""
+"""This tests whether a result (second argument) answers a request. Both are as read from JSON."""
 
 
 def shown(value: Any) -> str:
-    """A value in a sentence."""
+    """Format a value for an anomaly's description, truncated to SHOWN_MAX characters."""
     text = repr(value)
     return text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]}..."
 
 
 class Requests:
-    """Compares the operations that `read` gets with their invocations."""
+    """This compares the result of each successful operation with its invocation."""
 
     def __init__(self, answers: Mapping[str, Answers]) -> None:
-        """`answers` is by the name of an operation. Operations without one are not compared."""
+        """`answers` has a test for each operation name. Operations without one are not compared."""
         self._answers = answers
         self._asked: dict[int | str, Any] = {}
         self._wrong: list[str] = []
         self.count = 0
-        """The number of wrong answers."""
+        """This counts the results that did not answer their request."""
 
     def read(self, history: Iterable[Op]) -> None:
-        """Check the next lines. Other programs may leave out either value."""
+        """Check the next lines of the history. A request or result of None is not compared."""
         answers, asked = self._answers, self._asked
         for op in history:
             if op.type == INVOKE:
@@ -59,7 +59,7 @@ class Requests:
             self._wrong.append(f"{named(op)} {said}")
 
     def add_to(self, verdict: Verdict) -> None:
-        """Make the verdict invalid if a result was no answer."""
+        """Make the verdict invalid, with examples, if any result did not answer its request."""
         if self.count:
             verdict.valid, verdict.anomalies[ANOMALY] = False, self._wrong
             counted = verdict.figures.get("anomalies", {})

@@ -1,11 +1,11 @@
-"""Measures for how long a system accepted no writes, during faults and after the heal.
+"""Measures for how long a system accepted no writes, during faults and after they are healed.
 
 Slow recovery is not an anomaly, because systems do not promise a time. A system that does not
 recover is `stuck`, which is one.
 
-The availability of a key is only known while clients write it, so its time starts with the first
-attempt, and ends with the last one if clients go on with other keys. Simultaneous faults share a
-row, because each of them may have caused the unavailability.
+The availability of a key is only known while clients write it. So an outage starts with the first
+attempt, and ends with the last one if clients move on to other keys. Simultaneous faults share a
+row of the report, because each of them may have caused the outage.
 """
 
 from __future__ import annotations
@@ -20,35 +20,35 @@ from jepsen.histories.operation import FAIL, HEAL, INVOKE, NEMESIS, OK, RUN, Op,
 
 SECOND: Final = 1_000_000_000
 STUCK_S: Final = 20
-"""After this many seconds of failed writes, a system is stuck."""
+"""A system counts as stuck after writes have failed for this many seconds without a fault."""
 LAST_READS_S: Final = 90
-"""Longer than it takes to read everything that a run has written. Clients poll up to
-`queue.IDLE_POLLS_MAX` times for lost records."""
+"""The final reads count as stuck after this many seconds, which is longer than it takes to read all
+that a run wrote. Clients poll up to `queue.IDLE_POLLS_MAX` times for lost records."""
 PENDING_S: Final = 1
-"""A write without a completion counts as failed after this time."""
+"""A write that has not completed counts as failed after this many seconds."""
 IDLE_S: Final = 1
-"""Clients have left a key if they write others, and do not try it for this time."""
+"""Clients have moved on from a key if they write others, and skip it for this many seconds."""
 
 
 class Row(NamedTuple):
-    """A row of the table, with the times of the worst key. None: it did not recover."""
+    """This reports the worst key's outage for one set of faults. None means it did not recover."""
 
     fault: str
     whom: str
     without_writes_s: float | None
-    """The longest time without writes until the heal."""
+    """This is the longest time without a successful write between the fault and its heal."""
     writes_after_heal_s: float | None
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check any workload. The figure `availability` has a `Row` for each set of faults."""
+    """Check that any workload recovers. The figure `availability` has a `Row` per set of faults."""
     recovery = Recovery()
     recovery.read(history)
     return recovery.verdict()
 
 
 class _Failures(NamedTuple):
-    """Consecutive failed writes of a key, from the first invocation to the last completion."""
+    """This is a run of failed writes of a key, from the first invocation to the last completion."""
 
     begun: int
     ended: int
@@ -56,7 +56,7 @@ class _Failures(NamedTuple):
 
 
 class _WritesSince:
-    """The results of writes since a certain moment."""
+    """This measures each key's outages from one moment on: the start of a fault, or its heal."""
 
     def __init__(self, moment: int, invoked_since: int) -> None:
         """Count completions as a success only for writes invoked at `invoked_since` or later.
@@ -67,21 +67,23 @@ class _WritesSince:
         self._invoked_since = invoked_since
         self._tried: dict[Hashable, int] = {}
         self._took: dict[Hashable, int] = {}
-        """The first successful write of each key; `_took_last` has the last one."""
+        """This has the time of each key's first successful write; `_took_last` has the last one."""
         self._took_last: dict[Hashable, int] = {}
         self._failing: dict[Hashable, tuple[int, int]] = {}
-        """The first and the last failed attempt since the last success."""
+        """This has the times of each key's first and last failed attempt since its last success."""
         self.attempts: dict[Hashable, Op] = {}
-        """The invocation of the last one."""
+        """This has the invocation of each key's last failed write."""
         self._longest_gap = 0
-        """The longest time between two successful writes of a key, if others failed in between."""
+        """This is the longest time for which clients tried a key between two successful writes."""
         self._failures: dict[Hashable, _Failures] = {}
-        """Those of `_failing` since clients last left the key."""
+        """This has each key's current run of failures, which ends if clients move on to other
+        keys."""
         self._longest_left = 0
-        """The longest of the failures before a key's first success, after which clients left it."""
+        """This is the longest run of failures that clients abandoned before the key's first
+        success."""
 
     def succeed(self, invoke: Op, keys: list[Hashable], ended: int) -> None:
-        """Add a successful write. Most follow another one, and only the gap matters."""
+        """Record a successful write of the keys, and the length of any outage that it ends."""
         begun, took_last = invoke.time, self._took_last
         if begun < self._invoked_since:
             return
@@ -120,8 +122,12 @@ class _WritesSince:
                 self._failures[key] = _Failures(min(first, begun), ended, attempts + 1)
 
     def _end_if_left(self, key: Hashable, now: int, *, is_last: bool) -> None:
-        """Do not count the time in which clients wrote other keys instead. `is_last`: no further
-        failure follows, so that a single one was an abort, and no outage."""
+        """End the key's run of failures if clients moved on to other keys, so that time is not
+        counted.
+
+        `is_last` means that no further failure follows. A single failure is then an abort, not an
+        outage.
+        """
         begun, ended, attempts = self._failures[key]
         is_left = now - ended >= IDLE_S * SECOND or (is_last and attempts == 1 and now > ended)
         if is_left and self._took_last.get(WHOLE, 0) > ended:
@@ -132,9 +138,9 @@ class _WritesSince:
                 self._longest_left = max(self._longest_left, ended - self._tried.pop(key))
 
     def failing(self) -> dict[Hashable, float]:
-        """The keys that accept no writes, with the seconds of failed attempts.
+        """Return the keys that accept no writes, with the seconds for which attempts have failed.
 
-        Keys that were last tried before the first successful write of any key may have recovered.
+        A key that was last tried before any key's first success is left out: it may have recovered.
         """
         recovered = min(self._took.values(), default=0)
         return {
@@ -149,14 +155,15 @@ class _WritesSince:
             self._longest_gap = max(self._longest_gap, until - max(tried, self._took_last[key]))
 
     def seconds(self) -> float | None:
-        """The time until all keys accepted writes."""
+        """Return the seconds until every key accepted a write, or None if some key never did."""
         if not self._took or self.failing().keys() - self._took.keys():
             return None
         longest = max(took - self._tried[key] for key, took in self._took.items())
         return round(max(longest, self._longest_left) / SECOND, 3)
 
     def longest_s(self, until: int) -> float | None:
-        """The longest time in which some key accepted no writes."""
+        """Return the longest outage of any key in seconds, or None if some key never took a
+        write."""
         for key in self.failing():
             if key in self._failures:
                 self._end_if_left(key, until, is_last=True)
@@ -170,16 +177,16 @@ class _WritesSince:
 
 @dataclass(slots=True)
 class _FaultSet:
-    """Simultaneous faults, until the heal."""
+    """This tracks faults that are active at the same time, and the outages that they cause."""
 
     began: list[tuple[str, Any]] = field(default_factory=list)
     since: _WritesSince | None = None
-    """The writes until the heal begins."""
+    """This measures the writes from the latest fault until the heal begins."""
     without_writes_s: float | None = None
     healed: _WritesSince | None = None
 
     def end(self, now: int) -> None:
-        """The heal begins: later writes do not count for the faults."""
+        """Stop measuring the faults' outage, because the heal begins."""
         if self.since is not None:
             self.without_writes_s = self.since.longest_s(now)
             self.since = None
@@ -194,20 +201,21 @@ class _FaultSet:
 
 
 class Recovery:
-    """The same for a history that comes in parts."""
+    """This checks availability and recovery incrementally, as parts of a history arrive."""
 
     def __init__(self, expects: Expects = UNDECLARED) -> None:
         self._expects = expects
         self.fault_sets = [_FaultSet(healed=_WritesSince(0, 0))]
-        """The first item has no faults: a system may also be stuck without them."""
+        """The first item stands for the time before any fault, when a system may be stuck too."""
         self._open: dict[int | str, tuple[Op, list[Hashable]]] = {}
-        """The invocation of each process, and the keys that it writes; `WHOLE` is the last."""
+        """This has each process's open invocation and the keys that it writes, followed by
+        `WHOLE`."""
         self._written = 0
-        """The time of the last invocation of a write."""
+        """This is the time at which the last write was invoked."""
         self._now = 0
 
     def read(self, history: Iterable[Op]) -> None:
-        """Process the next lines."""
+        """Process the next lines of the history."""
         open_, current = self._open, self._current()
         for op in history:
             type_, process, f, value, time, _ = op
@@ -239,7 +247,8 @@ class Recovery:
         return [since for since in (last.since, last.healed) if since is not None]
 
     def _disturb(self, op: Op) -> None:
-        """Process a line of the nemesis: without a value, something begins, else it is complete."""
+        """Process a line of the nemesis. A fault or heal starts without a value, and ends with
+        one."""
         if op.f == HEAL:
             if op.value is None:
                 self._note_pending()
@@ -261,7 +270,7 @@ class Recovery:
                     since.fail(invoke, keys, self._now)
 
     def verdict(self) -> Verdict:
-        """Process the end of the history."""
+        """Return the verdict, once the whole history has been read."""
         stuck = list(self._stuck())
         rows = [fault_set.row()._asdict() for fault_set in self.fault_sets if fault_set.began]
         return Verdict(not stuck, {"stuck": stuck} if stuck else {}, {"availability": rows})

@@ -19,7 +19,7 @@ from jepsen.histories.operation import INVOKE, OK, Op, named
 
 
 def judge(history: Iterable[Op], total: int | None = None, *, overdrafts: bool = False) -> Verdict:
-    """Balances may only be negative with `overdrafts`."""
+    """Check that every read sums to the total. Balances may be negative only with `overdrafts`."""
     reads, opened = list[Op](), dict[Any, int]()
     transfers = shown = 0  # all that succeeded, and those before the last change of the balances
     for op in history:

@@ -1,13 +1,13 @@
 """Checks that a log is copied to another one completely and in order.
 
-Members of a group `copy`: they poll, send the polled records of a key to the key plus `shift`, and
-then commit. The values of these operations are those of `queue`. If a member dies before the
-commit, the next one copies the same records again, so duplicates are allowed. But a member must not
-poll a record twice without a rebalance, and a record must not have more copies than polls. With
-transactions, it must have only `once`.
+Members of a consumer group run `copy`: they poll, send the polled records of a key to the key plus
+`shift`, and then commit. The values of these operations have the format of `queue`. If a member
+dies before the commit, the next one copies the same records again, so duplicates are allowed. But a
+member must not poll a record twice without a rebalance, and a record must not have more copies than
+polls. With transactions (`once`), it must have exactly one copy.
 
-At the end, a process polls all keys from the beginning. Only records that it finds have been
-copied. All sends and polls must agree on the record at each offset.
+At the end, a process polls all keys from the beginning. Only records that it finds count as copied.
+All sends and polls must agree on the record at each offset.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ COPY: Final = "copy"
 
 
 def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
-    """`shift` is the difference between the key of a log and that of its copy."""
+    """Check that the log of each key was copied to key + `shift`; with `once`, exactly once."""
     seen = _Seen(history)
     pairs = [_Pair(seen, key, shift, once) for key in sorted(seen.sent)]
     anomalies, count = collected(chain(seen.found, *pairs))
@@ -45,37 +45,40 @@ def judge(history: Iterable[Op], shift: int, *, once: bool = False) -> Verdict:
 
 
 class _Seen:
-    """The history, by log."""
+    """This collects what a history's sends, copies and polls show about each log."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.sent: defaultdict[int, dict[Any, Op]] = defaultdict(dict)
-        """The invocation that sent each value to a key, including unknown outcomes."""
+        """This maps a key and a value to the invocation of its send, unless that send failed."""
         self.early: dict[tuple[int, Any], Op] = {}
-        """The first completion with each key and value of which no send had completed."""
+        """This has the first operation that saw each key and value before a send of it had
+        completed."""
         self.told: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """The offsets of acknowledged values."""
+        """This maps a key and a value to the offset with which its send was acknowledged."""
         self.logs: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """The values polled at the end, by offset."""
+        """This maps a key and an offset to the value that the final read polled there."""
         self.copiers: dict[tuple[int, Any], int] = {}
-        """How many copy operations contained each record."""
+        """This counts the successful copy operations that polled each key and value."""
         self.unknown = 0
-        """Copy operations with an unknown outcome, which may have contained any record."""
+        """This counts the copy operations with an unknown outcome, which may have had any
+        record."""
         self.known: defaultdict[int, dict[int, Any]] = defaultdict(dict)
-        """The values of all successful sends and polls, by offset."""
+        """This maps a key and an offset to the value that a successful send or poll had there."""
         self.found: list[Found] = []
-        """The anomalies of single operations."""
+        """This collects the anomalies that show within a single operation."""
         self.last_poll: Mention | None = None
         self._next: defaultdict[int | str, dict[int, int]] = defaultdict(dict)
-        """The next offset of each process, by key."""
+        """This has the offset that each process should poll next from each key."""
         self._taken: set[tuple[int, int]] = set()
-        """Keys and offsets that sends were acknowledged with."""
+        """This has the key and offset of every acknowledged send."""
         self._idle: dict[int | str, bool] = {}
-        """Whether the last poll of a process was empty."""
+        """This records for each process whether its last poll succeeded without records."""
         for _, _, _, invoke, end in spans(history):
             self._observe(invoke, end)
 
     def complete(self) -> bool:
-        """True if everything that is known to exist was polled."""
+        """Return whether the final read is over: it reached every known record, or polled
+        nothing."""
         ends = {key: max(known) for key, known in self.known.items() if known}
         reached = all(max(self.logs[key], default=-1) >= end for key, end in ends.items())
         return reached or any(self._idle.values())
@@ -146,7 +149,7 @@ class _Seen:
 
 
 class _Pair:
-    """A log and its copy. Iterates over the anomalies."""
+    """This compares one log with its copy. Iterating over it yields the anomalies."""
 
     def __init__(self, seen: _Seen, key: int, shift: int, once: bool) -> None:
         self._seen = seen
@@ -157,13 +160,14 @@ class _Pair:
         self.place = {value: position for position, value in enumerate(source)}
         self.target = [value for _, value in sorted(seen.logs[key + shift].items())]
         self.copies = dict.fromkeys(value for value in self.target if value in self.place)
-        """In the order of their first copies."""
+        """This has the source's values that were copied, in the order of their first copies."""
         self._complete = seen.complete()
         told = seen.told[key + shift] if self._complete else ()
         copied = (self.place[value] for value in (*self.copies, *told) if value in self.place)
         self._reached = max(copied, default=-1)
         self.left = sum(self.place.get(value, -1) > self._reached for value in seen.told[key])
-        """Acknowledged records after the last copied one. The run may have ended too early."""
+        """This counts acknowledged records after the last copied one; the run may have ended
+        early."""
         self._shift = shift
         self.losses: list[Loss] = []
 
@@ -180,7 +184,7 @@ class _Pair:
             yield name, said
 
     def _is_early(self, key: int, value: Any) -> bool:
-        """An operation had the value in this log before its send to the source began."""
+        """Return whether the value was seen in this log before its send to the source began."""
         end = self._seen.early.get((key, value))
         return end is not None and end.time < self._seen.sent[self._key][value].time
 

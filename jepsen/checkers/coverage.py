@@ -1,4 +1,4 @@
-"""Counts what a history has tested. Without anomalies, too little makes its verdict unknown.
+"""Counts what a history has tested. If that is too little, a valid verdict becomes unknown.
 
 A checker finds nothing in a history whose writes or reads all failed, or whose end is missing.
 Jepsen's checker for this is stats.
@@ -16,12 +16,12 @@ from jepsen.histories.operation import HEAL, INVOKE, NEMESIS, OK, RUN, Op, named
 
 CUT: Final = "the end of the run is missing"
 TIERING: Final = "tiering"
-"""The figure of a run with tiered storage, which no history shows."""
+"""This verdict figure has a run's counts for tiered storage, which its history cannot show."""
 UPLOADED, READ_BACK = "segments uploaded", "bytes read back"
 
 
 def doubt_tiering(verdict: Verdict) -> None:
-    """A run with tiered storage must have uploaded segments, and have read from the store."""
+    """Make the verdict unknown if a run with tiered storage uploaded or read back nothing."""
     seen = verdict.figures.get(TIERING)
     if seen is not None and not seen[UPLOADED]:
         verdict.doubt("no segment was uploaded")
@@ -30,11 +30,11 @@ def doubt_tiering(verdict: Verdict) -> None:
 
 
 class Coverage:
-    """Compares the operations that `read` got with what their workload expects."""
+    """This compares a history's successful operations with what its workload expects to test."""
 
     def __init__(self, expects: Expects = UNDECLARED) -> None:
         self.faults: list[Op] = []
-        """The lines of the nemesis."""
+        """This collects the nemesis's lines: the faults and their heals."""
         self._expects = expects
         self._counts = {"all": 0, "writes": 0, "reads": 0}
         self._tried: set[str] = set()
@@ -42,23 +42,23 @@ class Coverage:
         self._tried_keys: set[Hashable] = set()
         self._written_keys: set[Hashable] = set()
         self._met: dict[str, int] = {}
-        """When each need was last met."""
+        """This has the time at which each of the workload's `needs` was last met."""
         self._attempted = dict.fromkeys(expects.attempts, 0)
         self._written = 0
-        """The time of the last successful write."""
+        """This is the time of the last successful write."""
         self._first_write: Op | None = None
-        """The first successful write since the last line of the nemesis."""
+        """This is the first successful write since the last line of the nemesis."""
         self._is_ours = self._has_ended = False
         self._is_back = True
-        """An operation has succeeded since the last fault."""
+        """This is true if an operation has succeeded since the last fault."""
         self._invoked: dict[int | str, list[Hashable]] = {}
         self._readers: set[int | str] = set()
-        """Processes that have invoked an operation since the last successful write."""
+        """These processes have invoked an operation since the last successful write."""
         self._was_read = False
-        """One of them has read."""
+        """This is true if a read that began after the last successful write has succeeded."""
 
     def read(self, history: Iterable[Op]) -> None:
-        """Count the next lines."""
+        """Count the next lines of the history."""
         expects = self._expects
         for op in history:
             if op.process == NEMESIS:
@@ -106,11 +106,12 @@ class Coverage:
             self._is_back &= op.f == HEAL
 
     def figures(self) -> dict[str, int]:
-        """The number of successful operations."""
+        """Return the counts of successful operations: all, writes and reads."""
         return dict(self._counts)
 
     def stuck(self) -> Iterator[str]:
-        """The needs that were met before the last heal, and never again while writes went on."""
+        """Describe each need that was met before the last heal, but never after while writes went
+        on."""
         first, is_cut = self._first_write, self._is_ours and not self._has_ended
         if first is None or is_cut or not self.faults:
             return
@@ -121,10 +122,10 @@ class Coverage:
                     yield f"{text} in the {seconds:.0f} s of writes since {named(first)}"
 
     def gaps(self, *, needs_both: bool, reads_last: bool) -> Iterator[str]:
-        """What is missing for a valid verdict.
+        """Yield the reasons why the history has tested too little for a valid verdict.
 
-        `needs_both`: writes and reads, even if they are neither declared nor tried. `reads_last`:
-        see `Workload`.
+        `needs_both` requires writes and reads even if they are neither declared nor tried.
+        `reads_last` requires a successful read after the last write.
         """
         if self._is_ours and not self._has_ended:
             yield CUT

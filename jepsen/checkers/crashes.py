@@ -10,11 +10,12 @@ from jepsen.histories.operation import HEAL, NEMESIS, Op
 
 FOR_NOW: Final = frozenset(["disk-error", "disk-full"])
 FOR_EVER: Final = frozenset(["rot", "truncated"])
-"""Faults after which the affected nodes may stop: until the heal, or permanently."""
+"""After these faults a node may stop at any later time; after those of FOR_NOW, until the heal."""
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Some faults allow the affected nodes to stop, until the first check after the heal."""
+    """Report nodes that stopped unprompted. A disk fault excuses one until a check after the
+    heal."""
     found: list[str] = []
     excused: set[int] = set()
     damaged: set[int] = set()
@@ -38,7 +39,8 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 def _ended(op: Op) -> list[Any]:
-    """The nodes and reasons in a line of our heal. Other programs' lines may have any error."""
+    """Return the stopped nodes and reasons that a heal lists; other programs' errors are
+    ignored."""
     if op.f != HEAL or not isinstance(op.error, list):
         return []
     pairs = (each for each in op.error if isinstance(each, list | tuple) and len(each) == 2)

@@ -28,28 +28,29 @@ from jepsen.checkers.wall_clocks import MS, WallClocks
 from jepsen.histories.operation import FAIL, INFO, NEMESIS, OK, Mention, Op, mention, named, spans
 
 AT, AFTER, DEFAULT = "at", "after", "default"
-"""Timings: the header `deliver-at`, the header `deliver-after`, or none."""
+"""A record's time comes from the header `deliver-at`, from `deliver-after`, or the default."""
 PLAIN, IDEMPOTENT, COMMIT, ABORT = "plain", "idempotent", "commit", "abort"
-"""Producers. The last two write in a transaction, and end it in this way."""
+"""These are the kinds of producer. The last two write in a transaction, and commit or abort it."""
 ON_PURPOSE: Final = "on purpose"
-"""The error of a write that is in the delay topic, and was aborted."""
+"""A write has this error if it reached the delay topic and was then aborted deliberately."""
 PARTITIONS: Final = 3
 DEFAULT_MS: Final = 300
-"""The delay topic's `delay.default.ms`."""
+"""The workload sets the delay topic's `delay.default.ms` to this."""
 PATIENCE_MS: Final = 20_000
 """A record is lost if it is overdue for this long while there is no fault."""
 SLACK_MS: Final = 50
-"""By how much the clocks of the clients and of nodes without a fault may differ."""
+"""The clocks of the clients and of nodes without a fault may differ by this much."""
 
 
 def due_ms(timing: str, ms: int, now: int, stamp: int) -> int:
-    """The time of a record whose write was acknowledged."""
+    """Return when an acknowledged record is due, in milliseconds since 1970."""
     return ms + (now if timing == AT else stamp)
 
 
 @dataclass(slots=True)
 class _Written:
-    """A record that a client has tried to write. Only an acknowledged one has offset and time."""
+    """This is a record that a client tried to write. `offset` and `due` are -1 if
+    unacknowledged."""
 
     key: int
     value: int
@@ -69,7 +70,7 @@ class _Written:
 
 
 class _Arrival(NamedTuple):
-    """A record in the target, with the first read that had it."""
+    """This is a record in the target topic, with the first read that returned it."""
 
     key: int
     offset: int
@@ -115,28 +116,29 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 class _Seen:
-    """The history, by record."""
+    """This collects what a history shows about each delayed record."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.clocks = WallClocks()
         self.written: dict[int, _Written] = {}
-        """By value."""
+        """This maps each record's unique value to its write."""
         self.target = defaultdict[int, dict[int, _Arrival]](dict)
-        """By key and offset."""
+        """This maps a partition and an offset of the target topic to the record that was read
+        there."""
         self.cancelled: dict[tuple[int, int], Op] = {}
-        """The acknowledged cancel of each key and offset of the delay topic."""
+        """This maps a partition and an offset of the delay topic to its acknowledged cancel."""
         self.first_transaction: dict[int, int] = {}
-        """When the first one of each key began."""
+        """This has the time at which the first transactional write to each partition began."""
         self.found: list[Found] = []
-        """The anomalies of single operations."""
+        """This collects the anomalies that show within a single operation."""
         self.last_reads: dict[int, Mention] = {}
-        """By key."""
+        """This has the last successful read of each partition."""
         self._maybe_cancelled: set[tuple[int, int]] = set()
         self._too_late: dict[tuple[int, int], int] = {}
-        """When a cancel was told that the record does not wait any more."""
+        """This has the time at which a cancel learned that its record was no longer waiting."""
         self._taken: dict[tuple[int, int], _Written] = {}
         self._idle: dict[int, tuple[int, int, int]] = {}
-        """The beginning, `now` and the offset of each key's last read that found nothing."""
+        """This has the start time, `now` and offset of each partition's last empty read."""
         for _, _, _, invoke, end in spans(self._noting_faults(history)):
             if invoke.f == "read" and end is not None and end.type == OK:
                 self.last_reads[invoke.value[0]] = mention(invoke)
@@ -198,13 +200,14 @@ class _Seen:
                 self.found.append(("inconsistent-offsets", f"{named(end)} {said}"))
 
     def is_missing(self, record: _Written) -> bool:
-        """The record has to arrive, and no read has it."""
+        """Return whether the record was acknowledged, certainly not cancelled, and never read."""
         place = record.key, record.offset
         is_excused = place in self.cancelled or place in self._maybe_cancelled
         return record.outcome == OK and record.value not in self.arrived and not is_excused
 
     def is_lost(self, record: _Written) -> bool:
-        """All of the target was read long after the record should have been there."""
+        """Return whether the whole target was read long after a missing record should have
+        arrived."""
         assert record.end is not None
         if record.key not in self._idle:
             return False
@@ -243,6 +246,8 @@ def _arrivals(seen: _Seen, key: int) -> Iterator[Found]:
 def _how_early(clocks: WallClocks, record: _Written, arrival: _Arrival) -> str:
     read, begun = arrival.read, record.invoke.time
     now: int = read.value[2]
+    # This is the soonest that the record can be due: the wall clock when its write began, plus the
+    # delay. A relative delay starts at the leader's clock, which may have been behind.
     earliest = now - (read.time - begun) / MS + record.ms - SLACK_MS
     if record.timing != AT:
         is_known = record.end is not None and record.outcome == OK
@@ -260,9 +265,9 @@ def _how_early(clocks: WallClocks, record: _Written, arrival: _Arrival) -> str:
 
 
 def _order(seen: _Seen, key: int) -> Iterator[Found]:
-    """A record must not arrive after one with a later time, if it waited when that was delivered.
+    """Yield records that arrived after one due later, although both were waiting together.
 
-    That is certain once a record with a higher offset has been delivered. It is also certain if it
+    A record certainly waited once one with a higher offset has been delivered. It also did if it
     was acknowledged before any clock showed the other's time, unless it may have been behind an
     open transaction.
     """
@@ -292,7 +297,10 @@ def _rank(record: _Written) -> tuple[int, int]:
 
 
 def _waits_by(seen: _Seen, record: _Written) -> float:
-    """The most that any clock has shown before the record certainly waited."""
+    """Return the latest clock time, in ms, by which the record was certainly waiting.
+
+    It is infinite if an open transaction may have held the record back.
+    """
     begun, end = record.invoke.time, record.end
     assert end is not None
     if seen.first_transaction.get(record.key, inf) <= end.time:

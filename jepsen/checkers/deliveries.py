@@ -1,15 +1,15 @@
 """Reconstructs from a history what became of the records of a share group.
 
 - `send` has a list of `["send", key, value]`, which completes with `[offset, value]` as the value.
-- `poll` locks records of one partition. It may also acknowledge records that the process got
-  before: `{"key": 0, "count": 10, "done": [[offset, type], ...]}`. It completes with the `node`
-  that answered, with `records`, a list of `[offset, value, deliveries]`, and with `refused`, which
-  says whether the acknowledgements were.
-- `acknowledge` is the same without records. It fails if it is refused.
+- `poll` acquires records of one partition. It may also acknowledge records that the process got
+  before: `{"key": 0, "count": 10, "done": [[offset, type],
+  ...]}`. It completes with the `node` that answered, with `records`, a list of `[offset, value,
+  deliveries]`, and with `refused`, which is true if the acknowledgements were refused.
+- `acknowledge` only acknowledges. It fails if it is refused.
 - `letters` reads the dead letters (KIP-1191) that the client has not read before. It completes with
   `[key, offset]` of the records that failed.
 
-The types are Kafka's: see `AcknowledgeType`. All times are indexes in the history.
+The types are Kafka's: see `AcknowledgeType`. All times are line numbers in the history.
 """
 
 from __future__ import annotations
@@ -26,17 +26,18 @@ RELEASE: Final = int(AcknowledgeType.RELEASE)
 REJECT: Final = int(AcknowledgeType.REJECT)
 RENEW: Final = int(AcknowledgeType.RENEW)
 FINAL: Final = (ACCEPT, REJECT)
-"""After these, a record is never delivered again."""
+"""After one of these acknowledgements, a record is never delivered again."""
 REPLACED: Final = -1
-"""The value of records that no `send` names, and that compaction may remove at any time."""
+"""Records that no `send` names have this value, and compaction may remove them at any time."""
 IDLE_POLLS: Final = 50
-"""After this many empty polls by one process, nothing is left. They take longer than a lock."""
+"""A partition is drained after this many empty polls by one process, which outlast a lock."""
 IDLE_READS: Final = 150
-"""The same for dead letters. A broker that gets no answer writes them again after 10 s."""
+"""All dead letters count as read after this many empty reads by one process. A broker that gets no
+answer writes them again after 10 s."""
 
 
 class PolledRecord:
-    """One record in the response to a poll."""
+    """This is one delivery of a record: its appearance in the response to a poll."""
 
     __slots__ = (
         "answered",
@@ -57,49 +58,53 @@ class PolledRecord:
         self.node = node
         self.offset = offset
         self.count = count
-        """The number of deliveries with this one, as the broker said."""
+        """This is the delivery count that the broker reported, including this delivery."""
         self.begun = begun
         self.ended = ended
         self.kind = 0
-        """The acknowledgement that succeeded, other than a renewal; 0: none."""
+        """This is the type of the successful acknowledgement, renewals aside; 0 means none."""
         self.asked = self.answered = 0
-        """When that began and ended."""
+        """These are the lines at which the successful acknowledgement began and ended."""
 
 
 class OffsetFacts:
-    """What is known of one offset."""
+    """This collects what the history shows about the record at one offset."""
 
     __slots__ = ("accepted", "deliveries", "has_dead_letter", "sent", "values")
 
     def __init__(self) -> None:
         self.sent = self.accepted = self.has_dead_letter = False
-        """Was the send acknowledged? Was it accepted, perhaps? Is there a dead letter?"""
+        """These say whether the send was acknowledged, whether a consumer may have accepted the
+        record, and whether its dead letter was read."""
         self.values: dict[Any, int] = {}
-        """There should be one. With each, the first line that had it."""
+        """This maps each value seen at the offset to its first line. There should be only one."""
         self.deliveries: list[PolledRecord] = []
 
 
 class PolledLog:
-    """The records of one partition, and the polls for them."""
+    """This holds the records of one partition, and the share group's polls for them."""
 
     def __init__(self, key: int) -> None:
         self.key = key
         self.records: defaultdict[int, OffsetFacts] = defaultdict(OffsetFacts)
         self.sends: dict[Any, tuple[int, str]] = {}
-        """Begin and outcome of the send of each value."""
+        """This maps each value to the line at which its send began, and to the send's outcome."""
         self.dead_letters: dict[int, int] = {}
-        """When the dead letter of an offset was first read."""
+        """This maps an offset to the line at which its dead letter was first read."""
         self.unheld: list[tuple[int, int]] = []
-        """Offset and end of acknowledgements that succeeded without a delivery."""
+        """This has the offset and last line of each acknowledgement that succeeded with no
+        delivery."""
         self.polls: list[list[PolledRecord]] = []
-        """Those that returned records, by their begin."""
+        """This has the deliveries of each poll that returned records, ordered by the polls'
+        starts."""
         self.unknown: list[tuple[int, int]] = []
-        """Begin and end of polls without a response: they may have locked records."""
+        """This has the first and last line of each unanswered poll, which may have acquired
+        records."""
         self.idle_polls = Counter[int | str]()
-        """The number of empty polls by process, since anybody sent or got a record."""
+        """This counts each process's empty polls since anybody last sent or got a record."""
 
     def missing(self) -> list[int]:
-        """Acknowledged records that were neither accepted nor have a dead letter."""
+        """Return the offsets of acknowledged sends that were neither accepted nor dead-lettered."""
         return [
             offset
             for offset, each in self.records.items()
@@ -107,20 +112,21 @@ class PolledLog:
         ]
 
     def is_drained(self) -> bool:
-        """Is nothing left to deliver?"""
+        """Return whether a process has polled in vain for so long that nothing is left to
+        deliver."""
         return max(self.idle_polls.values(), default=0) >= IDLE_POLLS
 
 
 class DeliveryHistory:
-    """What a whole history says, by partition."""
+    """This sorts a share group's whole history by partition and offset."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.logs: dict[int, PolledLog] = {}
         self.lines: list[Mention] = []
         self.acknowledged = defaultdict[int, int](int)
-        """The number of records by type."""
+        """This counts the successfully acknowledged records by the type of acknowledgement."""
         self.idle_reads = Counter[int | str]()
-        """The number of reads without new dead letters, by process."""
+        """This counts each process's reads since anybody last found a new dead letter."""
         self._read(history)
         for log in self.logs.values():
             log.polls.sort(key=lambda poll: poll[0].begun)
@@ -138,11 +144,11 @@ class DeliveryHistory:
             self._end(begun, len(self.lines), invoke, invoke._replace(type=INFO))
 
     def named(self, position: int) -> str:
-        """The operation of a line."""
+        """Describe the operation at this line of the history, for an anomaly's text."""
         return mentioned(self.lines[position])
 
     def has_all_dead_letters(self) -> bool:
-        """Have all dead letters been read?"""
+        """Return whether a process has read in vain for so long that no dead letter is left."""
         return max(self.idle_reads.values(), default=0) >= IDLE_READS
 
     def _log(self, key: int) -> PolledLog:

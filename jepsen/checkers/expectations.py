@@ -1,4 +1,4 @@
-"""What a workload declares about its operations, and about a run that has tested something."""
+"""This module lets a workload declare its operations, and what a meaningful run must achieve."""
 
 from __future__ import annotations
 
@@ -9,34 +9,37 @@ from typing import Any, Final
 from jepsen.histories.operation import Op
 
 WHOLE: Final = "the system"
-"""The key of writes that affect the whole system."""
+"""This pseudo-key stands for writes that concern the whole system instead of one key."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Expects:
-    """The attribute `expects` of a workload. Names are those of operations, or of the parts of a
-    `txn`."""
+    """A workload declares in its attribute `expects` which operations must succeed in a run.
+
+    The names are those of operations, or of the parts of a `txn`.
+    """
 
     writes: Collection[str] = ()
-    """One of these must succeed, also after the last heal."""
+    """At least one of these write operations must succeed, also after the last heal."""
     reads: Collection[str] = ()
-    """One of these must succeed."""
+    """At least one of these read operations must succeed."""
     conditional: Collection[str] = ()
     """A healthy system may refuse these writes and reads, but each must succeed once."""
     setup: Collection[str] = ()
-    """These show that the system takes writes, but give the checker nothing to check."""
+    """These operations show that the system accepts writes, but give the checker nothing to
+    check."""
     needs: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
-    """Each test must hold for some successful operation, also after the last heal. Otherwise the
-    verdict says its text."""
+    """This maps a complaint to a test that some successful operation must pass, also after the last
+    heal. Otherwise the verdict reports the complaint."""
     attempts: Mapping[str, Callable[[Op], object]] = field(default_factory=dict)
-    """By the text of a need, a test for the invocations that could meet it. A system is not stuck
-    if there was none after the last heal."""
+    """This maps a complaint in `needs` to a test for the invocations that could meet the need. The
+    system is not stuck if there was no such invocation after the last heal."""
     keys: Collection[Hashable] = ()
-    """Each of these must take writes, also after the last heal."""
+    """Each of these keys must accept writes, also after the last heal."""
     keys_of: Callable[[str, Any], Iterable[Hashable]] | None = None
-    """The keys that a write changes, given its name and value."""
+    """This returns the keys that a write changes, given the operation's name and value."""
     has_parts: bool = False
-    """Every operation is a transaction, whatever its name is."""
+    """If this is true, every operation is a transaction of parts, whatever its name is."""
 
     def __post_init__(self) -> None:
         for name in ("writes", "reads", "conditional", "setup"):
@@ -52,7 +55,7 @@ class Expects:
             raise TypeError("`keys` needs `keys_of`, which finds them in an operation")
 
     def names(self, f: str, value: Any) -> list[str]:
-        """The name of an operation, or those of the parts of a transaction."""
+        """Return an operation's name, or the names of its parts if it is a transaction."""
         if not self.has_parts and (f != "txn" or f in self.writes or f in self.reads):
             return [f]
         try:
@@ -61,7 +64,7 @@ class Expects:
             return [f]
 
     def written(self, f: str, value: Any) -> list[Hashable]:
-        """The keys that an operation writes."""
+        """Return the keys that an operation writes: none for a read, `WHOLE` if it has no keys."""
         if f in self.setup:
             return [WHOLE]
         for name in self.names(f, value):
@@ -71,13 +74,13 @@ class Expects:
 
 
 def first_item(f: str, value: Any) -> list[Hashable]:
-    """The key of a value like `[key, ...]`."""
+    """Return the key of a value like `[key, ...]` as a list, or `[WHOLE]` if it has none."""
     is_keyed = value and isinstance(value, list | tuple) and isinstance(value[0], Hashable)
     return [value[0] if is_keyed else WHOLE]
 
 
 def keys_of_parts(f: str, value: Any) -> list[Hashable]:
-    """The keys of the sends and appends in a list of parts."""
+    """Return the keys of the sends and appends among a transaction's parts."""
     return [part[1] for part in value if part[0] in ("send", "append")]
 
 
@@ -100,10 +103,10 @@ UNDECLARED: Final = Expects(
     setup={"open", "join"},
     keys_of=_usual_keys,
 )
-"""Jepsen's usual names, for other programs' histories and for workloads that declare nothing."""
+"""This has Jepsen's usual names, for foreign histories and workloads that declare nothing."""
 
 
 def expects_of(workload: object) -> Expects:
-    """What a workload declares."""
+    """Return the workload's attribute `expects`, or UNDECLARED if it has none."""
     declared = getattr(workload, "expects", None)
     return declared if isinstance(declared, Expects) else UNDECLARED

@@ -20,18 +20,19 @@ from jepsen.checkers.verdict import Verdict, collected
 from jepsen.histories.operation import Op
 
 STEPS_MAX: Final = 5_000_000
-"""At worst, this takes half a minute."""
+"""By default the search gives up after this many steps, which take half a minute at worst."""
 SHOWN: Final = 10
-"""The maximum length of lists in explanations."""
+"""An explanation lists at most this many operations or states."""
 
 
 def judge(
     history: Iterable[Op], model: Model, *, keyed: bool = False, steps_max: int = STEPS_MAX
 ) -> Verdict:
-    """Check a history. If `keyed`, values are `[key, value]`, and each key is an object.
+    """Check that a history is linearizable for the model.
 
-    Steps are calls of the model. Keys that need more than `steps_max`, and `STEPS_EACH` for each
-    operation, are `undecided`.
+    If `keyed`, values are `[key, value]`, and each key is a separate object. A step is one call of
+    the model. Keys that need more than `steps_max` steps, plus `STEPS_EACH` for each operation, are
+    `undecided`.
     """
     found = {
         key: LinearizationSearch(some, model)
@@ -62,7 +63,7 @@ def judge(
 
 
 def _decide(searches: Iterable[LinearizationSearch], steps: int) -> None:
-    """Search the undecided keys. Steps that the short ones leave are for the longer ones."""
+    """Search the undecided keys, shortest first, passing unused steps on to the longer ones."""
     left = [search for search in searches if search.valid is None]
     left.sort(key=lambda search: len(search.ended))
     for number, search in enumerate(left):
@@ -94,6 +95,6 @@ def _some(names: list[str]) -> list[str]:
 
 
 def _name(task: SearchOperation) -> str:
-    """For example `read 5 (process 1)`."""
+    """Describe an operation, as in `read 5 (process 1)`."""
     unknown = ", outcome unknown" if task.result is UNKNOWN else ""
     return f"{task.f} {task.value!r} (process {task.invoke.process}{unknown})"

@@ -25,31 +25,33 @@ from jepsen.checkers.models import IMPOSSIBLE, UNKNOWN, Model, State
 from jepsen.histories.operation import FAIL, OK, Op, new, spans
 
 STEPS_EACH: Final = 20
-"""The steps that each executed operation earns."""
+"""Each operation that the search linearizes raises its limit by this many steps."""
 SKIPS_A_STEP: Final = 16
-"""Looking at so many operations counts as a step."""
+"""Scanning this many operations without calling the model counts as one step."""
 
 
 class SearchOperation(NamedTuple):
-    """An operation that took effect, or may have."""
+    """This is an operation that took effect, or may have, with the lines that bound it."""
 
     f: str
     argument: State
     result: State
     begun: int
     ended: float
-    """Infinite if the outcome is unknown."""
+    """This is the line of the completion, or infinite if the outcome is unknown."""
     invoke: Op
     value: Any
-    """For explanations: the result, or else the argument."""
+    """Explanations show this value: the result, or else the argument."""
 
 
 def tasks(
     history: Iterable[Op], model: Model, *, keyed: bool = False
 ) -> dict[Any, list[SearchOperation]]:
-    """The relevant operations by key, in the order of their completions: without failed ones, and
-    without reads with unknown outcomes. If `keyed`, values are `[key, value]`, as with
-    `jepsen.independent`; else the key is None."""
+    """Group a history's operations by key, in the order of their completions.
+
+    Failed operations and reads with unknown outcomes are left out. If `keyed`, values are
+    `[key, value]`, as with `jepsen.independent`; otherwise the key is None.
+    """
     found: defaultdict[Any, list[SearchOperation]] = defaultdict(list)
     key = None
     for _, begun, ended, invoke, end in spans(history):
@@ -73,30 +75,35 @@ def _hashable(values: list[Any]) -> State:
 
 
 Position = tuple[State, int, int, int, bool, SearchOperation | None, Any]
-"""A state of the search, as a plain tuple for speed:
+"""A position is one state of the search. It is a plain tuple, for speed:
 
 - the state of the object;
 - `first`, the index of the first operation not executed yet, in the order of completions;
 - `ahead`, a bit for each operation from `first` on that has already been executed;
 - `unsure`, a bit for each executed operation with an unknown outcome;
-- `useless`: the last operation has an unknown outcome, and was not observed yet;
+- `useless`, true if the last operation has an unknown outcome and was not observed yet;
 - the last operation, and the position before it.
+
+For example, if operations 0, 1 and 3 are executed, `first` is 2 and `ahead` is 0b10.
 """
 
 
 class Guess(NamedTuple):
-    """Identical operations with unknown outcomes, used in the order of their invocations.
+    """This groups identical operations with unknown outcomes.
 
-    It does not matter which of them took effect.
+    It does not matter which of them took effect, so the search uses them in invocation order.
     """
 
     tasks: list[SearchOperation]
     bits: int
-    """Their bits in `unsure`."""
+    """This masks the bits that stand for the group's operations in a position's `unsure`."""
 
 
 class LinearizationSearch:
-    """The search for one object. `farthest` is the position with the most operations executed."""
+    """This searches one object's operations for a linearization.
+
+    `farthest` is the position with the most operations executed, which explains a failure.
+    """
 
     def __init__(self, found: list[SearchOperation], model: Model) -> None:
         self.model = model
@@ -108,11 +115,13 @@ class LinearizationSearch:
         self.farthest: Position = model.initial, 0, 0, 0, False, None, None
         self._start: Position = self.farthest
         self._seen: dict[tuple[int, int, State], list[int]] = {}
-        """Visited positions, with their `unsure` bits."""
+        """This maps each visited (`first`, `ahead`, state) to the `unsure` bits it was reached
+        with."""
         self._open: list[list[int]] = []
-        """The operations that are possible before each completion, as far as the search came."""
+        """For each completion so far, this lists the operations that may be executed up to it."""
         self._opening: dict[int, list[int]] = {}
-        """The same, without those that were possible before, or are only possible then."""
+        """This maps a completion to the later-ending operations that were invoked just before
+        it."""
         unsure = (task for task in found if task.ended == inf)
         self._guesses = list(_guesses(sorted(unsure, key=lambda task: task.begun)))
 
@@ -131,6 +140,8 @@ class LinearizationSearch:
         if self._again:
             before = self.steps
             self.valid = self._run(steps_max - steps // 2)
+            # The relaxed search is final if it found no order, or one without repeats. Otherwise
+            # the exact search runs, with at least half of the steps.
             self._again = self.valid is False or (self.valid is True and not self._repeats())
             steps_max = max(steps_max, self.steps + (steps_max - before) // 2)
         if not self._again:
@@ -139,7 +150,7 @@ class LinearizationSearch:
             self._seen, self._open, self._opening, self.farthest = {}, [], {}, self._start
 
     def order(self) -> list[SearchOperation]:
-        """The operations that led to the farthest position, the last one first."""
+        """Return the operations that led to the farthest position, the last one first."""
         found, position = [], self.farthest
         while position[5] is not None:
             found.append(position[5])
@@ -151,12 +162,13 @@ class LinearizationSearch:
         return len(set(guessed)) < len(guessed)
 
     def misfits(self) -> list[SearchOperation]:
-        """The completed operations that might follow the farthest position, but do not fit."""
+        """Return the completed operations that could follow the farthest position but do not
+        fit."""
         _, first, ahead, *_ = self.farthest
         return [self.ended[at] for at in self._open[first] if not ahead >> (at - first) & 1]
 
     def states(self) -> set[State]:
-        """All possible states at the farthest position."""
+        """Return all states that the object can have at the farthest position."""
         return {state for first, _, state in self._seen if first == self.farthest[1]}
 
     def _run(self, steps_max: int) -> bool | None:
@@ -176,6 +188,8 @@ class LinearizationSearch:
             others = seen.setdefault((first, ahead, state), own)
             if others is not own:
                 self.steps += len(others) // SKIPS_A_STEP
+                # Skip this position if it was reached with a subset of these unknown operations:
+                # that visit had every choice that this one has.
                 if any(not fewer & ~unsure for fewer in others):
                     continue
                 others.append(unsure)
@@ -197,8 +211,10 @@ class LinearizationSearch:
             self.steps += len(found) // SKIPS_A_STEP
 
     def _next(self, position: Position, stack: list[Position]) -> None:
-        """Add the positions after one more operation, the most promising last: the first possible
-        read, or else any other operation, the first to complete last."""
+        """Push the positions that one more operation leads to, the most promising last.
+
+        If a read fits, only that is pushed. Otherwise the operation that completes first is on top.
+        """
         state, first, ahead, _, useless, _, _ = position
         model, changes = self.model, []
         for index in self._open[first]:
@@ -222,7 +238,7 @@ class LinearizationSearch:
                 stack.append(_done(position, bit, task, after))
 
     def _guessed(self, position: Position) -> Iterator[Position]:
-        """Execute an operation with an unknown outcome."""
+        """Yield the positions that executing one operation with an unknown outcome leads to."""
         state, first, ahead, unsure, useless, _, _ = position
         end = self.ended[first].ended
         for number, (some, bits) in enumerate(self._guesses, 1):
@@ -242,6 +258,7 @@ class LinearizationSearch:
 
 def _done(position: Position, bit: int, task: SearchOperation, state: State) -> Position:
     ahead = position[2] | bit
+    # Count the trailing one bits: `first` advances over that many executed operations.
     more = (~ahead & (ahead + 1)).bit_length() - 1
     return state, position[1] + more, ahead >> more, position[3], False, task, position
 

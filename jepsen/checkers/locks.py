@@ -34,8 +34,11 @@ from jepsen.histories.subhistories import Success, indexed, successes
 
 
 def judge(history: Iterable[Op], *, expires: bool = False, lease_s: float = 0) -> Verdict:
-    """Check a history. Overlapping holds are always reported, but allowed if the lock `expires`,
-    unless they begin without a fault, and within `lease_s` of the first holder's request."""
+    """Check the history of a lock with fencing tokens.
+
+    Overlapping holds are always reported, but they are allowed if the lock `expires`. Even then, an
+    overlap without a fault, within `lease_s` of the first holder's request, is an anomaly.
+    """
     history = list(history)
     calls = indexed(history)
     acquired, uses = successes(calls, "acquire"), successes(calls, "use")
@@ -61,7 +64,7 @@ def judge(history: Iterable[Op], *, expires: bool = False, lease_s: float = 0) -
 
 
 def is_contended(history: Iterable[Op]) -> bool:
-    """Whether any process asked for the lock while another one held it."""
+    """Return whether any process asked for the lock while another one held it."""
     holders, asking = set[int | str](), set[int | str]()
     for op in history:
         if op.f == "acquire":
@@ -76,7 +79,7 @@ def is_contended(history: Iterable[Op]) -> bool:
 
 
 def _lower(found: list[Success], ops: list[Op]) -> Iterator[str]:
-    """Operations with a lower token than one that had been granted or used before they began."""
+    """Describe operations whose token is lower than that of one completed before they began."""
     by_end = sorted(found, key=attrgetter("ended"))
     ends = [each.ended for each in by_end]
     highest = by_end[:1]
@@ -96,7 +99,8 @@ def _early(acquired: list[Success], uses: list[Success], ops: list[Op]) -> Itera
 
 
 def _foreign(calls: list[Span]) -> Iterator[str]:
-    """Operations that succeeded with another token than their process was given."""
+    """Describe operations that succeeded with a token other than the one their process was
+    given."""
     tokens = {}
     for _, _, _, invoke, end in calls:
         if end is None or end.type != OK:
@@ -109,7 +113,7 @@ def _foreign(calls: list[Span]) -> Iterator[str]:
 
 
 def _holds(calls: list[Span]) -> list[Success]:
-    """The time of each hold: from its grant to the invocation of its release, or its last use."""
+    """Return each hold's span: from its grant to the invocation of its release or last use."""
     holds: list[list[Any]] = []
     current: dict[int | str, list[Any]] = {}
     for _, begun, ended, invoke, end in calls:
@@ -136,7 +140,7 @@ def _overlaps(holds: list[Success], ops: list[Op]) -> Iterator[str]:
 
 
 def _within_leases(calls: list[Span], ops: list[Op], lease_s: float) -> Iterator[str]:
-    """Overlaps that no expiry explains. A lease does not begin before it is requested."""
+    """Describe overlaps that no expiry explains. A lease cannot begin before it is requested."""
     asked = {ended: begun for _, begun, ended, _, _ in calls}
     faults = [position for position, op in enumerate(ops) if op.process == NEMESIS and op.f != RUN]
 

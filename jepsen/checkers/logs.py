@@ -42,64 +42,69 @@ Record = list[Any]
 
 
 def polled(value: Any) -> Iterator[tuple[Any, list[Record]]]:
-    """The records that an operation polled, by key."""
+    """Yield each key from which an operation polled records, with those records."""
     for micro in value:
         if micro[0] == POLL and len(micro) > 1:
             yield from ((key, records) for key, records in micro[1].items() if records)
 
 
 class Jump(NamedTuple):
-    """A consumer continued at an offset that is not the next one."""
+    """This records that a consumer continued at an offset other than the next one."""
 
     call: int
-    """The invocation number of the poll."""
+    """This is the invocation number of the poll that jumped."""
     inside: bool
-    """Both offsets are from this operation. Otherwise, the first one is from the previous
-    successful poll of the process."""
+    """This is true if both offsets are from one operation. Otherwise `start` is from the process's
+    previous successful poll."""
     start: int
     end: int
 
 
 class ObservedLog:
-    """One topic partition, as far as it was observed."""
+    """This is one topic partition, as far as the history's sends and polls reveal it."""
 
     def __init__(self, key: str) -> None:
         self.key = key
         self.writer: dict[Any, int] = {}
-        """The invocation number of the operation that sent each value."""
+        """This maps each value to the invocation number of the operation that sent it."""
         self.sends: list[tuple[Any, Any]] = []
-        """Pairs of consecutive values of a process."""
+        """This has each pair of values that one process sent in succession."""
         self.jumps: list[Jump] = []
         self.start = 0
         """Records before this offset may have been deleted."""
         self.precommitted: list[Any] = []
-        """Values polled by the transaction that sent them."""
+        """These values were polled by the very transaction that sent them."""
         self.early: dict[Any, tuple[int, int]] = {}
-        """The first poll of each value whose send had not completed, and the time of its end."""
+        """This maps a value polled before its send completed to the first poll's number and end
+        time."""
         self.unsent: dict[Any, int] = {}
-        """The last poll of each of these, until its send completes."""
+        """This maps a polled value to its last poll's number, until the value's send completes."""
         self.read: set[Any] = set()
-        """Values polled by successful operations."""
+        """These values were polled by successful operations."""
         self.order: list[tuple[int, Any]] = []
-        """Pairs of offset and value, in order. An offset with several values has several pairs."""
+        """This has all (offset, value) pairs in order. An offset with several values has
+        several."""
         self.position_of: dict[int, int] = {}
-        """Ranks of the offsets, without the gaps that transaction markers leave."""
+        """This maps each offset to its rank, which skips the gaps that transaction markers
+        leave."""
         self.offset_of: dict[Any, int] = {}
-        """The lowest offset of each value."""
+        """This maps each value to the lowest offset at which it was seen."""
         self.values: dict[int, Any] = {}
-        """The first value observed at each offset."""
+        """This maps each offset to the first value that was seen there."""
         self.others: dict[tuple[int, Any], int] = {}
-        """Other records at the same offsets, with the first operation that had each."""
+        """This maps each conflicting (offset, value) to the first operation that saw it."""
 
     def see(self, number: int, offset: int, value: Any) -> None:
-        """A record was polled, or acknowledged with its offset."""
+        """Record that operation `number` polled this record, or had it acknowledged at this
+        offset."""
         if self.values.setdefault(offset, value) != value:
             self.others.setdefault((offset, value), number)
 
     def poll(
         self, number: int, records: list[Record], before: tuple[int, int] | None, end: Op
     ) -> None:
-        """Add polled records. `before` is the previous operation and its last offset."""
+        """Add polled records. `before` has the number and last offset of the process's last
+        poll."""
         last, values, is_ok = records[0][0] - 1, self.values, end.type == OK
         if before is not None and before[1] != last:
             self.jumps.append(new(Jump, (number, before[0] == number, before[1], last + 1)))
@@ -128,13 +133,13 @@ class ObservedLog:
         self.offset_of = dict(map(itemgetter(1, 0), reversed(self.order)))
 
     def bounds(self) -> tuple[int, int] | None:
-        """The first and the last offset that must exist at the end; None if the log is empty."""
+        """Return the first and the last offset that must exist at the end, or None if none must."""
         first = bisect_left(self.order, self.start, key=itemgetter(0)) if self.start else 0
         return (self.order[first][0], self.order[-1][0]) if first < len(self.order) else None
 
 
 class _Logs(dict[Any, ObservedLog]):
-    """Logs by key, either as a string or as in the history."""
+    """This creates logs on demand, and finds the same one for the keys 5 and "5"."""
 
     def __missing__(self, key: Any) -> ObservedLog:
         text = str(key)
@@ -143,45 +148,46 @@ class _Logs(dict[Any, ObservedLog]):
 
 
 class _Client:
-    """The position of a process, after its successful operations."""
+    """This is a process's position in each log, after its successful operations."""
 
     __slots__ = ("adrift", "polled", "sent")
 
     def __init__(self) -> None:
         self.sent: dict[ObservedLog, Any] = {}
-        """The last value sent to each log."""
+        """This has the last value that the process sent to each log."""
         self.polled: dict[ObservedLog, tuple[int, int]] = {}
-        """The last poll of each log, and its last offset."""
+        """This has the number of the process's last poll of each log, and its last offset."""
         self.adrift = False
-        """Its logs may be revoked and assigned again at any time."""
+        """This is true if a rebalance may revoke and reassign the process's logs at any time."""
 
 
 class VersionOrders:
-    """The logs of a history; `ObservedLog.order` is the order of the writes.
+    """This reconstructs all logs of a history; `ObservedLog.order` is the order of the writes.
 
     A log consists of all polled records, and of the sends that certainly took effect. Polls count
-    whatever their outcome was: a consumer must never get a record that may disappear. `subscribed`:
-    see `queue.judge`.
+    whatever their outcome was: a consumer must never get a record that may disappear. `queue.judge`
+    explains `subscribed`.
     """
 
     def __init__(self, history: Iterable[Op], *, subscribed: bool = False) -> None:
         self.invoked: dict[int, Mention] = {}
-        """Invocations by their number, in the order of the completions."""
+        """This maps each invocation's number to its description, in the order of the
+        completions."""
         self.acknowledged: set[int] = set()
-        """Successful operations that sent records."""
+        """This has the numbers of the successful operations that sent records."""
         self.since: list[tuple[int, HistoryCall]] = []
-        """Operations that completed after the last send with a known outcome."""
+        """These operations completed after the last send with a known outcome."""
         self.doubtful: dict[int, float] = {}
-        """Transactions with an unknown outcome, and the time of their completion."""
+        """This maps each transaction with an unknown outcome to the time of its completion."""
         self._logs = _Logs()
         self._unsure: list[tuple[int, ObservedLog, Record]] = []
-        """Records sent by operations with an unknown outcome."""
+        """These records were sent by operations with an unknown outcome."""
         self._subscribed = subscribed
         self._clients: defaultdict[int | str, _Client] = defaultdict(_Client)
         self._read(history)
         self.logs = list(dict.fromkeys(self._logs.values()))
         self.committed = self._settle()
-        """Operations whose sends took effect: they succeeded, or a record of theirs was read."""
+        """These operations' sends took effect: they succeeded, or one of their records was read."""
 
     def _settle(self) -> set[int]:
         read = {number for number, log, record in self._unsure if record[1] in log.read}
@@ -214,16 +220,18 @@ class VersionOrders:
             self.since.append((number, new(HistoryCall, (invoke, end))))
 
     def _move(self, invoke: Op) -> None:
-        """A consumer keeps its position in the logs that it keeps; a new client has none."""
+        """Apply an assign, subscribe or crash: the consumer keeps its position only in retained
+        logs."""
         client = self._clients[invoke.process]
         client.adrift = invoke.f == SUBSCRIBE and self._subscribed
         kept = set() if client.adrift else {self._logs[key] for key in invoke.value or ()}
         client.polled = {log: client.polled[log] for log in client.polled.keys() & kept}
 
     def _work(self, number: int, end: Op, parts: Any) -> bool:
-        """Process sends and polls. Returns True if there is a send."""
+        """Process an operation's sends and polls, and return whether it has a send."""
         client, outcome, logs = self._clients[end.process], end.type, self._logs
         sent, polled, has_sent = client.sent, client.polled, False
+        # A failed or unknown operation is checked, but must not move the process's position.
         if outcome != OK:
             sent, polled = sent.copy(), polled.copy()
         if client.adrift:

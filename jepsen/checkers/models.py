@@ -1,4 +1,4 @@
-"""Models of objects for the linearizability checker: their behaviour with a single client.
+"""This module models how objects behave with a single client, for the linearizability checker.
 
 A model is a function from one state to the next. States are hashable and immutable.
 """
@@ -10,18 +10,18 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 IMPOSSIBLE: Final = object()
-"""Returned by a step if the operation cannot have this result."""
+"""A model's step returns this if the operation cannot have the given result."""
 UNKNOWN: Final = object()
-"""The result of an operation with an unknown outcome."""
+"""A step gets this as the result of an operation whose outcome is unknown."""
 
 State = Hashable
 Step = Callable[[State, str, Any, Any], State]
-"""Arguments: state, name, argument and result of an operation. Returns the next state."""
+"""A step takes a state and an operation's name, argument and result; it returns the next state."""
 
 
 @dataclass(frozen=True)
 class Model:
-    """An object and its operations. Their properties speed up the search.
+    """This defines an object by its step function, with hints that speed up the search.
 
     For another initial state, use `dataclasses.replace`.
     """
@@ -29,11 +29,11 @@ class Model:
     step: Step
     initial: State = None
     reads: frozenset[str] = frozenset()
-    """Operations that never change the state."""
+    """These operations never change the state."""
     overwrites: frozenset[str] = frozenset()
-    """Operations that are always possible, and make the previous state irrelevant."""
+    """These operations are always possible, and make the previous state irrelevant."""
     finite: bool = False
-    """Repeated operations cannot produce an unlimited number of states."""
+    """If this is true, repeating operations cannot produce an unlimited number of states."""
 
 
 def _register(state: State, f: str, argument: Any, result: Any) -> State:
@@ -49,7 +49,7 @@ def _register(state: State, f: str, argument: Any, result: Any) -> State:
 
 
 def _mutex(state: State, f: str, argument: Any, result: Any) -> State:
-    """The state is the highest token, and whether the lock is held.
+    """Step a lock whose state is the highest token, and whether the lock is held.
 
     An `acquire` with an unknown outcome either never happened, or blocks all later operations:
     nobody knows the token to release the lock.
@@ -79,11 +79,11 @@ def _queue(state: State, f: str, argument: Any, result: Any) -> State:
 REGISTER: Final = Model(
     _register, reads=frozenset({"read"}), overwrites=frozenset({"write"}), finite=True
 )
-"""`read`, `write`, and `cas` of `[old, new]`, which fails if the value is not the old one."""
+"""A register has `read`, `write`, and `cas` of `[old, new]`, which fails unless it holds `old`."""
 MUTEX: Final = Model(_mutex, initial=(0, False), finite=True)
-"""`acquire` returns a token higher than all earlier ones, and `release` needs it.
+"""In this lock, `acquire` returns a token higher than all earlier ones, and `release` needs it.
 
 There is no such model for locks that expire: see `locks`.
 """
 QUEUE: Final = Model(_queue, initial=())
-"""`enqueue`, and `dequeue` of the oldest value, or of None if the queue is empty."""
+"""This FIFO queue has `enqueue`, and `dequeue`, which returns None if the queue is empty."""

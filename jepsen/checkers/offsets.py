@@ -5,10 +5,13 @@ offset once. Some commits are `late`: they use the identity before the last join
 `fetch` committed offsets; -1 means none.
 
 So each key is a register that must be linearizable. Since no value is written twice, this needs no
-search: an offset is the current one from the earliest completion of its commit or of a fetch that
-returned it until the latest invocation of either. If this interval is empty, the offset was
-current at one moment between the two. No other offset may be current in the interval (Gibbons and
-Korach, 1997).
+search (Gibbons and Korach, 1997). Take an offset's commit and the fetches that returned it. The
+offset must be current from the earliest of their completions until the latest of their invocations,
+and no other offset may be current in between. If that interval is empty, the offset was current at
+one moment between the two.
+
+For example, the commit of 7 completes at line 10, and a fetch that begins at line 30 returns 7. A
+commit of 8 that runs from line 15 to line 20 was then lost.
 """
 
 from __future__ import annotations
@@ -28,7 +31,7 @@ NOTHING: Final = -1
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Only the clients in the history may commit in the group."""
+    """Check a consumer group's history. Only its own clients may have committed in the group."""
     group = _Group(list(history))
     found = {
         "two-owners": group.two_owners(),
@@ -49,18 +52,18 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 class _Commit(NamedTuple):
-    """A commit that was not refused."""
+    """This is an offset commit that succeeded or has an unknown outcome."""
 
     begun: int
     ended: float
-    """When the commit took effect at the latest, if it did."""
+    """If the commit took effect, it did so by this line of the history."""
     acknowledged: bool
     fenced: bool
-    """The member had been replaced, or its generation had ended, so the commit must be refused."""
+    """This is true if the member was replaced or its generation over, so the commit must fail."""
 
 
 class _Life(NamedTuple):
-    """A member in one generation, and the end of this generation."""
+    """This is a member id in one generation, with the line by which a newer generation existed."""
 
     member: str
     over: float
@@ -70,7 +73,7 @@ NOBODY: Final = _Life("", inf)
 
 
 class _There(NamedTuple):
-    """An offset was current between these indexes, or at one moment in between."""
+    """An offset was current from `since` to `until`; if `until` is earlier, at one line between."""
 
     since: float
     until: float
@@ -78,7 +81,7 @@ class _There(NamedTuple):
 
 
 class _Group:
-    """The operations of the group. Times are indexes in the history."""
+    """This checks the operations of one consumer group. Times are line numbers in the history."""
 
     def __init__(self, history: list[Op]) -> None:
         self._history = history
@@ -87,16 +90,16 @@ class _Group:
         newest = sorted((-join.value["generation"], join.ended) for join in self.joins)
         self._generations = [generation for generation, _ in newest]
         self._given = list(accumulate((ended for _, ended in newest), min, initial=inf))
-        """When any member first had one of the newest n generations."""
+        """Item n is the first line at which a member had one of the n newest joins' generations."""
         self.commits = dict(self._commits(calls))
         self._fetched = self._all_fetched()
 
     def _over(self, generation: int) -> float:
-        """The time at which a newer generation existed."""
+        """Return the first line at which a newer generation is known to exist, or infinity."""
         return self._given[bisect_left(self._generations, -generation)]
 
     def _commits(self, calls: Iterable[Span]) -> Iterator[tuple[tuple[str, int], _Commit]]:
-        """The commits by key and offset."""
+        """Yield each commit that did not fail, with its key and offset."""
         lives: defaultdict[int | str, tuple[_Life, _Life]] = defaultdict(lambda: (NOBODY, NOBODY))
         """The current and the previous identity of each process."""
         for _, begun, place, invoke, end in calls:
@@ -115,7 +118,7 @@ class _Group:
                 yield (str(invoke.value[0]), invoke.value[1]), commit
 
     def _all_fetched(self) -> dict[tuple[str, int], _There]:
-        """When each offset of a key was fetched."""
+        """Map each fetched key and offset to its fetches' earliest end and latest start."""
         since: dict[tuple[Any, int], int] = {}
         until: dict[tuple[Any, int], int] = {}
         for fetch in self.fetches:
@@ -129,7 +132,7 @@ class _Group:
         }
 
     def two_owners(self) -> Iterator[str]:
-        """Members that have the same key in the same generation."""
+        """Describe members that were assigned the same key in the same generation."""
         owners: dict[tuple[int, int], Success] = {}
         for join in self.joins:
             generation = join.value["generation"]
@@ -140,21 +143,21 @@ class _Group:
                     yield f"{both} were both assigned key {key} in generation {generation}"
 
     def going_back(self) -> Iterator[str]:
-        """Joins that got a generation although a newer one existed."""
+        """Describe joins that got a generation although a newer one already existed."""
         for join in self.joins:
             generation = join.value["generation"]
             if self._over(generation) < join.begun:
                 yield f"{self._at(join.begun)} got generation {generation} after a newer one"
 
     def zombies(self) -> Iterator[str]:
-        """Accepted commits of former members."""
+        """Describe commits that took effect although their member should have been fenced."""
         for (key, offset), commit in self.commits.items():
             if commit.fenced and (commit.acknowledged or (key, offset) in self._fetched):
                 who = self._at(commit.begun)
                 yield f"{who} set key {key} to {offset} after its membership ended"
 
     def unexpected(self) -> Iterator[str]:
-        """Fetched offsets that were not committed yet, or whose commit was refused."""
+        """Describe fetched offsets that were not committed yet, or whose commit was refused."""
         for (key, offset), fetched in self._fetched.items():
             commit = self.commits.get((key, offset))
             if offset != NOTHING and (commit is None or commit.begun > fetched.since):
@@ -162,7 +165,7 @@ class _Group:
                 yield f"{who} has offset {offset} for key {key}, which was not committed"
 
     def lost(self) -> Iterator[str]:
-        """Offsets that reappeared after a newer one."""
+        """Describe offsets that reappeared after a newer one had been committed or fetched."""
         keys: defaultdict[str, list[_There]] = defaultdict(list)
         for (key, _), there in self._there():
             keys[key].append(there)
@@ -177,7 +180,8 @@ class _Group:
                     longest = each
 
     def _there(self) -> Iterator[tuple[tuple[str, int], _There]]:
-        """When each offset was current."""
+        """Yield each key and offset, with the interval in which that offset must have been
+        current."""
         for place, (since, until, offset) in self._fetched.items():
             commit = self.commits.get(place)
             if offset == NOTHING:
@@ -194,5 +198,5 @@ class _Group:
 
 
 def _named(join: Success) -> str:
-    """The name of a member; static members keep it when they rejoin."""
+    """Return a member's instance id, which a static member keeps, or else its member id."""
     return str(join.value.get("instance") or join.value["member"])

@@ -38,9 +38,10 @@ from jepsen.histories.operation import OK, POLL, HistoryCall, Op, mentioned
 IDLE_POLLS: Final = 20
 """A process that has completed this many empty polls, and nothing else, has read all records."""
 IDLE_POLLS_MAX: Final = 300
-"""The same even if others got more records, which are lost then. Clients may connect slowly."""
+"""After this many empty polls, records that the reader lacks are lost even if others got them. The
+number is high because clients may connect slowly."""
 ALLOWED: Final = frozenset({"int-send-skip"})
-"""Other processes may send between the sends of a transaction."""
+"""This anomaly is allowed, since other processes may send between a transaction's sends."""
 
 
 @gc_disabled()
@@ -55,7 +56,7 @@ def judge(history: Iterable[Op], *, subscribed: bool = False) -> Verdict:
 
 
 def judge_orders(orders: VersionOrders) -> Verdict:
-    """The same for a history that has been read."""
+    """Check the logs that were already reconstructed from a history, as `judge` does."""
     final = _FinalRead(orders)
     logs = [_Judged(log, orders, final) for log in orders.logs]
     anomalies, counts = collected(chain.from_iterable(logs))
@@ -78,7 +79,7 @@ def judge_orders(orders: VersionOrders) -> Verdict:
 
 
 class _Judged:
-    """The anomalies of one log."""
+    """This checks one log. Iterating over it yields the anomalies."""
 
     def __init__(self, log: ObservedLog, orders: VersionOrders, final: _FinalRead) -> None:
         self._log = log
@@ -89,9 +90,11 @@ class _Judged:
         self.unread = self._by_offset(
             value for value in left if log.writer[value] in doubtful and value not in log.offset_of
         )
-        """Records without a known offset, of transactions of which others were read."""
+        """These values have no known offset, although other records of their transaction were
+        read."""
         self.losses: dict[Any, Loss] = {}
-        """By value, once the anomalies have been found."""
+        """This maps each lost value to its `Loss`. It is filled while the anomalies are
+        iterated."""
 
     def __iter__(self) -> Iterator[Found]:
         yield from self._places()
@@ -157,7 +160,7 @@ class _Judged:
                 yield "lost-write", f"{self._sent(value)} {said}"
 
     def _unseen(self) -> Iterator[Found]:
-        """Acknowledged records that were never polled, or are missing in the final read."""
+        """Yield acknowledged records that were never polled, or are missing in the final read."""
         log, reached = self._log, self._final.reached(self._log.key)
         gone = {value for _, value in log.order[bisect(log.order, reached, key=itemgetter(0)) :]}
         for value in self._by_offset(gone | (log.writer.keys() - log.read)):
@@ -186,7 +189,7 @@ class _Judged:
                     yield self._step(SEND, writer[value], inside, start, end)
 
     def _step(self, what: str, number: int, inside: bool, start: int, end: int) -> Found:
-        """The anomaly of a step that does not lead to the next record."""
+        """Describe a poll or send that skipped records or went backwards."""
         log, where = self._log, "int-" if inside else ""
         skipped = log.position_of[end] - log.position_of[start] - 1
         said = f"{self._named(number)} went from offset {start} of log {log.key} to {end}"
@@ -199,7 +202,7 @@ class _Judged:
         return sorted(values, key=lambda value: (self._log.offset_of.get(value, -1), str(value)))
 
     def _lose(self, value: Any) -> str:
-        """Record the loss of a value, and return its name."""
+        """Record the loss of a value, and return its description for the anomaly's text."""
         log, orders = self._log, self._orders
         if log.writer.get(value) in orders.acknowledged:
             poll = self._final.passing(log.key, log.offset_of.get(value, 0))
@@ -214,12 +217,12 @@ class _Judged:
         return f"{value!r}, polled from log {log.key} by {self._named(log.early[value][0])},"
 
     def _named(self, number: int) -> str:
-        """The name of an operation, with its time in the history."""
+        """Describe the operation with this invocation number, including its time."""
         return mentioned(self._orders.invoked[number])
 
 
 def _several(pairs: Iterable[tuple[Any, Any]]) -> Iterator[tuple[Any, list[Any]]]:
-    """The keys that are paired with several values."""
+    """Yield each key that is paired with several values, and those values."""
     found: defaultdict[Any, list[Any]] = defaultdict(list)
     for one, other in pairs:
         found[one].append(other)
@@ -227,19 +230,20 @@ def _several(pairs: Iterable[tuple[Any, Any]]) -> Iterator[tuple[Any, list[Any]]
 
 
 class _FinalReader:
-    """A process that assigned all logs to itself after the last send."""
+    """This tracks a process that assigned all logs to itself after the last send."""
 
     def __init__(self, number: int) -> None:
         self.number = number
-        """The invocation number of its assignment."""
+        """This is the invocation number of the reader's `assign`."""
         self.began: dict[str, int] = {}
-        """The offset of the first record that it polled from each log."""
+        """This has the offset of the first record that the reader polled from each log."""
         self.reached: dict[str, int] = {}
-        """The same for the last record."""
+        """This has the offset of the last record that the reader polled from each log."""
         self.idle_polls = 0
-        """The number of consecutive empty polls."""
+        """This counts the reader's consecutive empty polls."""
         self.polls: defaultdict[str, list[tuple[int, int]]] = defaultdict(list)
-        """The last offset and the invocation number of the polls that had records of each log."""
+        """For each log, this has the last offset and invocation number of each poll with
+        records."""
         self.last_poll: int | None = None
 
     def poll(self, number: int, value: Any) -> None:
@@ -254,7 +258,7 @@ class _FinalReader:
 
 
 class _FinalRead:
-    """The results of all final readers."""
+    """This combines the final readers, to decide whether a record that nobody polled is lost."""
 
     def __init__(self, orders: VersionOrders) -> None:
         bounds = {log.key: log.bounds() for log in orders.logs}
@@ -266,21 +270,24 @@ class _FinalRead:
             if number > last_send:
                 self._follow(number, call)
         self._first = {line[0]: number for number, line in reversed(orders.invoked.items())}
-        """The invocation number of the first operation of each process."""
+        """This has the invocation number of each process's first operation."""
         readers = self._readers.values()
         there = any(log.order for log in orders.logs)
         done = [each for each in readers if there and self._is_done(each)]
         self.reached_all = bool(done)
-        """A reader polled the last record of each log. Records that it skipped are missing."""
+        """This is true if one reader reached the end of every log, so what it skipped is
+        missing."""
         self.complete = any(map(self._is_complete, done))
-        """Such a reader also started at the first record of each log."""
+        """This is true if one reader read every log from its first record to its last."""
         self.is_idle = any(reader.idle_polls >= IDLE_POLLS for reader in readers)
-        """A reader has waited for more."""
+        """This is true if a reader ended with IDLE_POLLS empty polls."""
         self.ended = self.complete or self.is_idle
-        """The final read is over, so all records that were not polled are missing."""
+        """This is true if the final read is over, so all records that were not polled are
+        missing."""
 
     def reached(self, key: str) -> int:
-        """The highest offset that a reader has reached; the lowest one if readers gave up."""
+        """Return the highest offset that any reader reached, or the lowest of those that gave
+        up."""
         readers = self._readers.values()
         gave_up = [
             reader.reached.get(key, -1) for reader in readers if reader.idle_polls >= IDLE_POLLS_MAX
@@ -288,7 +295,8 @@ class _FinalRead:
         return min(gave_up or [max(reader.reached.get(key, -1) for reader in readers)])
 
     def passing(self, key: str, offset: int) -> int | None:
-        """The poll of a final read that went past this offset, or else its last one."""
+        """Return the number of the final read's poll that passed this offset, or else of its
+        last."""
         readers = self._readers.values()
         if (reader := max(readers, key=lambda r: r.reached.get(key, -1), default=None)) is None:
             return None
@@ -297,8 +305,10 @@ class _FinalRead:
         return polls[position][1] if position < len(polls) else reader.last_poll
 
     def late_starts(self, key: str) -> Iterator[tuple[int, int, int]]:
-        """New processes that missed the start of a log which another reader got: the number of
-        the assignment, the log's first offset, and theirs."""
+        """Yield the new processes that missed the start of a log which another reader got.
+
+        Each item has the number of the `assign`, the log's first offset, and the first one polled.
+        """
         if self.complete and key in self._bounds:
             first = self._bounds[key][0]
             for process, reader in self._readers.items():

@@ -19,19 +19,19 @@ ATTEMPTS_MIN: Final = 3
 
 
 class Refusals:
-    """The failures of each operation since its last success and the last heal."""
+    """This tracks each operation's failures since its last success and the last heal."""
 
     def __init__(self, expects: Expects) -> None:
         self._expects = expects
         self._is_calm = True
         self._succeeded: dict[str, Op] = {}
         self._failing: dict[str, tuple[int, int, Op]] = {}
-        """The time of the first failure, their number, and the last one."""
+        """For each operation, this has when its failures began, their count, and the last one."""
         self._last: dict[int | str, Op] = {}
-        """The last line of each process since the last heal."""
+        """This has each process's last line since the last heal."""
 
     def read(self, history: Iterable[Op]) -> None:
-        """Process the next lines."""
+        """Process the next lines of the history."""
         for op in history:
             if op.process == NEMESIS:
                 if op.f != RUN and not (self._is_calm and op.f == HEAL):
@@ -49,8 +49,11 @@ class Refusals:
             self._last[op.process] = op
 
     def add_to(self, verdict: Verdict) -> None:
-        """Report them as `stuck`. Of an undeclared operation that fails while others succeed,
-        nobody knows whether it may."""
+        """Report operations that keep failing without a fault as `stuck`.
+
+        If an undeclared operation fails while others succeed, that may be legal, so the verdict
+        only becomes unknown.
+        """
         if "stuck" in verdict.anomalies:
             return
         expects = self._expects
@@ -70,7 +73,8 @@ class Refusals:
                 verdict.doubt(said)
 
     def _is_kept(self, f: str) -> bool:
-        """A client ends with a successful write, so it may have taken a lock with it."""
+        """Return whether the last client to succeed at a conditional `f` may still hold its
+        lock."""
         won = self._succeeded.get(f)
         return (
             f in self._expects.conditional

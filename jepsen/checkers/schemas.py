@@ -17,17 +17,19 @@ from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, OK, Op, named, spans
 
 SHORT_LIVED: Final = "short-"
-"""The prefix of the subjects that are deleted."""
+"""Only subjects with this prefix are ever deleted."""
 
 
 class _Facts:
-    """What the operations say. Times are the indexes of lines."""
+    """This collects what a history shows about the registry. Times are line numbers."""
 
     def __init__(self) -> None:
         self.tried: dict[tuple[str, int], int] = {}
-        """When a registration began that did not fail."""
+        """This maps a subject and a schema to the start of its first registration that did not
+        fail."""
         self.known: defaultdict[str, dict[int, tuple[float, int]]] = defaultdict(dict)
-        """By subject and schema: since when a client knows of it, and its id."""
+        """This maps a subject and a schema to the line when a client first saw it, and to its
+        id."""
         self.deleting: dict[str, int] = {}
         self.deleted: dict[str, float] = {}
         self.reads: list[tuple[int, float, Op]] = []
@@ -35,7 +37,8 @@ class _Facts:
         self._said: dict[Hashable, tuple[Hashable, Op]] = {}
 
     def hear(self, history: Iterable[Op]) -> Iterator[Found]:
-        """Collect them, and find those that contradict each other."""
+        """Collect the facts of a history, and yield an anomaly for each contradiction among
+        them."""
         for _, begun, ended, invoke, end in spans(history):
             if end is not None and end.type == FAIL:
                 continue
@@ -110,7 +113,7 @@ def _wrong_read(facts: _Facts, begun: int, ended: float, op: Op) -> Iterator[Fou
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Only the clients in the history may change the registry."""
+    """Check a registry's history. Only its own clients may have changed the registry."""
     facts = _Facts()
     anomalies, counts = collected([*facts.hear(history), *_wrong_reads(facts)])
     figures = {"registered": facts.counts["register"], "deleted": facts.counts["delete"]}

@@ -16,18 +16,18 @@ ANOMALY: Final = "realtime-send"
 
 
 class SendOrder:
-    """Compares the offsets of the sends that `read` gets."""
+    """This checks that the offsets of acknowledged sends agree with their order in real time."""
 
     def __init__(self) -> None:
         self._highest: dict[object, tuple[int, Op]] = {}
-        """The highest acknowledged offset of each log, and the completion that had it."""
+        """This has each log's highest acknowledged offset, and the completion that reported it."""
         self._before: dict[int | str, dict[object, tuple[int, Op] | None]] = {}
-        """The same at the invocation of each process, for the logs to which it sends."""
+        """This has `_highest` as of each process's invocation, for the logs to which it sends."""
         self._wrong: list[str] = []
         self._count = 0
 
     def read(self, history: Iterable[Op]) -> None:
-        """Check the next lines. Other programs may leave out values and offsets."""
+        """Check the next lines of the history. Other programs may leave out values and offsets."""
         highest = self._highest
         for op in history:
             if op.f not in (SEND, TXN):
@@ -51,7 +51,7 @@ class SendOrder:
             self._wrong.append(f"{named(op)} {got}, {said}")
 
     def add_to(self, verdict: Verdict) -> None:
-        """A log that has lost records uses their offsets again, which is not reported twice."""
+        """Add the anomalies, unless the verdict is invalid already: a loss also reuses offsets."""
         if self._count and verdict.valid is not False:
             verdict.valid, verdict.anomalies[ANOMALY] = False, self._wrong
             counted = verdict.figures.get("anomalies", {})

@@ -1,10 +1,13 @@
-"""etcd's v3 API, so that programs written for etcd can use a store.
+"""This package implements etcd's v3 API, so that programs written for etcd can use the store.
 
-- `messages` are the requests and responses, `call` is the interface of transports and services.
-- `pieces` are large responses.
+- `messages` has the requests and responses.
+- `call` is the interface between transports and services, and `errors` has etcd's errors.
+- `pieces` encodes large responses incrementally.
 - `grpc` and `gateway` are the transports: gRPC over HTTP/2, and JSON over HTTP/1.1.
 - `services` answers the calls.
-- `snapshots` writes and reads snapshot files of etcd; `bbolt` is their format.
+- `alarms` and `client_urls` keep state outside the log, and exchange it through `ask_members`.
+- `snapshots` writes and reads etcd's snapshot files; `bbolt` is their format.
+- `users` converts the store's users and roles to and from etcd's.
 
 Nothing here does input or output; `metadata.host.etcd` runs it on trio. It needs the packages of
 the extra `etcd`.

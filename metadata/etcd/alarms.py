@@ -1,7 +1,8 @@
-"""Alarms: a member whose store is full raises one, and so can clients.
+"""This module keeps etcd's alarms, which a full member or a client raises.
 
-Clients' alarms are kept in the memory of all members until they are disarmed. While there is one,
-writes over etcd's API are refused: for lack of space, only those that need some.
+Clients' alarms are kept in the memory of the members until they are disarmed. A CORRUPT alarm
+refuses all writes of keys and leases over etcd's API. A NOSPACE alarm refuses only the writes that
+need more space.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ OPERATION: Final = "etcd_alarm"
 GET, ACTIVATE, DEACTIVATE = range(3)
 EVERY_KIND, NO_SPACE_ALARM, CORRUPT_ALARM = range(3)
 ALARMS_MAX: Final = 1_000
-"""Maximum number of clients' alarms."""
+"""A member keeps at most this many alarms that clients raised."""
 ID_MAX: Final = 2**63 - 1
 _ID: Final = Int(0, ID_MAX)
 _KIND: Final = Int(EVERY_KIND, CORRUPT_ALARM)
@@ -30,11 +31,11 @@ _REQUEST: Final = tuple_of(action=Int(GET, DEACTIVATE), member=_ID, kind=_KIND)
 _ALARMS: Final = Items(tuple_of(member=_ID, kind=_KIND), 2 * ALARMS_MAX)
 
 Alarm = tuple[int, int]
-"""A member's id in etcd's API, and the kind."""
+"""An alarm is the etcd id of the member that it concerns, and its kind (NOSPACE or CORRUPT)."""
 
 
 class Alarms:
-    """The alarms that one member knows."""
+    """This holds the alarms that one member knows, and exchanges them with the other members."""
 
     def __init__(self, member: StoreMember, own_id: int) -> None:
         self._member = member
@@ -43,7 +44,10 @@ class Alarms:
         member.rpc.serve(OPERATION, _REQUEST, self._serve)
 
     def refusal(self, write: Operation) -> GrpcStatus | None:
-        """Why a write is refused, if it is. The store itself refuses some when it is full."""
+        """Return the error with which a client's alarm refuses the write, or None.
+
+        A full store refuses writes by itself, so the member's own alarm is not checked here.
+        """
         if not self._raised or not isinstance(write, Put | Delete | Txn | Compact | Grant | Revoke):
             return None
         if any(kind == CORRUPT_ALARM for _, kind in self._raised):
@@ -51,12 +55,12 @@ class Alarms:
         return NO_SPACE if grows(write) else None
 
     def present(self) -> list[Alarm]:
-        """The alarms of clients, and this member's own."""
+        """Return the alarms that clients raised, plus NOSPACE if this member's store is full."""
         own = {(self._own_id, NO_SPACE_ALARM): None} if self._member.full else {}
         return list(self._raised | own)
 
     def ask(self, action: int, alarm: Alarm, then: Callable[[list[Alarm]], None]) -> None:
-        """List the alarms of a kind, or raise or disarm one, on all members."""
+        """List, raise or disarm alarms on all reachable members, and pass the result to `then`."""
 
         def answered(found: Mapping[int, Any]) -> None:
             then(sorted({tuple(each) for alarms in found.values() for each in alarms}))
@@ -68,7 +72,7 @@ class Alarms:
         on_answer(RpcAnswer(list(map(list, self._carry_out(action, tuple(alarm))))))
 
     def _carry_out(self, action: int, alarm: Alarm) -> list[Alarm]:
-        """The alarms that were listed, raised or disarmed."""
+        """Apply the action on this member, and return the alarms that it listed or changed."""
         if action == GET:
             return [each for each in self.present() if alarm[1] in (EVERY_KIND, each[1])]
         if action == DEACTIVATE:

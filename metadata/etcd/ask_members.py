@@ -1,4 +1,4 @@
-"""Asks all reachable members of a store the same question."""
+"""This module sends the same request to all reachable members of a store."""
 
 from __future__ import annotations
 
@@ -20,8 +20,10 @@ def ask_members(
     answer: CborSchema,
     then: Callable[[dict[int, Any]], None],
 ) -> None:
-    """Call `then` with the answers by node id, this member's included, when all have answered or
-    are late."""
+    """Call an operation on every reachable member, including this one.
+
+    Once all have answered or timed out, `then` gets the successful answers by node id.
+    """
     found: dict[int, Any] = {}
     nodes = [each.node for each in member.membership.status() if each.reachable]
     waiting = set(nodes)

@@ -1,4 +1,4 @@
-"""A client's call, between a transport (`grpc`, `gateway`) and the services of the API.
+"""This module defines a client's call, which a transport (`grpc`, `gateway`) passes to a service.
 
 A service is a function that gets the call and a request. It answers at once or later, always on the
 loop's thread.
@@ -17,11 +17,11 @@ from metadata.store.metrics.calls import CallCounters
 from raftlog.types import Buffer
 
 REQUEST_BYTES_MAX: Final = 2 * 1024 * 1024
-"""Maximum size of a received message. Writes have a lower limit, with an error of their own."""
+"""No received message may be larger. Writes have a lower limit, with an error of their own."""
 
 
 class GrpcStatus(NamedTuple):
-    """The result of a call, in gRPC's terms."""
+    """A call ends with a gRPC status code and, on failure, an error message."""
 
     code: int
     text: str = ""
@@ -41,7 +41,7 @@ _ROOT: Final = RequiredAccess.ROOT
 
 
 def _nothing() -> None:
-    """The default of a call's events."""
+    """Do nothing. This is the default of a call's callbacks."""
 
 
 def _raise(error: Exception) -> bool:
@@ -49,7 +49,7 @@ def _raise(error: Exception) -> bool:
 
 
 class EtcdCall(ABC):
-    """One call of a client. Transports implement the abstract methods."""
+    """This is one call of an etcd client. Each transport implements the abstract methods."""
 
     __slots__ = (
         "common_name",
@@ -67,27 +67,27 @@ class EtcdCall(ABC):
 
     def __init__(self) -> None:
         self.ended = False
-        """True once `end` was called, or the client has cancelled the call or is gone. Responses
-        are dropped from then on."""
+        """This is true once `end` was called, or the client has cancelled or disconnected.
+        Responses are dropped from then on."""
         self.on_ended: Callable[[], None] = _nothing
-        """Called once when the call ends for any reason, so that its resources can be freed."""
+        """This runs once when the call ends for any reason, so that resources can be freed."""
         self.on_last_request: Callable[[], None] = _nothing
-        """Called when the client of a stream has sent its last request."""
+        """This runs when the client of a stream has sent its last request."""
         self.on_drained: Callable[[], None] = _nothing
-        """Called when `queued_bytes` is 0 again."""
+        """This runs when `queued_bytes` has returned to 0."""
         self.requires_leader = False
-        """Whether the client wants an error when there is no leader, instead of silence."""
+        """If this is true, the client wants an error instead of silence while no member leads."""
         self.state: Any = None
-        """The service's state of a stream, from the first request on."""
+        """The service keeps its state for a stream here, from the first request on."""
         self.token = b""
         self.common_name = ""
-        """That of the client's certificate."""
+        """This is the common name in the client's TLS certificate, or empty."""
         self.user: RequestUser | None = None
-        """The user of one of these, once it was needed."""
+        """This caches the user that the token or the certificate identifies, once it is needed."""
         self.need = _ROOT
-        """What the method needs of the user."""
+        """The caller needs this level of access for the call's method."""
         self.contain: Callable[[Exception], bool] = _raise
-        """`Boundary.contain`, at the place of the call's method."""
+        """This is `Boundary.contain`, bound to the method's name. It gets unexpected exceptions."""
 
     @abstractmethod
     def send(self, response: Any) -> None:
@@ -95,31 +95,33 @@ class EtcdCall(ABC):
 
     @abstractmethod
     def end(self, status: GrpcStatus = OK) -> None:
-        """End the call, after the responses sent before."""
+        """End the call with a status, which the client gets after the responses already sent."""
 
     @property
     @abstractmethod
     def queued_bytes(self) -> int:
-        """Responses that the client has not taken yet. Streams wait for `on_drained` before they
-        send more."""
+        """Return how many bytes of responses the client has not received yet.
+
+        A stream waits for `on_drained` before it sends more.
+        """
 
     @property
     def congested(self) -> bool:
-        """Whether much is queued for all calls of the connection: then responses come in smaller
-        pieces."""
+        """Return whether the connection has a large backlog, so that smaller pieces should be
+        sent."""
         return False
 
     def encode(self, response: Large) -> Iterator[Buffer]:
-        """The pieces of a response, in the transport's format."""
+        """Encode a large response piece by piece, in the transport's format."""
         return as_protobuf(response)
 
     @abstractmethod
     def announce(self, size: int) -> None:
-        """Begin a response whose pieces have so many bytes. No other may be sent until its end."""
+        """Begin a response of `size` bytes. No other may be sent until all its pieces are."""
 
     @abstractmethod
     def send_pieces(self, pieces: list[Buffer]) -> None:
-        """Continue that response."""
+        """Send the next pieces of the response that `announce` began."""
 
     def reply(self, response: Any) -> None:
         """Send the only response, and end the call."""
@@ -139,18 +141,18 @@ Serve = Callable[[EtcdCall, Any], None]
 
 
 class Method(NamedTuple):
-    """One method of the API."""
+    """This describes one method of etcd's API: its paths, its request type and its handler."""
 
     path: str
-    """Its path in gRPC, such as /etcdserverpb.KV/Range."""
+    """gRPC clients call the method by this path, such as /etcdserverpb.KV/Range."""
     routes: tuple[str, ...]
-    """Its paths in the JSON gateway, such as /v3/kv/range."""
+    """The JSON gateway serves the method at these paths, such as /v3/kv/range."""
     request: Any
-    """The class of its requests, from `messages`."""
+    """The method's requests are instances of this class from `messages`."""
     serve: Serve
-    """Called with each request."""
+    """This handler is called with each request."""
     many_requests: bool = False
-    """Whether the client may send several requests."""
+    """If this is true, the client may stream several requests in one call."""
     many_responses: bool = False
     counters: CallCounters = CallCounters(lambda: 0)
-    """The transports count its calls here. Nothing reads the default."""
+    """The transports count the method's calls here. Nothing reads the default counters."""

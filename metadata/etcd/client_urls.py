@@ -1,7 +1,7 @@
-"""The addresses at which the members serve etcd's clients.
+"""This module finds the URLs at which the store's members serve etcd's clients.
 
-Clients connect to the addresses that MemberList returns. Each member knows only its own one, and
-asks the others.
+Clients connect to the URLs that MemberList returns. Each member knows only its own URL, and asks
+the other members for theirs.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ URL: Final = Text(URL_CHARACTERS_MAX)
 
 
 class ClientUrls:
-    """The members' URLs, as far as one member knows them."""
+    """This caches the client URLs that one member has learned from the others."""
 
     def __init__(self, member: StoreMember, own: str) -> None:
         self._member = member
@@ -33,11 +33,11 @@ class ClientUrls:
         on_answer(RpcAnswer(self._own))
 
     def of(self, node: int) -> str:
-        """The last known URL of a member, or ""."""
+        """Return the last known client URL of a member, or "" if it has never answered."""
         return self._known.get(node, "")
 
     def refresh(self, then: Callable[[], None]) -> None:
-        """Ask the reachable members, then call `then`."""
+        """Fetch the URLs of all reachable members, then call `then`."""
 
         def found(urls: Mapping[int, str]) -> None:
             self._known |= urls

@@ -1,4 +1,4 @@
-"""etcd's error codes and texts. Its clients decide by them what to do."""
+"""This module has etcd's error codes and texts. They must match etcd's: clients compare them."""
 
 from __future__ import annotations
 
@@ -130,7 +130,7 @@ _OF_STORE: Final[dict[type[errors.StoreError], GrpcStatus]] = {
 
 
 def status_of(error: errors.StoreError) -> GrpcStatus:
-    """The status for an error of the store."""
+    """Return the gRPC status with which etcd would report this error of the store."""
     if isinstance(error, _OF_AUTH):
         return OF_REASONS[error.number]
     if type(error) in _OF_STORE:

@@ -1,4 +1,4 @@
-"""Responses of any size: they are encoded piece by piece, while the client takes them."""
+"""This module encodes responses of any size piece by piece, as fast as the client reads them."""
 
 from __future__ import annotations
 
@@ -11,10 +11,11 @@ _LENGTH_DELIMITED = 2
 
 
 class Large:
-    """A message, with further fields that are not in memory.
+    """This is a protobuf message plus further fields, whose items are produced on demand.
 
     A field is a name and its items: messages, `Large` ones, or a memoryview for a field of bytes.
-    None stands for work without an item. The items are iterated several times.
+    An item None adds nothing, and lets the encoder pause for other work. The items are iterated
+    several times.
     """
 
     __slots__ = ("fields", "message", "size")
@@ -23,11 +24,11 @@ class Large:
         self.message = message
         self.fields = fields
         self.size: int | None = None
-        """Bytes as protobuf, once they were counted."""
+        """This caches the size of the message's protobuf encoding, once it has been counted."""
 
 
 class Mapped:
-    """Items that are made anew for each iteration."""
+    """This is like `map`, but can be iterated several times; each time makes the items anew."""
 
     def __init__(self, make: Callable[[Any], Any], source: Iterable[Any]) -> None:
         self._make = make
@@ -38,7 +39,7 @@ class Mapped:
 
 
 def as_protobuf(large: Large) -> Iterator[Buffer]:
-    """The encoded message in pieces. Some are empty, so that none takes long."""
+    """Serialize a large message in pieces. Empty pieces let the caller do other work."""
     yield large.message.SerializeToString()
     for name, items in large.fields:
         number = large.message.DESCRIPTOR.fields_by_name[name].number
@@ -50,6 +51,7 @@ def as_protobuf(large: Large) -> Iterator[Buffer]:
                 yield tag + _varint(len(item))
                 yield item
             elif type(item) is Large:
+                # Protobuf puts a nested message's size first, so encode it once just to count.
                 if item.size is None:
                     size = 0
                     for piece in as_protobuf(item):

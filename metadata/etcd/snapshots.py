@@ -1,13 +1,14 @@
-"""A store as a snapshot file of etcd: `etcdutl snapshot restore` creates an etcd from it.
+"""This module saves a store as a snapshot file of etcd, and loads a store from such a file.
 
-The file is a database of bbolt and its SHA-256. Of its buckets, etcd needs these three:
+`etcdutl snapshot restore` can create an etcd from a saved file. The file is a bbolt database
+followed by its SHA-256. etcd needs these three buckets:
 
-- `key` has all versions, by revision and the number of the change in this revision. Deletions are
+- `key` has all versions, by revision and the number of the change in this revision. Tombstones are
   marked in the key.
 - `lease` has the leases, by id.
 - `meta` has the revision of the last compaction.
 
-`metadata.etcd.users` has those of users and roles.
+`metadata.etcd.users` handles the buckets of users and roles.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ KEYS: Final = b"key"
 LEASES: Final = b"lease"
 META: Final = b"meta"
 COMPACTED: Final = (b"finishedCompactRev", b"scheduledCompactRev")
-"""Keys in META."""
+"""etcd stores the revision of the last compaction under these keys of the bucket `meta`."""
 DIGEST_BYTES: Final = 32
 REVISION_MAX: Final = 2**62
 _REVISION: Final = Struct(">QcQ")
@@ -55,10 +56,11 @@ _LEASE: Final = Struct(">Q")
 
 
 def saved(keys: Keyspace, auth: Auth) -> Iterator[tuple[int, bytes]]:
-    """The present state as a file, in parts, each with the number of bytes that follow. A part
-    takes a few milliseconds. The keys may change between the parts.
+    """Yield the store's current state as an etcd snapshot file, in parts.
 
-    Empty parts come first, while the size is computed. The iteration raises CannotSave.
+    Each part comes with the number of bytes that follow, and takes a few milliseconds. The store
+    may change between parts without affecting the file. Empty parts come first, while the size is
+    computed. The iteration may raise CannotSave.
     """
     leases = sorted(keys.leases.captured(), key=lambda each: unsigned(each[0]))
     compacted, users = keys.compacted, auth_buckets(auth)
@@ -72,6 +74,7 @@ def saved(keys: Keyspace, auth: Auth) -> Iterator[tuple[int, bytes]]:
             **users,
         }
 
+    # Both traversals are captured now, before the store can change, so their content is equal.
     return _with_digest(database(buckets(), buckets()))
 
 
@@ -117,7 +120,7 @@ def _versions(rows: Iterator[Row]) -> Iterator[Pair]:
 
 
 def read(file: bytes) -> StoreMachine:
-    """The state of the etcd that saved this file, without its history. Raises ValueError."""
+    """Load an etcd snapshot file as a store's state, without history. Raise ValueError if bad."""
     if sha256(memoryview(file)[:-DIGEST_BYTES]).digest() != file[-DIGEST_BYTES:]:
         raise ValueError(
             "its SHA-256 is wrong or missing: it is damaged, or `etcdctl snapshot save` did not "
@@ -135,14 +138,14 @@ def read(file: bytes) -> StoreMachine:
             revision = max(revision, _place(value)[0])
     read_auth(buckets.bucket, machine.auth)
     machine.keys.restore(revision, revision, rows)
-    # If this etcd was restored from a store, clients may still have sessions of that store. The ids
-    # of new ones start above the revision, so they are others.
+    # If this etcd was restored from a store, clients may still have sessions of that store. New
+    # session ids start above the revision, so they cannot collide with the old ones.
     machine.sessions.restore([revision, []], [])
     return machine
 
 
 def _live_rows(pairs: Iterator[Pair], leases: LeaseTable) -> tuple[int, Iterable[Row]]:
-    """The last revision, and the newest versions of all keys, in the order of their revisions."""
+    """Return the last revision, and the newest version of each live key in revision order."""
     last = (1, 0)
     rows = dict[bytes, Row]()
     for key, value in pairs:
@@ -159,7 +162,7 @@ def _live_rows(pairs: Iterator[Pair], leases: LeaseTable) -> tuple[int, Iterable
 
 
 def _place(key: bytes) -> tuple[int, int, bool]:
-    """A revision, the number of a change in it, and whether that is a deletion."""
+    """Parse a bucket key into its revision, its change number, and whether it is a tombstone."""
     if len(key) >= _REVISION.size and key[_REVISION.size :] in (b"", _DELETION):
         revision, separator, change = _REVISION.unpack_from(key)
         if separator == _SEPARATOR and revision <= REVISION_MAX:

@@ -1,4 +1,4 @@
-"""Users and roles as the buckets of etcd's snapshot files. Tokens are not in them."""
+"""This module converts users and roles to and from etcd's snapshot files, which omit tokens."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ AUTH: Final = b"auth"
 USERS: Final = b"authUsers"
 ROLES: Final = b"authRoles"
 ENABLED, REVISION = b"authEnabled", b"authRevision"
-"""The keys in AUTH."""
+"""The bucket `auth` has these two keys."""
 _REVISION_BYTES: Final = 8
 _REVISION_MAX: Final = 2**62
 
 
 def permission_of(key: bytes, end: bytes | None, access: int) -> Any:
-    """A permission as etcd's message."""
+    """Convert a role's access to a key range into etcd's `Permission` message."""
     return Permission(permType=access, key=key, range_end=b"" if end is None else end or b"\0")
 
 
 def auth_buckets(auth: Auth) -> dict[bytes, list[Pair]]:
-    """The buckets of the present state; none if it never had a user or role."""
+    """Return the snapshot's auth buckets, or none if the store never had a user or a role."""
     if not auth.changes:
         return {}
     users = [
@@ -55,7 +55,10 @@ def auth_buckets(auth: Auth) -> dict[bytes, list[Pair]]:
 
 
 def read_auth(bucket: Callable[[bytes], Iterable[Pair]], auth: Auth) -> None:
-    """Fill an empty table. Raises ValueError, which names a user or role that it cannot hold."""
+    """Load a snapshot's users and roles into an empty `auth`.
+
+    Raises ValueError with the name of any user or role that the store cannot hold.
+    """
     fields = dict(bucket(AUTH))
     auth.enabled = fields.get(ENABLED) == b"\1"
     auth.revision = min(_REVISION_MAX, max(1, int.from_bytes(fields.get(REVISION, b""))))

@@ -1,4 +1,4 @@
-"""Certificates and keys in the forms that people have them: PEM, DER and PKCS12."""
+"""This module reads certificates and keys from files in PEM, DER or PKCS12 format."""
 
 from __future__ import annotations
 
@@ -19,8 +19,11 @@ _PKCS12_VERSION: Final = b"\x02\x01\x03"
 
 
 def read_pem(path: str, pkcs12: Callable[[bytes], str] | None = None) -> str:
-    """The content of a file as PEM, whatever its name says. `pkcs12` converts such a store, if the
-    caller has its password. Raises InvalidFile."""
+    """Return a file's certificates and keys as PEM, detecting the format from the content.
+
+    A caller that has the password of a PKCS12 store passes `pkcs12`, which converts the store.
+    Raises InvalidFile.
+    """
     data = read_bytes(path, CERTIFICATES)
     if data[:4] in _JAVA_STORES:
         raise InvalidFile(path, _refusal(path, _JAVA_STORES[data[:4]], to_pem=pkcs12 is None))
@@ -45,7 +48,7 @@ def _refusal(path: str, form: str, *, to_pem: bool) -> str:
 
 
 def conversion(path: str, form: str, *, to_pem: bool) -> str:
-    """The commands that convert a store to PKCS12, or to PEM."""
+    """Return the shell commands that convert a key store to PKCS12 or to PEM, for a message."""
     old = str(expanded(path))
     stem, extension = os.path.splitext(old)
     stem += "-new" if extension.lower() in (".p12", ".pem") else ""

@@ -1,6 +1,6 @@
-"""Points in time as people type them, as Kafka's milliseconds since 1970.
+"""This module parses points in time that people type into Kafka's milliseconds since 1970.
 
-A time without a zone is UTC, as in Kafka's tools. What can be read in two ways is refused with
+A time without a zone is UTC, as in Kafka's tools. Ambiguous input is refused, and the error gives
 both readings. Every ValueError has a sentence that completes "... is not allowed: ".
 """
 
@@ -16,7 +16,7 @@ from metadata.input.units import CHARACTERS_MAX, duration_ms
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
 _FIRST_CERTAIN_MS: Final = 10**10
-"""As seconds, smaller numbers are times before 2286; as milliseconds, before May 1970."""
+"""A smaller number is ambiguous: before 2286 as seconds, before May 1970 as milliseconds."""
 _LAST_CERTAIN_MS: Final = 10**13
 _FORMS: Final = (
     "a time is like 2026-11-28, 2026-11-28T13:30:00 (UTC), 2026-11-28 13:30+02:00, 1h (ago), or "
@@ -33,14 +33,17 @@ _DAY_AND_TIME: Final = re.compile(
     re.ASCII,
 )
 _YEAR_LAST: Final = re.compile(r"(.+) (\d\d?:\d\d:\d\d(?: \S+){0,2}) (\d{4})", re.ASCII)
-"""As `date` and Java print it."""
+"""This matches a time with the year at the end, as `date` and Java print it."""
 _DAYS_AGO: Final = {"today": 0, "yesterday": 1}
 
 
 def moment_ms(text: str, now_ms: int, zone: tzinfo = UTC) -> int:
-    """A date with or without time and zone, milliseconds since 1970, `@` and seconds since 1970,
-    `now`, `today`, `yesterday`, or a duration before `now_ms`. `zone` is for days, and for times
-    that name none."""
+    """Parse a point in time into milliseconds since 1970, or raise ValueError.
+
+    The text may be a date with or without time and zone, milliseconds since 1970, `@` and seconds
+    since 1970, `now`, `today`, `yesterday`, or a duration before `now_ms`. `zone` applies to days,
+    and to times that name no zone.
+    """
     if len(text) > CHARACTERS_MAX:
         raise ValueError(f"it has more than {CHARACTERS_MAX} characters")
     text = " ".join(text.split())
@@ -65,7 +68,7 @@ def moment_ms(text: str, now_ms: int, zone: tzinfo = UTC) -> int:
 
 
 def iso(milliseconds: int) -> str:
-    """The time as `moment_ms` reads it back."""
+    """Format milliseconds since 1970 as ISO 8601 in UTC, which `moment_ms` can parse again."""
     moment = _EPOCH + milliseconds * _MILLISECOND
     precision = "milliseconds" if milliseconds % 1000 else "seconds"
     return moment.isoformat(timespec=precision).replace("+00:00", "Z")

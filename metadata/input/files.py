@@ -1,4 +1,4 @@
-"""The one reader of users' files: paths, pipes and standard input.
+"""This module is the one reader of users' files: paths, pipes and standard input.
 
 Text is UTF-8, or UTF-16 or UTF-32 with a byte order mark, and its lines end with LF, CRLF or CR.
 Callers get it without the mark, and with LF. The functions `read_*` return a whole file, which is
@@ -23,23 +23,23 @@ from pathlib import Path
 from typing import IO, Any, Final, NamedTuple
 
 Source = str | os.PathLike[str] | IO[bytes]
-"""A path, `-` for standard input, or an open binary file, which is left open."""
+"""Input comes from a path, `-` for standard input, or an open binary file, which stays open."""
 
 KIB: Final = 1024
 MIB: Final = 1024 * KIB
 DEPTH_MAX: Final = 100
-"""Levels of lists and objects, in every format."""
+"""Lists and objects may nest this many levels deep, in every format."""
 CHUNK_BYTES: Final = 128 * KIB
-"""Small enough that what is parsed from it fits in the processor's cache."""
+"""Files are read in chunks of this size, so that the parsed data fits the processor's cache."""
 
 
 class FileKind(NamedTuple):
-    """A kind of file. docs/reference/limits.md lists them."""
+    """This gives one kind of input file a name and a size limit; see docs/reference/limits.md."""
 
     name: str
-    """As in "too large for a settings file"."""
+    """Error messages use this name, as in "the limit for a settings file"."""
     bytes_max: int
-    """Of the file if it is read whole, and of each line if it is streamed."""
+    """This limits the whole file if it is read at once, and each line if it is streamed."""
 
 
 SETTINGS: Final = FileKind("a settings file", MIB)
@@ -75,25 +75,28 @@ class InvalidFile(ValueError):
 
 
 class NotToml(InvalidFile):
-    """The syntax is not that of TOML, so the file may have another format."""
+    """The file's syntax is not TOML, so the caller may try another format."""
 
 
 class _Unreadable(Exception):
-    """The cause, from code that does not count lines. All before it has been yielded."""
+    """This carries an error's cause out of code that does not count lines.
+
+    All data before the error has been yielded, so the caller knows the line number.
+    """
 
 
 def expanded(path: str | os.PathLike[str]) -> Path:
-    """The path with `~` and `~user` replaced."""
+    """Return the path with a leading `~` or `~user` replaced by the home directory."""
     return Path(os.path.expanduser(path))
 
 
 def extension(path: str | os.PathLike[str]) -> str:
-    """The extension in lower case, with its dot."""
+    """Return the path's extension in lower case, with its dot."""
     return Path(path).suffix.lower()
 
 
 def name_of(source: Source) -> str:
-    """The name of a source in messages."""
+    """Return the name by which error messages refer to a path, a stream or standard input."""
     name = os.fspath(source) if isinstance(source, str | os.PathLike) else None
     name = name or getattr(source, "name", None)
     if name in ("-", "<stdin>"):
@@ -104,8 +107,11 @@ def name_of(source: Source) -> str:
 def read_bytes(
     source: Source, kind: FileKind, is_one: Callable[[bytes], bool] | None = None
 ) -> bytes:
-    """The whole file, byte for byte. `is_one` tells by the beginning of a long file whether it is
-    of this kind, so that a wrong one is not read to the limit."""
+    """Read a whole file without decoding it.
+
+    `is_one` checks from the beginning of a long file whether it is of the expected kind, so that a
+    wrong file is not read up to the limit.
+    """
     data = io.BytesIO()
     with _opened(source) as file:
         for chunk in _whole(file, source, kind):
@@ -118,8 +124,7 @@ def read_bytes(
 
 
 def read_text(source: Source, kind: FileKind, *, latin1: bool = False) -> str:
-    """The whole text. `latin1`: the format's own encoding is ISO 8859-1, so what is not UTF-8 is
-    read as that."""
+    """Read a whole file as text. With `latin1`, a file that is not UTF-8 is read as ISO 8859-1."""
     with _opened(source) as file:
         unlimited = kind._replace(bytes_max=sys.maxsize)
         text = b"".join(_blocks(_whole(file, source, kind), source, unlimited, binary=False))
@@ -132,35 +137,37 @@ def read_text(source: Source, kind: FileKind, *, latin1: bool = False) -> str:
 
 
 def read_json(source: Source, kind: FileKind) -> Any:
-    """The value of a JSON file."""
+    """Read a whole file, and parse it as JSON."""
     return parse_json(read_text(source, kind), source)
 
 
 def blocks(source: Source, kind: FileKind, *, binary: bool = False) -> Iterator[bytes]:
-    """Whole lines, many at a time, as soon as they arrive. Each ends with LF, except perhaps the
-    last. UTF-16 and UTF-32 are converted to UTF-8; other bytes are not checked to be UTF-8.
+    """Yield blocks of whole lines as soon as they arrive.
 
-    `binary`: the lines may be any bytes. Then NUL is allowed, what only begins like UTF-16 is left
-    as it is, and a single CR ends lines only in a text without any LF.
+    Each line ends with LF, except perhaps the last. UTF-16 and UTF-32 are converted to UTF-8; other
+    bytes are not checked to be UTF-8.
+
+    With `binary`, the lines may be any bytes. Then NUL is allowed, data that only begins like
+    UTF-16 is left as it is, and a single CR ends lines only in a text without any LF.
     """
     with _opened(source) as file:
         yield from _blocks(_chunks(file, source), source, kind, binary=binary)
 
 
 def lines(source: Source, kind: FileKind, *, binary: bool = False) -> Iterator[bytes]:
-    """The lines of `blocks`, without their ends."""
+    """Yield a file's lines as bytes without line ends. `blocks` explains the decoding."""
     for block in blocks(source, kind, binary=binary):
         yield from block.removesuffix(b"\n").split(b"\n")
 
 
 def text_lines(source: Source, kind: FileKind) -> Iterator[str]:
-    """The lines as text, without their ends."""
+    """Yield a file's lines as text without line ends."""
     for number, line in enumerate(lines(source, kind), 1):
         yield decoded(line, source, number)
 
 
 def decoded(data: bytes, source: Source, line: int = 1) -> str:
-    """The text of UTF-8 that begins in this line of `source`."""
+    """Decode UTF-8, or raise InvalidFile. `line` is the line of `source` where `data` begins."""
     try:
         return data.decode()
     except UnicodeDecodeError as error:
@@ -169,7 +176,7 @@ def decoded(data: bytes, source: Source, line: int = 1) -> str:
 
 
 def parse_json(text: str, source: Source, line: int | None = None) -> Any:
-    """The value of JSON that is all of `source`, or this line of it."""
+    """Parse JSON, or raise InvalidFile. Pass `line` if the text is just one line of `source`."""
     try:
         value = json.loads(text)
     except json.JSONDecodeError as error:
@@ -185,7 +192,7 @@ def parse_json(text: str, source: Source, line: int | None = None) -> Any:
 
 
 def parse_toml(text: str, source: Source) -> dict[str, Any]:
-    """The table of TOML that is all of `source`."""
+    """Parse the whole text of `source` as TOML, or raise InvalidFile."""
     for key in _DOTTED_KEY.finditer(text):  # tomllib's cost is the square of a key's parts
         if key[0].count(".") >= DEPTH_MAX:
             raise InvalidFile(source, _TOO_DEEP, text.count("\n", 0, key.start()) + 1)
@@ -202,7 +209,7 @@ def parse_toml(text: str, source: Source) -> dict[str, Any]:
 
 
 def check_depth(value: object, source: Source, line: int | None = None) -> None:
-    """Refuse lists and maps that are nested deeper than DEPTH_MAX."""
+    """Raise InvalidFile if lists and dicts in the value are nested deeper than DEPTH_MAX."""
     level: list[Any] = [value]
     for _ in range(DEPTH_MAX + 1):
         level = [each for each in level if isinstance(each, list | dict)]
@@ -255,7 +262,7 @@ def _chunks(file: IO[bytes], source: Source) -> Iterator[bytes]:
 
 
 def _whole(file: IO[bytes], source: Source, kind: FileKind) -> Iterator[bytes]:
-    """The chunks of a file within the limit. Only a regular file knows its size beforehand."""
+    """Yield a file's chunks up to its size limit. A regular file is checked before it is read."""
     cause = f"larger than {_size(kind.bytes_max)}, the limit for {kind.name}; is it the right file?"
     size = 0
     with suppress(OSError):
@@ -337,7 +344,7 @@ def _as_utf8(chunks: Iterator[bytes], *, binary: bool) -> Iterator[bytes]:
 
 
 def _begins_as_text(seen: list[bytes], chunks: Iterator[bytes], encoding: str) -> bool:
-    """Whether the first line is text in `encoding`. What is read for this is added to `seen`."""
+    """Return whether the first line is text in `encoding`. Chunks read here are added to `seen`."""
 
     def reading() -> Iterator[bytes]:
         yield seen[0]
@@ -391,7 +398,7 @@ def _line_ends(chunks: Iterable[bytes]) -> Iterator[bytes]:
 
 
 def _binary_line_ends(chunks: Iterator[bytes], kind: FileKind) -> Iterator[bytes]:
-    """Convert CR only if what would be the first line is text, and no LF ends it."""
+    """Treat a lone CR as a line end only if the input begins as UTF-8 text without any LF."""
     head: list[bytes] = []
     size = 0
     for chunk in chunks:

@@ -1,4 +1,4 @@
-"""How lists for people name partitions: users' topics first, and hidden ones only as a count."""
+"""This module lists partitions for people: users' topics first, hidden topics only as a count."""
 
 from __future__ import annotations
 
@@ -6,14 +6,16 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 HIDDEN: Final = "(hidden)"
-"""Stands in responses for a topic that the user may not describe. No topic can have this name."""
+"""Responses use this name for a topic that the user may not describe. No topic can have it."""
 NAMED_MAX: Final = 5
-"""Partitions and quorums that one line names."""
+"""One line of output names at most this many partitions or quorums, and counts the rest."""
 
 
 def hidden_number(group: int) -> int:
-    """Return the number of a hidden partition, from its Raft group. All brokers give it the same
-    number, so a command can match their answers."""
+    """Derive the number that is shown for a partition of a hidden topic from its Raft group id.
+
+    All brokers derive the same number, so a command can match their answers.
+    """
     return group % 2**31
 
 
@@ -28,14 +30,14 @@ def in_order(names: Iterable[str]) -> list[str]:
 
 
 def some_of(names: Iterable[str], count_max: int = NAMED_MAX) -> str:
-    """Name the first few of these partitions, and count the others."""
+    """Return a phrase that names the first few partitions, and counts the others."""
     ordered = in_order(names)
     known = [name for name in ordered if not name.startswith(HIDDEN)]
     return shortened(known, len(ordered) - len(known), "partition", count_max)
 
 
 def shortened(known: Sequence[str], hidden: int, noun: str, count_max: int = NAMED_MAX) -> str:
-    """Name the first few of the `known` things, and count the other and the `hidden` ones."""
+    """Return a phrase such as "a, b and 3 more", plus the count of `hidden` ones, if any."""
     parts = [", ".join(known[:count_max])] if known else []
     if len(known) > count_max:
         parts.append(f"{len(known) - count_max} more")
@@ -45,5 +47,5 @@ def shortened(known: Sequence[str], hidden: int, noun: str, count_max: int = NAM
 
 
 def not_described(count: int, noun: str) -> str:
-    """Count the topics or partitions that a user's permissions hide."""
+    """Return a phrase such as "2 topics that you may not describe"."""
     return f"{count} {noun}{'' if count == 1 else 's'} that you may not describe"

@@ -1,4 +1,4 @@
-"""Java's properties: the format of Kafka's `server.properties` and of its clients' files."""
+"""This module parses Java properties, the format of Kafka's broker and client settings files."""
 
 from __future__ import annotations
 
@@ -13,17 +13,20 @@ _NOT_TEXT: Final = re.compile("[\0\ud800-\udfff]")
 
 
 class Property(NamedTuple):
-    """One setting."""
+    """This is one `name=value` entry of a properties file, with the line where it begins."""
 
     name: str
     value: str
-    """Without white space around it, as Kafka takes it."""
+    """The value has no surrounding white space, because Kafka trims it too."""
     line: int
 
 
 def parse_properties(text: str, source: Source) -> list[Property]:
-    """The properties of a text from `read_text`, in their order. Of two with one name, the last one
-    counts. Unlike in Java, a single word is refused: it is a mistake, and may be a password."""
+    """Parse the text from `read_text`, and return its properties in the file's order.
+
+    If a name occurs twice, both are returned and the last one counts. Unlike in Java, a single word
+    is refused: it is a mistake, and may be a password.
+    """
     import javaproperties
 
     found = []
@@ -45,13 +48,16 @@ def parse_properties(text: str, source: Source) -> list[Property]:
 
 
 def _entries(text: str) -> Iterator[tuple[int, str]]:
-    """Each entry on one line, with the number of its first. The library tells no numbers, and its
-    time for joining lines is quadratic."""
+    """Yield each entry's first line number and its text, with continuation lines joined.
+
+    The library javaproperties reports no line numbers, and takes quadratic time to join lines.
+    """
     parts: list[str] = []
     for number, line in enumerate([*text.split("\n"), ""], 1):
         line = line.lstrip(" \t\f")
         if not parts and (not line.strip() or line.startswith(("#", "!"))):
             continue
+        # An odd number of trailing backslashes continues the entry on the next line.
         if (len(line) - len(line.rstrip("\\"))) % 2:
             parts.append(line[:-1])
         else:

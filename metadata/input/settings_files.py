@@ -1,4 +1,4 @@
-"""A broker's settings file: our TOML, or Kafka's `server.properties`."""
+"""This module parses a broker's settings file: our TOML, or Kafka's `server.properties`."""
 
 from __future__ import annotations
 
@@ -11,27 +11,30 @@ from metadata.input.files import InvalidFile
 from metadata.input.properties import PROPERTIES_MAX, parse_properties
 
 _TOMLLIB_OVERWRITE = "overwrite"
-"""tomllib has no code for a key that is given twice, only this word in its message."""
+"""tomllib has no error code for a duplicate key, only this word in its message."""
 _HINT_OVERWRITE = ' (write a name that begins another one in quotes: "max.connections" = 100)'
 _HINT_PROPERTIES = "; text needs quotes, and the name of Kafka's file has to end with .properties"
 
 
 class SettingsFile(NamedTuple):
-    """The content of a file."""
+    """This holds the settings from one file, and whether it had Kafka's format."""
 
     values: dict[str, Any]
-    """By dotted name. Those of Kafka's format are all text."""
+    """The values are keyed by dotted name. In Kafka's format they are all strings."""
     is_kafkas: bool
 
 
 def read_settings(source: files.Source) -> str:
-    """The text of a file. Raises InvalidFile."""
+    """Read the text of a settings file, or raise InvalidFile."""
     is_javas = files.extension(files.name_of(source)) == ".properties"
     return files.read_text(source, files.SETTINGS, latin1=is_javas)
 
 
 def parse_settings(text: str, name: str) -> SettingsFile:
-    """The extension of `name` tells the format, and otherwise the text. Raises InvalidFile."""
+    """Parse a settings file, or raise InvalidFile.
+
+    The extension of `name` selects the format. With an unknown one, the content decides.
+    """
     extension = files.extension(name)
     if extension == ".properties":
         return SettingsFile(_properties(text, name), is_kafkas=True)
@@ -55,7 +58,7 @@ def parse_settings(text: str, name: str) -> SettingsFile:
 
 
 def as_text(value: object, separator: str = ",") -> str | None:
-    """A value as Kafka writes it; None if no setting has such a value."""
+    """Format a TOML value as Kafka would write it, or return None if no setting could have it."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, float):
@@ -75,7 +78,10 @@ def _properties(text: str, name: str) -> dict[str, str]:
 
 
 def _plain(text: str, name: str) -> dict[str, str]:
-    """The properties, if the text has none of TOML's quotes and brackets."""
+    """Parse the text as properties, or return {} unless it looks like them.
+
+    It must have a dotted key, and no key or value that begins with TOML's quotes or brackets.
+    """
     with suppress(InvalidFile):
         found = _properties(text, name)
         if not any(each.startswith(('"', "'", "[", "{")) for each in (*found, *found.values())):
@@ -84,7 +90,7 @@ def _plain(text: str, name: str) -> dict[str, str]:
 
 
 def flattened(table: Mapping[str, Any], above: str = "") -> Iterator[tuple[str, Any]]:
-    """The values of nested tables, with dotted names."""
+    """Yield each value of nested tables with its dotted name, such as `log.dirs`."""
     for key, value in table.items():
         if isinstance(value, dict):
             yield from flattened(value, f"{above}{key}.")

@@ -1,4 +1,4 @@
-"""Text that others chose, made safe to show: on a terminal, in JSON, and in a command to paste."""
+"""This module escapes untrusted text for a terminal, for JSON, and for a command to paste."""
 
 from __future__ import annotations
 
@@ -6,22 +6,25 @@ import re
 from typing import Final
 
 LAYOUT: Final = "\n\t\xa0\u3000\u200c\u200d"
-"""What ordinary prose needs, though it is not printable: line ends, spaces and joiners."""
+"""Ordinary prose needs these unprintable characters: line ends, spaces and joiners."""
 
 _UNUSUAL: Final = re.compile(r"[^ -~]")
 _PLAIN_WORD: Final = re.compile(r"[\w@+:,./-][\w@%+=:,./-]*")
 _BYTES: Final = range(0xDC80, 0xDD00)
-"""Python's characters for the bytes of an argument or a path that are not UTF-8."""
+"""Python uses these surrogates for the bytes of an argument or a path that are not UTF-8."""
 
 
 def is_utf8(text: str) -> bool:
-    """False if it stands for other bytes, or has half of a surrogate pair."""
+    """Return whether the text can be encoded as UTF-8, which a surrogate prevents."""
     return text.isascii() or not any("\ud800" <= each <= "\udfff" for each in text)
 
 
 def printable(value: object, keep: str = "") -> str:
-    """The text with escapes such as `\\x1b` for control, bidi and invisible characters, except
-    those in `keep`, and for bytes that are not UTF-8."""
+    r"""Return the value as text that is safe to print on a terminal.
+
+    Control, bidi and invisible characters become escapes such as `\\x1b`, except those in `keep`.
+    So do bytes that are not UTF-8.
+    """
     text = value.decode(errors="surrogateescape") if isinstance(value, bytes) else str(value)
     if text.isprintable():
         return text
@@ -36,7 +39,7 @@ def printable(value: object, keep: str = "") -> str:
 
 
 def printable_json(line: str) -> str:
-    """The same JSON value, with JSON's escapes for what `printable` would escape."""
+    """Escape the unprintable characters in a line of JSON, without changing its value."""
     if line.isprintable():
         return line
     import json
@@ -45,9 +48,10 @@ def printable_json(line: str) -> str:
 
 
 def shell_word(value: object) -> str:
-    """One printable word that a shell reads as this text.
+    """Quote the value as one printable word for a shell.
 
-    What is not printable needs `$'...'`, as in bash and zsh; other shells run nothing of it.
+    Unprintable characters need `$'...'`, which bash and zsh understand. Other shells misread that
+    form, but execute nothing in it.
     """
     text = str(value)
     if _PLAIN_WORD.fullmatch(text):
@@ -68,7 +72,10 @@ def _in_dollar_quotes(each: str) -> str:
 
 
 def hint(command: str, *arguments: object, options: str = "") -> str:
-    """A command to paste, in backticks. Arguments that look like options come after `--`."""
+    """Format a command for a message, quoted for a shell and in backticks.
+
+    If an argument looks like an option, the arguments are put after `--`.
+    """
     words = [shell_word(each) for each in arguments]
     if any(str(each).startswith("-") for each in arguments):
         words = [options, "--", *words]

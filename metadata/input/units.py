@@ -1,4 +1,4 @@
-"""Durations, sizes, rates and separators as people type them: `7d`, `512MiB`, `10MB/s`, `\\t`.
+r"""This module parses durations, sizes, rates and separators: `7d`, `512MiB`, `10MB/s`, `\\t`.
 
 A number without a unit is in the unit of its option or setting. Every ValueError has a sentence
 that completes "... is not allowed: ".
@@ -45,7 +45,7 @@ _CONTROLS: Final = dict(zip("0abfnrtv\\", "\0\a\b\f\n\r\t\v\\", strict=True))
 
 
 def iso_duration_ms(text: str) -> int:
-    """An ISO duration of days, hours, minutes and seconds (PnDTnHnMnS), the form Kafka reads."""
+    """Parse an ISO 8601 duration of the form that Kafka accepts (PnDTnHnMnS) into milliseconds."""
     found = _ISO.fullmatch(text)
     if found is None:
         raise ValueError(f"{text[:80]!r} is not like P1D, PT30M or P1DT12H")
@@ -54,7 +54,8 @@ def iso_duration_ms(text: str) -> int:
 
 
 def duration_ms(text: str) -> Fraction:
-    """`90s`, `1h30m`, `1.5 hours` or ISO 8601 like `P1W`. A number without a unit is refused."""
+    """Parse `90s`, `1h30m`, `1.5 hours` or ISO 8601's `P1W` into milliseconds. A unit is
+    required."""
     text = _trimmed(text)
     if _ISO.fullmatch(text):
         return Fraction(iso_duration_ms(text))
@@ -79,7 +80,7 @@ def duration_ms(text: str) -> Fraction:
 
 
 def size_bytes(text: str) -> Fraction:
-    """`1GB` and `1G` are 10^9, `1GiB` and `1Gi` 2^30; rounded to whole bytes."""
+    """Parse a size into whole bytes. `1GB` and `1G` are 10^9; `1GiB` and `1Gi` are 2^30."""
     found = _SIZE.fullmatch(_trimmed(text))
     if found is None:
         raise ValueError("a size is like 100kB, 512MiB or 1.5GB")
@@ -89,7 +90,7 @@ def size_bytes(text: str) -> Fraction:
 
 
 def bytes_per_second(text: str) -> Fraction:
-    """A size, with or without `/s`."""
+    """Parse a rate such as `10MB/s` into bytes per second. The `/s` is optional."""
     size = _trimmed(text).removesuffix("/s").removesuffix("/sec").rstrip()
     if _BITS.search(size):
         raise ValueError("a small b can mean bits: write bytes, like 10MB/s")
@@ -100,27 +101,27 @@ def bytes_per_second(text: str) -> Fraction:
 
 
 def _trimmed(text: str) -> str:
-    """With plain spaces, also for those that come with text from a page."""
+    """Normalize white space, such as no-break spaces from a web page, and limit the length."""
     if len(text) > CHARACTERS_MAX:
         raise ValueError(f"it has more than {CHARACTERS_MAX} characters")
     return " ".join(text.split())
 
 
 class Unit(NamedTuple):
-    """What the number of an option or setting counts."""
+    """This is the unit in which an option or a setting counts, such as seconds or MiB."""
 
     name: str
     read: Callable[[str], Fraction]
-    """Reads a value with its own unit, as milliseconds or bytes."""
+    """This parses a value that names its own unit, into milliseconds or bytes."""
     size: int = 1
-    """In milliseconds or bytes."""
+    """One of this unit equals this many milliseconds or bytes."""
 
     def amount(self, text: str) -> Fraction:
-        """How many of this unit `text` is."""
+        """Convert the text to this unit: for seconds, both "2m" and "120" give 120."""
         return Fraction(_trimmed(text)) if is_bare(text) else self.read(text) / self.size
 
     def plain(self, text: str) -> str:
-        """`text` as a whole number of this unit. A number without a unit stays as it is."""
+        """Rewrite the text as a whole number of this unit. A bare number is returned unchanged."""
         if is_bare(text):
             return text
         amount = self.amount(text)
@@ -149,17 +150,17 @@ _UNITS_BY_NAME: Final = (
 
 
 def unit_of(setting: str) -> Unit | None:
-    """The unit that the name of a numeric setting tells, of brokers and of clients."""
+    """Infer a broker's or client's setting's unit from its name, or return None if it has none."""
     return next((unit for name, unit in _UNITS_BY_NAME if re.search(name, setting)), None)
 
 
 def is_bare(text: str) -> bool:
-    """True for a number without a unit."""
+    """Return whether the text is a number without a unit."""
     return _BARE.fullmatch(text.strip()) is not None
 
 
 def unescape(text: str) -> bytes:
-    """The bytes of an argument with escapes: `\\t`, `\\0`, `\\x1f`, `\\u00a7`, `\\\\`.
+    r"""Convert an argument to bytes, resolving escapes: `\\t`, `\\0`, `\\x1f`, `\\u00a7`, `\\\\`.
 
     Any other backslash stands for itself.
     """

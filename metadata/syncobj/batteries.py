@@ -1,4 +1,4 @@
-"""PySyncObj's replicated data types."""
+"""This module offers PySyncObj's replicated data types, with fixes for two of them."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ __all__ = [
 
 
 class ReplList(batteries.ReplList):  # type: ignore[misc]
-    """Unlike PySyncObj's, `pop` removes the last item by default, as documented there too."""
+    """This replicated list's `pop` defaults to the last item, which PySyncObj only documents."""
 
     @replicated  # type: ignore[untyped-decorator]
     def pop(self, position: int | None = None) -> Any:
@@ -36,7 +36,7 @@ class ReplList(batteries.ReplList):  # type: ignore[misc]
 
 
 class ReplSet(batteries.ReplSet):  # type: ignore[misc]
-    """Unlike PySyncObj's, `pop` removes the same element on every member."""
+    """This replicated set's `pop` removes the same element on every member, unlike PySyncObj's."""
 
     @replicated  # type: ignore[untyped-decorator]
     def pop(self) -> Any:

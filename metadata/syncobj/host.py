@@ -1,4 +1,4 @@
-"""A program's member of the store: queues method calls of all threads, and sends them in order."""
+"""This module runs a program's store member, and sends the calls of all threads to it in order."""
 
 from __future__ import annotations
 
@@ -28,18 +28,18 @@ from raftlog.types import Role
 log = get_logger()
 
 CALL_BYTES: Final = 200
-"""Approximate overhead of a call beside its arguments."""
+"""Each call adds about this many bytes to a write, besides its name and arguments."""
 ARGUMENTS_BYTES_MAX: Final = 1024 * 1024
 BATCH_MAX: Final = 1000
-"""Maximum calls in one write: they block the loop while they are applied."""
+"""One write has at most this many calls, because they block the loop while they are applied."""
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
-"""Maximum size of queued arguments; `commandsQueueSize` limits the number of calls."""
+"""Queued arguments may total this many bytes; `commandsQueueSize` limits the count of calls."""
 OnDone = Callable[[Any, int], None]
-"""PySyncObj's callback, called with the result and a FAIL_REASON."""
+"""This is PySyncObj's callback, which gets a call's result and a FAIL_REASON."""
 
 
 _STATES: Final = {Role.FOLLOWER: 0, Role.PRE_CANDIDATE: 0, Role.CANDIDATE: 1, Role.LEADER: 2}
-"""PySyncObj's numbers of states."""
+"""This maps Raft's roles to the numbers by which PySyncObj reports them."""
 
 
 def tell(hearer: Callable[..., object] | None, *what: Any) -> None:
@@ -54,7 +54,7 @@ def tell(hearer: Callable[..., object] | None, *what: Any) -> None:
 
 
 class MemberLocation(NamedTuple):
-    """The directory and the addresses of a program's member."""
+    """This gives a member's data directory, its own address and the addresses of its peers."""
 
     directory: str
     address: str
@@ -62,7 +62,7 @@ class MemberLocation(NamedTuple):
 
 
 class PendingCall:
-    """A pending call of a replicated method."""
+    """This is a call of a replicated method that has no result yet."""
 
     __slots__ = ("arguments", "method", "on_done")
 
@@ -73,7 +73,7 @@ class PendingCall:
 
 
 class Batch:
-    """Calls that share a write."""
+    """This holds the calls that share one write, and is the callback for that write's outcome."""
 
     __slots__ = ("_host", "calls")
 
@@ -106,7 +106,7 @@ class Batch:
 
 
 class SyncObjHost:
-    """See `SyncObj`, whose part on trio this is."""
+    """This runs the store member behind a `SyncObj` on trio, and queues the program's calls."""
 
     def __init__(
         self,
@@ -119,20 +119,20 @@ class SyncObjHost:
         self.objects = objects
         self.location = location
         self.store: LocalStore | None = None
-        """The store, once it is open."""
+        """This is None until the store has opened."""
         self.is_ready = False
         self.failure: BaseException | None = None
-        """Why it accepts no further calls."""
+        """Once the member has stopped, this is the reason why it accepts no further calls."""
         self.state = _STATES[Role.FOLLOWER]
         refuse_green_threads()
         self._on_tick = on_tick
         self._lock = threading.Lock()
-        """Protects the queue and its size."""
+        """This lock protects the queue of calls and its byte count."""
         self._calls: deque[PendingCall] = deque()
         self._bytes = 0
-        """Size of the queued arguments."""
+        """This counts the bytes of the queued calls' arguments."""
         self._under_way: Batch | None = None
-        """The pending write. There is only one at a time, so that calls are applied in order."""
+        """This is the write in flight. There is only one, so that calls are applied in order."""
         self._scheduled = False
         self._scope = trio.CancelScope()
         self._closing = False
@@ -154,6 +154,8 @@ class SyncObjHost:
         if len(asked.arguments) > ARGUMENTS_BYTES_MAX:
             size = len(asked.arguments)
             raise TooLarge(f"arguments of {size} bytes; {ARGUMENTS_BYTES_MAX} are the most")
+        # Queue first, and look at `failure` afterwards. A stopping member sets `failure` before it
+        # empties the queue, so one of the two threads always fails this call.
         if not self._queue(asked):
             on_done(None, FAIL_REASON.QUEUE_FULL)
         elif self.failure is not None:  # the end of the member also fails queued calls
@@ -178,8 +180,8 @@ class SyncObjHost:
     def change_members(
         self, change: Callable[[LocalStore], Awaitable[None]], on_done: OnDone
     ) -> None:
-        """Add or remove a member in the background; `on_done` gets a StoreError if it is
-        refused."""
+        """Add or remove a member in the background. If that is refused, `on_done` gets the
+        error."""
 
         async def run() -> None:
             assert self.store is not None
@@ -203,7 +205,7 @@ class SyncObjHost:
             tell(on_done, None, FAIL_REASON.REQUEST_DENIED)
 
     def soon(self, callback: Callable[[], None]) -> bool:
-        """Call `callback` in the loop's thread; False if that is not running."""
+        """Schedule `callback` in the loop's thread. Return False if the loop is not running."""
         if self._token is not None:
             try:
                 self._token.run_sync_soon(callback)
@@ -213,12 +215,12 @@ class SyncObjHost:
         return False
 
     def members(self) -> list[MemberStatus]:
-        """The members as this one sees them; empty before the first connection to the others."""
+        """Return the members as this one sees them; none before it first connects to the others."""
         return [] if self.store is None else self.store.member.membership.status()
 
     @property
     def term(self) -> int:
-        """The term of the leader that this member knows."""
+        """Return the Raft term that this member knows, or 0 before the store has opened."""
         return 0 if self.store is None else self.store.member.replica.state.term
 
     def close(self) -> None:
@@ -245,8 +247,7 @@ class SyncObjHost:
             self._end()
 
     async def _take_part(self) -> None:
-        """Run the member; retries while its port or directory is in use, for example by its
-        predecessor."""
+        """Run the member. Retry while its port or directory is in use, as by its predecessor."""
         conf, location = self.conf, self.location
         for attempt in count(1):
             try:
@@ -286,8 +287,7 @@ class SyncObjHost:
         tell(self.conf.onReady)
 
     def _turned(self, now: SoftState) -> None:
-        """Called when the leader changes, or this member's copy of the objects goes out of
-        service."""
+        """React to a change of leader, or to this member's replica going offline."""
         assert self.store is not None
         reason = self.store.member.replica.offline_reason
         if reason and not self._closing:
@@ -332,29 +332,31 @@ class SyncObjHost:
             tell(asked.on_done, None, reason)
 
     def give_up(self, asked: PendingCall) -> None:
-        """Stop waiting for a call. If it is still queued, it is removed."""
+        """Remove a call from the queue. A call that was already sent may still be applied."""
         with self._lock:
             if asked in self._calls:
                 self._calls.remove(asked)
                 self._bytes -= len(asked.arguments)
 
     def contain(self, error: Exception) -> None:
-        """An unexpected exception has ended a request."""
+        """Report an unexpected exception to the process's `Boundary`, which logs and counts it."""
         assert self.store is not None
         self.store.member.boundary.contain("request syncobj", error)
 
     def answered(self) -> None:
-        """The pending write is answered: send the calls that were queued meanwhile."""
+        """Send the next batch of queued calls, now that the previous write has its outcome."""
         self._under_way = None
         self._send()
 
     def _end(self) -> None:
+        # Queued calls were never sent, so they certainly failed. The write in flight may commit.
         self._refuse(FAIL_REASON.REQUEST_DENIED)
         if self._under_way is not None:
             self._under_way.fail(FAIL_REASON.UNKNOWN_OUTCOME)
 
     def compare(self, applied: int, digests: dict[str, int]) -> None:
-        """As the leader: let the others compare their objects' checksums with this member's."""
+        """If this member leads, replicate its objects' checksums so that the others compare
+        them."""
         if self.store is not None:
             member = self.store.member
             if member.replica.state.leader == member.me:

@@ -1,4 +1,4 @@
-"""Runs a program's member in a separate thread, or within the calls of `doTick`."""
+"""This module runs a program's member in a separate thread, or within its calls of `doTick`."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ import trio
 
 Main = Callable[[], Awaitable[None]]
 BUSY_S = 0.01
-"""Maximum duration of a tick while there is always work to do."""
+"""A tick that always finds more work returns after this many seconds, or its own wait."""
 
 
 class Loop(Protocol):
-    """Runs `Main` in one thread, once started."""
+    """This is the interface of an event loop that runs a member's main coroutine in one thread."""
 
     thread: threading.Thread | None
 
@@ -29,11 +29,11 @@ class Loop(Protocol):
         """Run due work in this thread, and wait up to `wait_s` for more."""
 
     def join(self) -> None:
-        """Wait for the end of the loop, after it was told to stop."""
+        """Wait until the loop has exited. The caller must have asked it to stop."""
 
 
 class ThreadLoop:
-    """The loop for programs that do not call `doTick`."""
+    """This runs the member in a background thread, for programs that do not call `doTick`."""
 
     def __init__(self, main: Main) -> None:
         self._main = main
@@ -45,7 +45,7 @@ class ThreadLoop:
             self.thread.start()
 
     def tick(self, wait_s: float) -> None:
-        """See `Loop`."""
+        """Do nothing, because the background thread does all the work."""
 
     def join(self) -> None:
         if self.thread is not None and self.thread is not threading.current_thread():
@@ -53,24 +53,25 @@ class ThreadLoop:
 
 
 class TickedLoop:
-    """The loop for programs that call `doTick`, in trio's guest mode: it runs in their thread."""
+    """This runs the member in the thread that calls `doTick`, using trio's guest mode."""
 
     def __init__(self, main: Main) -> None:
         self._main = main
         self._due: SimpleQueue[Callable[[], object]] = SimpleQueue()
         self._ended = False
         self._interrupted = False
-        """Set by Ctrl-C, which trio handles: it has stopped the member gracefully."""
+        """This is set after trio has handled Ctrl-C by stopping the member; the tick re-raises
+        it."""
         self._runner: Any = None
-        """Trio's internal state of the run, which is local to the ticking thread."""
+        """This is trio's internal state of the run, which is local to the ticking thread."""
         self._hooks = sys.get_asyncgen_hooks()
         self.thread: threading.Thread | None = None
 
     def start(self) -> None:
-        """Nothing to do: it starts with the first tick."""
+        """Do nothing, because the loop starts with the first tick."""
 
     def tick(self, wait_s: float) -> None:
-        """Run due work; wait up to `wait_s` for some."""
+        """Run the work that is due, waiting up to `wait_s` seconds if there is none."""
         # Trio's hooks for async generators apply only during a tick. Otherwise its end would put
         # back those of its start, which may belong to an asyncio loop that has closed since.
         hooks = sys.get_asyncgen_hooks()
@@ -110,7 +111,7 @@ class TickedLoop:
         self._interrupted = isinstance(error, KeyboardInterrupt)
 
     def join(self) -> None:
-        """See `Loop`. While another thread ticks it returns at once: that one finishes the loop."""
+        """Tick until the loop exits, unless another live thread ticks it and so will finish it."""
         if self.thread is threading.current_thread():
             self._finish()
         elif self.thread is not None and not self.thread.is_alive():
@@ -119,8 +120,7 @@ class TickedLoop:
             self.thread.join()
 
     def _take_over(self) -> None:
-        """Take over from a thread that has ended: programs stop theirs before they call
-        `destroy`."""
+        """Finish the loop of a thread that has exited, as happens before a program's `destroy`."""
         _trios_context().runner = self._runner
         self._finish()
 
@@ -130,7 +130,7 @@ class TickedLoop:
 
 
 def _trios_context() -> Any:
-    """Trio's thread-local state. It has no public API for continuing a run in another thread."""
+    """Return trio's thread-local state. No public API can continue a run in another thread."""
     from trio._core._run_context import GLOBAL_RUN_CONTEXT
 
     return GLOBAL_RUN_CONTEXT

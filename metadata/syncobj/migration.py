@@ -1,4 +1,4 @@
-"""Moves a program's state from PySyncObj to this package."""
+"""This module moves a program's state from PySyncObj to this package."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from raftlog.disk.fs import OsFileSystem, replace_file
 
 STATE: Final = files.FileKind("an exported state", 2048 * files.MIB)
 STUCK_S: Final = 10.0
-"""Time-out for a tick, after which the program counts as stuck."""
+"""If the program does not tick for this many seconds, `export` reads its state directly."""
 
 
 def export(program: Any, path: str | os.PathLike[str]) -> None:
@@ -64,7 +64,7 @@ def _own_state(program: Any) -> dict[str, Any]:
 
 
 def restore(program: SyncObj, path: str | os.PathLike[str], timeout: float | None = None) -> None:
-    """Replace the state of a program and its objects, on all members, by a file of `export`.
+    """Replace the state of a program and its objects, on all members, with a file from `export`.
 
     Call it once, in one process, before the others call any method. It waits until a majority is
     running. Raises ValueError, OSError, and SyncObjException if a part of the file takes more than

@@ -1,8 +1,8 @@
-"""Replicated objects: their methods by name, and their state; part of the store's state machine.
+"""This module applies calls to replicated objects, as a part of the store's state machine.
 
 A command is the name of a method, such as `ReplDict[0].set_v1`, and its arguments. The answer is
-the method's result or exception, which every member computes itself. Replicated methods that it
-calls are part of the command.
+the method's result or exception, which every member computes itself. Other replicated methods that
+the method calls run as part of the same command.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from raftlog.untrusted_cbor import InvalidCbor
 log = get_logger()
 
 OWN: Final = ""
-"""Name of the part of the state that belongs to no object."""
+"""In a snapshot, this names the part with the table's own counters and code version."""
 SET_VERSION: Final = "set_version"
 COMPARE: Final = "compare"
 REPLACE: Final = "replace"
@@ -38,15 +38,15 @@ OWN_METHODS: Final = {
     REPLACE: tuple_of(number=Int(0), part=Bytes(REQUEST_BYTES_MAX)),
 }
 RESULT_DEPTH_MAX: Final = values.DEPTH_MAX - 4
-"""Maximum nesting of a result: an answer has lists around it."""
+"""A result may nest this deeply, which leaves levels for the lists that an answer adds."""
 COMPARED_AFTER: Final = 10_000
-"""Calls between two comparisons of the members' states; more for large states..."""
+"""Members compare their objects' checksums after this many calls, or more for large states."""
 BYTES_A_CALL: Final = 50
-"""...so that on average no more than this is compared per call."""
+"""Comparisons are spaced so that on average at most this many bytes are hashed per call."""
 
 
 def named(objects: Iterable[object]) -> dict[str, Any]:
-    """`ReplDict[0]`, `ReplDict[1]`: the same names on every member."""
+    """Name objects by class and position, as in `ReplDict[1]`, so that all members agree."""
     counts = Counter[str]()
     found = {}
     for each in objects:
@@ -57,7 +57,7 @@ def named(objects: Iterable[object]) -> dict[str, Any]:
 
 
 class Replicated(Protocol):
-    """The interface of PySyncObj's replicated objects."""
+    """PySyncObj's replicated objects save and load their attributes through this interface."""
 
     def _serialize(self) -> dict[str, Any]: ...
 
@@ -66,7 +66,7 @@ class Replicated(Protocol):
 
 @cache
 def versions_of(kind: Any) -> dict[str, dict[int, Callable[..., Any]]]:
-    """The plain functions of a class's replicated methods, by name and version.
+    """Return the undecorated functions of a class's replicated methods, by name and version.
 
     PySyncObj's decorator leaves every version in the class as `name_vVERSION`.
     """
@@ -79,31 +79,35 @@ def versions_of(kind: Any) -> dict[str, dict[int, Callable[..., Any]]]:
 
 
 class ObjectTable:
-    """All objects of one program; a `machine.ReplicatedObjects`, whose methods run in the loop's
-    thread."""
+    """This holds all replicated objects of one program, and applies committed calls to them.
+
+    It implements `machine.ReplicatedObjects`. The objects' methods run in the loop's thread.
+    """
 
     def __init__(self) -> None:
         self.applied = 0
-        """Number of applied calls."""
+        """This counts the calls that have been applied."""
         self.version = 0
-        """The version of methods in use; later ones are not called yet."""
+        """The members have agreed on this code version; later versions of methods are not called
+        yet."""
         self.newest = 0
-        """The latest version of any method."""
+        """This is the highest version of any method that this program has."""
         self.on_digests: Callable[[int, dict[str, int]], None] = lambda applied, digests: None
-        """Called with checksums for comparison on the other members."""
+        """This gets the count of calls and the objects' checksums, for the other members to
+        compare."""
         self.on_version: Callable[[int, int], None] = lambda old, new: None
         self.differing: set[str] = set()
-        """Objects whose state differs from the leader's."""
+        """This names the objects whose checksum has differed from the leader's."""
         self._objects: dict[str, Replicated] = {}
         self._methods: dict[str, tuple[Replicated, Callable[..., Any]]] = {}
         self._names: dict[int, str] = {}
-        """Names of objects, by `id()`."""
+        """This maps each object's `id()` to its name."""
         self._digests: tuple[int, dict[str, int]] = (0, {})
         self._compare_at = COMPARED_AFTER
         self._replacing: list[bytes] = []
-        """The received parts of a state that will replace that of all objects."""
+        """This collects the parts of a state file that will replace the state of all objects."""
         self._applying: int | None = None
-        """The thread in which a method runs."""
+        """This is the id of the thread that is running a replicated method, or None."""
 
     def add(self, name: str, target: Replicated) -> None:
         """Add an object, before the first call. Its name must be the same on every member."""
@@ -115,7 +119,10 @@ class ObjectTable:
                 self.newest = max(self.newest, version)
 
     def name(self, target: object, method: str) -> str:
-        """The full name of a method in the current version. AttributeError if it has none yet."""
+        """Return a method's name in the log, for the current code version.
+
+        Raises AttributeError if the method exists only in later versions.
+        """
         return f"{self._names[id(target)]}.{method}_v{self._version(type(target), method)}"
 
     def _version(self, kind: Any, method: str) -> int:
@@ -142,7 +149,7 @@ class ObjectTable:
 
     @property
     def is_applying(self) -> bool:
-        """Whether the calling thread is running a replicated method."""
+        """Return whether the calling thread is running a replicated method."""
         return self._applying == get_ident()
 
     # --- for `StoreMachine`
@@ -152,7 +159,7 @@ class ObjectTable:
         return values.encode([self._call(*each) for each in calls])
 
     def _call(self, method: str, arguments: bytes) -> list[Any]:
-        """A result, or name and arguments of an exception."""
+        """Apply one call, and return [result], or [name, arguments] of its exception."""
         if method in OWN_METHODS:
             return self._own(method, arguments)
         if method not in self._methods:
@@ -166,6 +173,7 @@ class ObjectTable:
         self.applied += 1
         if self.applied == self._compare_at:
             self._digest()
+        # When the count of calls is a power of two, also check that the state can be replicated.
         return result if self.applied & (self.applied - 1) else self._state_problem() or result
 
     def _run(self, method: str, positional: Sequence[Any], named: dict[str, Any]) -> Any:
@@ -177,8 +185,10 @@ class ObjectTable:
             self._applying = None
 
     def _state_problem(self) -> list[Any] | None:
-        """Check for state that cannot be replicated, after 1, 2, 4... calls. It is reported to the
-        developer, because it prevents snapshots, so that the log grows."""
+        """Return a failure if some state cannot be replicated, else None.
+
+        The developer must hear of such state, because it prevents snapshots and so the log grows.
+        """
         try:
             self.check()
         except TypeError as error:
@@ -203,7 +213,11 @@ class ObjectTable:
         return [None]
 
     def _replace(self, number: int, part: bytes) -> list[Any]:
-        """Add a part of a new state; an empty one is the last. Only one process may send parts."""
+        """Collect one part of a state file, and replace the objects' state after the empty last
+        one.
+
+        Part 0 starts over, and a part out of sequence fails. Only one process may send parts.
+        """
         if not number:
             self._replacing = []
         if number != len(self._replacing):
@@ -220,7 +234,8 @@ class ObjectTable:
         return [None]
 
     def check_that_it_fits(self, version: int, found: dict[str, dict[str, Any]]) -> None:
-        """ValueError if this program lacks objects or methods of the state."""
+        """Raise ValueError if this program lacks an object or the code version of the saved
+        state."""
         if missing := found.keys() - self._objects.keys():
             raise ValueError(f"this program has no {min(missing)}: start it with the same objects")
         if version > self.newest:
@@ -352,7 +367,7 @@ def _text_of(error: BaseException) -> str:
 
 
 def results_of(answer: bytes) -> list[Any]:
-    """The methods' results; a Raised for each that failed."""
+    """Decode the results of a batch of calls. A call that failed yields a `Raised`."""
     return [
         each[0] if len(each) == 1 else Raised(_error(*each)) for each in values.decode_own(answer)
     ]
@@ -368,7 +383,7 @@ def _error(name: str, arguments: list[Any]) -> Exception:
 
 
 class Raised:
-    """An exception as the result of a call."""
+    """This wraps the exception that a replicated method raised, to tell it from a result."""
 
     def __init__(self, error: Exception) -> None:
         self.error = error

@@ -1,4 +1,4 @@
-"""The file format of an exported state, for `migration`."""
+"""This module defines the file format in which `migration` exports a program's state."""
 
 from __future__ import annotations
 
@@ -20,6 +20,6 @@ def encode(version: int, states: Mapping[str, Mapping[str, Any]]) -> bytes:
 
 
 def decode(file: bytes) -> tuple[int, dict[str, dict[str, Any]]]:
-    """The reverse of `encode`. ValueError for malformed files."""
+    """Return a state file's code version and objects' attributes. Raise ValueError if damaged."""
     version, states = values.decode_own(unsealed(MAGIC, file))
     return version, states

@@ -1,4 +1,4 @@
-"""Snapshots of replicated objects: their state is copied at once, and encoded in pieces.
+"""This module takes snapshots of replicated objects: it copies at once, and encodes in pieces.
 
 Methods continue to run while a snapshot is written. `marshal` is only used for fast copies in
 memory; its output never leaves the process.
@@ -18,14 +18,17 @@ from crc32c import crc32c
 from metadata.syncobj import values
 
 PIECE: Final = 500
-"""Elements of a container per piece."""
+"""One piece of a snapshot has at most this many elements of a container."""
 _WITHOUT_REFERENCES: Final = 2
-"""A version of marshal's format whose output only depends on the values."""
+"""This version of marshal's format has no references, so its output depends only on values."""
 
 
 def captured(state: Mapping[str, Any]) -> Iterator[bytes]:
-    """The current attributes in pieces, for `restored`. Raises TypeError or ValueError, now or
-    during the iteration, for most values that cannot be replicated; `check` finds all of them."""
+    """Copy an object's attributes now, and return their encoded pieces for `restored`.
+
+    Most values that cannot be replicated raise TypeError or ValueError, now or during the
+    iteration; `check` finds all of them.
+    """
     pieces = [
         (attribute, first, _copied(piece))
         for attribute, value in state.items()
@@ -35,8 +38,7 @@ def captured(state: Mapping[str, Any]) -> Iterator[bytes]:
 
 
 def _pieces(value: Any) -> Iterator[tuple[bool, Any]]:
-    """Split a container into smaller ones of the same type; only the first is marked as the
-    start."""
+    """Split a container into smaller ones of its type, each with whether it is the first."""
     kind = type(value)
     if kind not in _MERGED or len(value) <= PIECE:
         yield True, value
@@ -72,7 +74,7 @@ def restored(state: dict[str, Any], piece: bytes) -> None:
 
 
 def digest(state: dict[str, Any]) -> tuple[int, int]:
-    """A checksum, which is the same for equal states on all members, and the state's size."""
+    """Return a checksum of the state, which all members compute alike, and its size in bytes."""
     try:
         data = marshal.dumps(state, _WITHOUT_REFERENCES)
     except ValueError:
@@ -81,10 +83,10 @@ def digest(state: dict[str, Any]) -> tuple[int, int]:
 
 
 def check(name: str, state: Mapping[str, Any], seen: set[int]) -> None:
-    """TypeError with the attribute's name for a state that cannot be replicated.
+    """Raise TypeError, naming the attribute, if an object's state cannot be replicated.
 
-    `seen`: ids of the containers in other objects. A container with two references would become two
-    after a snapshot.
+    `seen` collects the ids of all containers so far. A container must not be referenced twice,
+    because a snapshot would turn it into two.
     """
     for attribute, value in state.items():
         try:

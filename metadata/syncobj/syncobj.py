@@ -1,4 +1,4 @@
-"""PySyncObj's `SyncObj` on the store's Raft log.
+"""This module implements PySyncObj's `SyncObj` on the store's Raft log.
 
 Subclasses, and objects that are passed to it, are replicated: calls of their `@replicated` methods
 go through the log, and every member applies them in the same order.
@@ -39,22 +39,25 @@ log = get_logger()
 
 FAIL_REASON = config.FAIL_REASON
 PART_BYTES: Final = 512 * 1024
-"""Size of the parts in which a state is sent to all members."""
+"""A restored state is sent through the log in parts of this size."""
 
 
 class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
-    """PySyncObj's settings, some of which have no effect here, and two new ones."""
+    """This has PySyncObj's settings, some without effect here, plus `directory` and `fsync`."""
 
     def __init__(self, **settings: Any) -> None:
-        """`directory`: where this member keeps its data; by default beside `journalFile` or
-        `fullDumpFile`, or in the working directory. `fsync=False` does not wait for the disk: a
-        power loss then loses what was acknowledged."""
+        """Accept PySyncObj's settings, and two new ones.
+
+        `directory` is where this member keeps its data; by default beside `journalFile` or
+        `fullDumpFile`, or in the working directory. `fsync=False` does not wait for the disk, so a
+        power loss can lose acknowledged calls.
+        """
         super().__init__(**settings)
         self.directory: str | None = settings.get("directory")
         self.fsync: bool = settings.get("fsync", True)
 
     def validate(self) -> None:
-        """Check also what only the member's thread would find, or try again for ever."""
+        """Validate the settings now, so that the member's thread does not fail or retry forever."""
         super().validate()
         flag("fsync", self.fsync)
         text_option("password", self.password)
@@ -67,13 +70,13 @@ class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
                 raise InvalidOption(f"{name} is a number of seconds from 0 on")
 
     def directory_of(self, address: str) -> str:
-        """The data directory of the member at this address."""
+        """Return the data directory of the member at this address."""
         file = self.journalFile or self.fullDumpFile
         return self.directory or (f"{Path(file)}.d" if file else f"syncobj-{address}")
 
 
 class _SyncCall:
-    """A callback for a thread that waits for the result."""
+    """This callback receives a call's result, and wakes the thread that waits for it."""
 
     __slots__ = ("_lock", "reason", "result")
 
@@ -97,7 +100,7 @@ def _nobody(result: Any, reason: int) -> None:
 
 
 class _Method(NamedTuple):
-    """A replicated method of a class."""
+    """This identifies a replicated method, and whether its calls wait for the result by default."""
 
     kind: type[Any]
     name: str
@@ -106,9 +109,10 @@ class _Method(NamedTuple):
 
 @cache
 def _replicated_kind(kind: Any) -> Any:
-    """Change a class so that its replicated methods are called through this package's log.
+    """Return a subclass of `kind` whose replicated methods are called through the store's log.
 
-    So are those of its bases, each before the base itself: `super().method()` finds them.
+    Its bases get such subclasses too, each placed before the base, so `super().method()` finds
+    them.
     """
     bases = [_replicated_kind(base) for base in kind.__bases__ if versions_of(base)]
     calls = {
@@ -135,7 +139,7 @@ def _calling(kind: type[Any], function: Any) -> Callable[..., Any]:
 
 @cache
 def _code_of_sync() -> object:
-    """All functions that PySyncObj's `replicated_sync` makes have the same code."""
+    """Return the code object that all `replicated_sync` wrappers share, to recognize them by."""
 
     def method(self: object) -> None: ...
 
@@ -143,8 +147,7 @@ def _code_of_sync() -> object:
 
 
 class _StartAfterInit(ABCMeta):
-    """Starts the member after the constructor: its assignments must not overwrite restored
-    state."""
+    """This starts the member after the constructor, whose assignments would overwrite its state."""
 
     def __call__(cls, *arguments: Any, **named: Any) -> Any:
         program = super().__call__(*arguments, **named)
@@ -153,7 +156,7 @@ class _StartAfterInit(ABCMeta):
 
 
 class SyncObj(metaclass=_StartAfterInit):
-    """A base class. Attributes that are set after `super().__init__()` are replicated state."""
+    """Subclass this to replicate the attributes that are set after `super().__init__()`."""
 
     def __init__(
         self,
@@ -219,7 +222,7 @@ class SyncObj(metaclass=_StartAfterInit):
         self._begin()
 
     def _begin(self) -> None:
-        """Start: the present attributes are replicated state, and those that methods set later."""
+        """Start the member, once. The current attributes, and those methods set, are replicated."""
         if not self.__began:
             self.__began = True
             self.__state = self.__dict__.keys() - self.__local
@@ -308,14 +311,14 @@ class SyncObj(metaclass=_StartAfterInit):
     # --- ticks
 
     def doTick(self, timeToWait: float = 0.0) -> None:
-        """Run due work, and wait for some up to `timeToWait` seconds; only with
+        """Run due work, waiting up to `timeToWait` seconds for some. This needs
         `autoTick=False`."""
         if self.conf.autoTick:
             raise SyncObjException("doTick needs autoTick=False")
         self._onTick(timeToWait)
 
     def _onTick(self, timeToWait: float = 0.0) -> None:
-        """May be overridden. It is called every `autoTickPeriod`, or by `doTick`."""
+        """Run one tick, every `autoTickPeriod` or from `doTick`. Subclasses may override this."""
         self.__host.loop.tick(timeToWait)
         for callback in [*self.__ticks]:
             callback()
@@ -332,7 +335,8 @@ class SyncObj(metaclass=_StartAfterInit):
     # --- start and end
 
     def isReady(self) -> bool:
-        """Whether this member has caught up with the others."""
+        """Return whether this member is running and has caught up with the others since its
+        start."""
         self._begin()
         return self.__host.is_ready and self.__host.failure is None
 
@@ -364,12 +368,12 @@ class SyncObj(metaclass=_StartAfterInit):
         return thread is not None and thread.is_alive()
 
     def forceLogCompaction(self) -> None:
-        """For compatibility, without effect: snapshots are taken automatically."""
+        """Do nothing: snapshots are taken automatically. This exists for compatibility."""
 
     # --- versions of methods
 
     def getCodeVersion(self) -> int:
-        """The version of methods in use; later ones are not called yet."""
+        """Return the code version in use; later versions of methods are not called yet."""
         return self.__objects.version
 
     def setCodeVersion(self, newVersion: int, callback: OnDone | None = None) -> None:
@@ -400,12 +404,12 @@ class SyncObj(metaclass=_StartAfterInit):
         return any(each.reachable and each.address == node.id for each in self.__host.members())
 
     def addNodeToCluster(self, node: str | Node, callback: OnDone | None = None) -> None:
-        """Add a new member at this address; then start the program there, with the others'
+        """Add a member at this address. Then start the program there, with the others'
         addresses."""
         self.__change_members(LocalStore.add_member, node, callback)
 
     def removeNodeFromCluster(self, node: str | Node, callback: OnDone | None = None) -> None:
-        """Remove a member, running or not."""
+        """Remove a member from the cluster, whether it is running or not."""
         self.__change_members(LocalStore.remove_member, node, callback)
 
     def __change_members(
@@ -421,7 +425,7 @@ class SyncObj(metaclass=_StartAfterInit):
 
     @property
     def hasQuorum(self) -> bool:
-        """Whether this member is connected to a majority."""
+        """Return whether this member is connected to a majority of the voters."""
         reachable = [each.reachable for each in self.__host.members() if each.votes]
         return 2 * sum(reachable) > len(reachable)
 
@@ -437,14 +441,16 @@ class SyncObj(metaclass=_StartAfterInit):
 
     @property
     def raftLastApplied(self) -> int:
-        """The number of calls that this member has applied; within a method, without that one."""
+        """Return how many calls this member has applied, not counting one that is running."""
         return self.__objects.applied
 
     @property
     def raftCommitIndex(self) -> int:
-        """The same as `raftLastApplied`, because committed calls are applied at once. Until this
-        member is ready it is one more: programs compare the two to check whether they are up to
-        date."""
+        """Return `raftLastApplied`, because committed calls are applied at once.
+
+        Until this member is ready it is one more: programs compare the two to check whether they
+        are up to date.
+        """
         return self.__objects.applied + (not self.isReady())
 
     @property
@@ -452,7 +458,7 @@ class SyncObj(metaclass=_StartAfterInit):
         return self.__host.term
 
     def getStatus(self) -> dict[str, Any]:
-        """The status with PySyncObj's names, as far as the values exist here."""
+        """Return this member's status under PySyncObj's keys, as far as the values exist here."""
         others, leader = self.otherNodes, self._getLeader()
         status = {
             "self": self.selfNode,
@@ -483,7 +489,7 @@ def _address(node: str | Node) -> str:
 
 
 def _consumer(given: Any) -> SyncObjConsumer:
-    """The consumer itself, or the one inside a ReplLockManager."""
+    """Return the given consumer, or the one inside a ReplLockManager. Refuse anything else."""
     consumer = given if isinstance(given, SyncObjConsumer) else getattr(given, "_consumer", int)()
     if not isinstance(consumer, SyncObjConsumer):
         raise SyncObjException("consumers inherit from SyncObjConsumer")

@@ -1,7 +1,7 @@
-"""Encodes Python's built-in types as CBOR, so that types are preserved; others are refused.
+"""This module encodes Python's built-in types as CBOR, preserving them, and refuses others.
 
-Beside what `raftlog.untrusted_cbor` allows there are floats, numbers of any size, maps with any
-keys, and tags for tuples, sets and deques: tuples must not become lists after a snapshot, because a
+Besides what `raftlog.untrusted_cbor` allows there are floats, numbers of any size, maps with any
+keys, and tags for tuples, sets and deques. Tuples must not become lists after a snapshot, because a
 heap could not compare the two. Sets are encoded in the same order on all members.
 """
 
@@ -16,32 +16,31 @@ import cbor2
 from raftlog.untrusted_cbor import CborScan, InvalidCbor, decode_stored
 
 ITEMS_MAX: Final = 1024 * 1024
-"""Maximum number of values in the arguments of a call."""
+"""The arguments of one call may contain at most this many values."""
 DEPTH_MAX: Final = 64
-"""Maximum nesting of containers."""
+"""Containers may nest at most this deeply."""
 _TUPLE: Final = 40_001
 _FROZENSET: Final = 40_002
 _DEQUE: Final = 40_003
 _WILD: Final = 40_004
-"""Tag for text with lone surrogates, which UTF-8 cannot encode, but file names and JSON may
-contain."""
+"""This CBOR tag marks text with lone surrogates, which UTF-8 cannot encode, but which file names
+and JSON may contain."""
 _BIGNUMS: Final = (2, 3)
 BIGNUMS_MAX: Final = 5_000
-"""Maximum big numbers in the arguments of a call: as keys of a dict they could have colliding
-hashes."""
+"""A call's arguments may have this many integers of over 64 bits. As keys of a dict, more could be
+chosen so that their hashes collide."""
 _SET: Final = 258
 _TAGS: Final = frozenset([_TUPLE, _FROZENSET, _DEQUE, _WILD, _SET, *_BIGNUMS])
 _TAG: Final = 6
 _FLOAT_BYTES: Final = {0xF9: 2, 0xFA: 4, 0xFB: 8}
-"""Sizes of floats by their first byte."""
+"""This maps the first byte of a CBOR float to the size of its payload."""
 SCALARS: Final = frozenset([type(None), bool, int, float, str, bytes])
 _CONTAINERS: Final = frozenset([list, dict, tuple, set, frozenset, deque])
 _SORTABLE: Final = ({int}, {str}, {bytes})
 
 
 def encode(value: object) -> bytes:
-    """Encode a value. TypeError for types that would change: an enum, a named tuple, an
-    instance."""
+    """Encode a value as CBOR. Raise TypeError for other types, such as an enum or a named tuple."""
     check(value)
     try:
         return cbor2.dumps(value, encoders=_ENCODERS)
@@ -50,13 +49,13 @@ def encode(value: object) -> bytes:
 
 
 def decode(data: bytes) -> Any:
-    """The reverse of `encode`; InvalidCbor for malformed input."""
+    """Decode untrusted CBOR from `encode`, within limits. Raise InvalidCbor if it is malformed."""
     _Scan(data, ITEMS_MAX, 2 * DEPTH_MAX).run()  # a tuple is a tag and an array
     return decode_own(data)
 
 
 def copy(value: Any, depth: int = DEPTH_MAX) -> Any:
-    """A deep copy. Raises the same errors as `encode`."""
+    """Return a deep copy of a value. Raises the same errors as `encode`."""
     if type(value) in SCALARS:
         return value
     check(value, depth)
@@ -64,12 +63,12 @@ def copy(value: Any, depth: int = DEPTH_MAX) -> Any:
 
 
 def decode_own(data: bytes) -> Any:
-    """Decode without limits: data of this member's disk, or of a leader's snapshot."""
+    """Decode trusted data, from this member's disk or a leader's snapshot, without a size limit."""
     return decode_stored(data, depth_max=4 * DEPTH_MAX, tags=_DECODERS)
 
 
 def check(value: object, depth: int = DEPTH_MAX) -> None:
-    """Raise the error of `encode`, without encoding."""
+    """Raise TypeError or ValueError if the value's types or nesting cannot be replicated."""
     kind = type(value)
     if kind in SCALARS:
         return
@@ -92,8 +91,7 @@ def _check_all(values: Collection[object], depth: int) -> None:
 
 
 def in_order(values: Iterable[Any]) -> list[Any]:
-    """Values of a set in the same order on every member; a set's own order depends on the
-    process."""
+    """Sort a set's values alike on every member; a set's own order depends on the process."""
     values = list(values)
     return sorted(values) if set(map(type, values)) in _SORTABLE else sorted(values, key=encode)
 

@@ -1,4 +1,4 @@
-"""Checkers for workloads that only other programs run, such as Jepsen's tests.
+"""This package checks workloads that only other programs run, such as Jepsen's own tests.
 
 `counter` checks additions and reads of a number, `unique_ids` a generator of ids, and `knossos` has
 the models of Knossos for the linearizability checker. `jepsen.analysis` offers them by name.

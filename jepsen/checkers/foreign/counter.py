@@ -39,6 +39,8 @@ def judge(history: Iterable[Op]) -> Verdict:
             done[invoke.value < 0] += invoke.value
         elif op.type == OK:
             reads += 1
+            # The lowest possible sum has the increments acknowledged before the read began, and
+            # every decrement begun by its end. The highest is the mirror image.
             low, high = up + begun[1], down + begun[0]
             if not low <= (op.value or 0) <= high and (count := count + 1) <= EXAMPLES_MAX:
                 who = f"process {op.process}'s read at {invoke.time / 1e9:.6f} s"

@@ -1,4 +1,4 @@
-"""The models of Knossos. In these, a read of None has no known result, and fits every state."""
+"""This module has Knossos's models, in which a read of None is unknown and fits every state."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from jepsen.histories.operation import INFO, OK, Op
 
 
 def without_empty_reads(history: Iterable[Op], *, keyed: bool) -> list[Op]:
-    """The history of a register, with reads of None as what they are: reads without a result."""
+    """Return a register's history with each successful read of None given an unknown outcome."""
     return [
         op._replace(type=INFO)
         if (op.type, op.f) == (OK, "read")
@@ -27,7 +27,10 @@ def _mutex(held: State, f: str, argument: Any, result: Any) -> State:
 
 
 def multi_register(initial: State = None) -> Model:
-    """Transactions of `["read", key, value]` and `["write", key, value]`. All keys begin alike."""
+    """Return a model of registers that all start at `initial`, and are used in transactions.
+
+    A transaction is a list of `["read", key, value]` and `["write", key, value]`.
+    """
 
     def step(state: Any, f: str, argument: Any, result: Any) -> State:
         values = dict(state)
@@ -44,4 +47,4 @@ def multi_register(initial: State = None) -> Model:
 
 
 MUTEX: Final = Model(_mutex, initial=False, finite=True)
-"""`acquire` and `release`, without tokens."""
+"""This models a lock with `acquire` and `release`, and without fencing tokens."""

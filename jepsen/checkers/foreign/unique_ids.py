@@ -12,7 +12,7 @@ ANOMALY: Final = "duplicate-id"
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a history. It takes two ids to be valid."""
+    """Check that all generated ids differ. With fewer than two ids the verdict is unknown."""
     first: dict[Any, Op] = {}
     wrong: list[str] = []
     count = 0

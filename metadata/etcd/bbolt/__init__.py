@@ -1,8 +1,8 @@
-"""Database files of bbolt, the embedded database that etcd stores its data in.
+"""This package reads and writes files of bbolt, the embedded database of etcd.
 
-- `pages` is the layout of a file: the structures of its pages.
-- `writer` makes a file from sorted buckets, as a stream.
+- `pages` defines the layout of a file.
+- `writer` streams a file from sorted buckets.
 - `reader` reads the buckets of a file, which may be damaged or hostile.
 
-What etcd stores in the buckets is known to `metadata.etcd.snapshots`.
+`metadata.etcd.snapshots` knows what etcd stores in the buckets.
 """

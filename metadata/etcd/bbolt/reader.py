@@ -1,4 +1,4 @@
-"""Reads the buckets of a file.
+"""This module reads the buckets of a bbolt database file.
 
 Every page is read at most once, and no byte belongs to two pairs. So whatever a file claims, time
 and memory are bounded by its size.
@@ -27,19 +27,19 @@ from metadata.etcd.bbolt.pages import (
 )
 
 PAGE_SIZES: Final = [1 << bits for bits in range(10, 17)]
-"""In bytes. A page is as large as those of the machine's memory."""
+"""These page sizes in bytes are valid. bbolt uses the memory page size of its machine."""
 
 
 def is_database(file: bytes) -> bool:
-    """Whether the first page is one of bbolt's."""
+    """Return whether the file's first page has bbolt's magic number."""
     return file[HEAD.size : HEAD.size + 4] == MAGIC.to_bytes(4, "little")
 
 
 class DatabaseReader:
-    """A snapshot of a database: its first page describes the latest state."""
+    """This reads a snapshot of a database, in which the first meta page has the latest state."""
 
     def __init__(self, file: bytes) -> None:
-        """Raises ValueError unless it is a whole file."""
+        """Validate the first page and the file's length. Raise ValueError if either is wrong."""
         self._file = file
         end = HEAD.size + META.size
         if not is_database(file) or len(file) < end + CHECKSUM.size:
@@ -53,18 +53,20 @@ class DatabaseReader:
         if len(file) < pages * self._page_bytes:
             raise ValueError("it is truncated")
         self._claimed = bytearray(len(file) // self._page_bytes)
-        """1 for each page that belongs to another one."""
+        """This has a byte for each page, which is 1 once another page has referred to it."""
         self._roots = {name: value for flags, name, value in self._tree(root) if flags == IS_BUCKET}
 
     def bucket(self, name: bytes) -> Iterator[Pair]:
-        """All pairs of a bucket, which can be read once; none if it does not exist. Raises
-        ValueError during the iteration."""
+        """Yield the key-value pairs of a bucket, or nothing if the bucket does not exist.
+
+        Each bucket can be read only once. Damage raises ValueError during the iteration.
+        """
         if name in self._roots:
             for _, key, value in self._tree(self._roots[name]):
                 yield key, value
 
     def _tree(self, bucket: bytes) -> Iterator[tuple[int, bytes, bytes]]:
-        """Flags, key and value of all pairs."""
+        """Yield the flags, key and value of each pair in the bucket, in the order of the keys."""
         root = BUCKET.unpack_from(bucket)[0] if len(bucket) >= BUCKET.size else 0
         if not root:
             yield from _leaf(bucket, BUCKET.size, len(bucket))
@@ -85,7 +87,7 @@ class DatabaseReader:
                 raise ValueError(f"a bucket has a page of type {kind}")
 
     def _page(self, number: int) -> tuple[int, int, int]:
-        """Begin, end and kind."""
+        """Return the page's start and end in the file, overflow pages included, and its kind."""
         start = number * self._page_bytes
         itself, kind, _, more = HEAD.unpack_from(self._file, start)
         if itself != number:
@@ -94,7 +96,8 @@ class DatabaseReader:
         return start, start + (1 + more) * self._page_bytes, kind
 
     def _claim(self, first: int, count: int) -> None:
-        """Mark pages that another one refers to, or is continued by. It must be the only one."""
+        """Mark child or overflow pages as used. Raise ValueError if one is missing or already
+        used."""
         end = first + count
         if end > len(self._claimed) or self._claimed.find(1, first, end) >= 0:
             raise ValueError(f"page {first} does not exist, or belongs to several others")
@@ -102,7 +105,7 @@ class DatabaseReader:
 
 
 def _elements(element: Struct, page: bytes, start: int, end: int) -> tuple[bytes, int]:
-    """The elements of a page, and where they end."""
+    """Return the bytes of a page's elements, and the position at which they end."""
     first = start + HEAD.size
     if first > end:
         raise ValueError("a bucket has no pages")
@@ -113,7 +116,7 @@ def _elements(element: Struct, page: bytes, start: int, end: int) -> tuple[bytes
 
 
 def _leaf(page: bytes, start: int, end: int) -> Iterator[tuple[int, bytes, bytes]]:
-    """Flags, key and value of a leaf's pairs."""
+    """Yield the flags, key and value of each pair in a leaf page."""
     elements, free = _elements(LEAF, page, start, end)
     element = start + HEAD.size
     for flags, offset, key_bytes, value_bytes in LEAF.iter_unpack(elements):

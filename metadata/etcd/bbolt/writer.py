@@ -1,8 +1,8 @@
-"""Writes a database as a stream.
+"""This module writes a bbolt database file as a stream.
 
-The first page has to tell how many pages there are, and where the root is. So all buckets are
-passed twice: the first time, pages are only counted. Pages come after those that they refer to, so
-the last one is the root, and memory only has one branch of a tree.
+The first page must state how many pages there are, and where the root is. So the buckets are
+traversed twice, and the first traversal only counts pages. A page is written after its children. So
+the root comes last, and only one path through a tree is in memory at a time.
 """
 
 from __future__ import annotations
@@ -29,22 +29,23 @@ from metadata.etcd.bbolt.pages import (
 )
 
 Buckets = Mapping[bytes, Iterable[Pair]]
-"""Sorted pairs, by the name of their bucket."""
+"""A database's content maps the name of each bucket to its sorted key-value pairs."""
 PAGE_BYTES: Final = 4096
 PART_BYTES: Final = 32 * 1024
-"""Minimum size of a part. With small values it takes about two milliseconds."""
+"""Pages are yielded in parts of at least this size: about 2 ms of work with small values."""
 CHILDREN: Final = 100
-"""Pages below a branch. Their keys fit into one page if none has more than 24 bytes."""
+"""A branch page gets this many children. Their keys fit one page if none exceeds 24 bytes."""
 _FREELIST: Final = 2
-"""The number of the freelist page. The list is empty."""
+"""The freelist, which is always empty, is on the page with this number."""
 _Children = list[tuple[bytes, int]]
-"""First key and number of pages."""
+"""A branch page has the first key and the page number of each child."""
 
 
 def database(first: Buckets, again: Buckets) -> Iterator[tuple[int, bytes]]:
-    """A file in parts, each with the number of bytes that follow. `again` has the same content.
+    """Yield a database file in parts, each with the number of bytes that follow it.
 
-    Empty parts come first, one for each step of counting.
+    `first` and `again` must have the same content: one is used to count the pages, the other to
+    write them. Empty parts are yielded while counting, so that the caller can do other work.
     """
     count = PageWriter()
     for _ in _steps(count.buckets(first)):
@@ -59,7 +60,7 @@ def database(first: Buckets, again: Buckets) -> Iterator[tuple[int, bytes]]:
 
 
 def _steps(pages: Iterator[bytes]) -> Iterator[list[bytes]]:
-    """The pages in groups of PART_BYTES."""
+    """Group the pages into lists of at least PART_BYTES; the last may be smaller."""
     some, size = list[bytes](), 0
     for page in pages:
         some.append(page)
@@ -76,10 +77,10 @@ class PageWriter:
 
     def __init__(self) -> None:
         self.next = _FREELIST + 1
-        """The number of the next page."""
+        """The next page that is encoded gets this number."""
 
     def file(self, buckets: Buckets, pages: int) -> Iterator[bytes]:
-        """All pages of a file that has so many."""
+        """Yield all pages of a file. `pages` is their count, from an earlier traversal."""
         root = BUCKET.pack(pages - 1, 0)
         for number, transaction in ((0, 2), (1, 1)):
             meta = META.pack(MAGIC, VERSION, PAGE_BYTES, 0, root, _FREELIST, pages, transaction)
@@ -88,7 +89,7 @@ class PageWriter:
         yield from self.buckets(buckets)
 
     def buckets(self, buckets: Buckets) -> Iterator[bytes]:
-        """The pages of all buckets, the root bucket last."""
+        """Yield the pages of all buckets, and then the root bucket's page."""
         roots = list[Pair]()
         for name, pairs in sorted(buckets.items()):
             root = yield from self._tree(pairs)
@@ -96,7 +97,7 @@ class PageWriter:
         yield self._add(LEAF_PAGE, roots, _leaf(roots, IS_BUCKET))
 
     def _tree(self, pairs: Iterable[Pair]) -> Generator[bytes, None, int]:
-        """The pages of a bucket; returns the number of its root."""
+        """Yield the pages of one bucket, and return the number of its root page."""
         levels = list[_Children]()
         for some in _leaves(pairs):
             number = self.next
@@ -111,8 +112,11 @@ class PageWriter:
     def _refer(
         self, levels: list[_Children], level: int, key: bytes, number: int
     ) -> Iterator[bytes]:
-        """Add a page to the branch above it. The branch is written when it is full, but the last
-        two pages are left for the next one: they may be the last, and a branch needs two."""
+        """Add a page to its parent branch, and yield the branch once it is full.
+
+        Two children are held back for the next branch, because no more may follow and a branch
+        needs at least two.
+        """
         if level == len(levels):
             levels.append([])
         levels[level].append((key, number))
@@ -132,8 +136,7 @@ class PageWriter:
 
 
 def _leaves(pairs: Iterable[Pair]) -> Iterator[list[Pair]]:
-    """The pairs of each leaf. Large values are followed by as many pairs as their last page has
-    space for."""
+    """Split the pairs into leaves. A large value's last overflow page is filled with more pairs."""
     leaf, size = list[Pair](), HEAD.size
     for pair in pairs:
         needed = LEAF.size + len(pair[0]) + len(pair[1])
@@ -166,7 +169,7 @@ def _branch(children: _Children) -> list[bytes]:
 
 
 def _page(number: int, kind: int, count: int, content: list[bytes]) -> bytes:
-    """A page, with the pages that continue it."""
+    """Encode a page, padded to whole pages, with as many overflow pages as the content needs."""
     size = HEAD.size + sum(map(len, content))
     head = HEAD.pack(number, kind, count, (size - 1) // PAGE_BYTES)
     return b"".join((head, *content, bytes(-size % PAGE_BYTES)))

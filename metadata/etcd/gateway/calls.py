@@ -1,4 +1,4 @@
-"""A call through the gateway: the form of its responses and errors."""
+"""This module formats the responses and errors of a call through the JSON gateway."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ _HTTP_STATUSES: Final = (
     *(200, 408, 500, 400, 504, 404, 409, 403, 429),
     *(400, 409, 400, 501, 500, 503, 500, 401),
 )
-"""HTTP's status for each code of gRPC."""
+"""This gives the HTTP status for each gRPC code, which is the index."""
 
 
 class GatewayCall(EtcdCall):
-    """One call, which is one HTTP request."""
+    """This is a call through the JSON gateway, which takes one HTTP request."""
 
     __slots__ = (
         "_abort",
@@ -38,8 +38,10 @@ class GatewayCall(EtcdCall):
     def __init__(
         self, responses: ResponseWriter, method: Method, abort: Callable[[], None]
     ) -> None:
-        """If the method has many responses, these are sent at once, a chunk each. `abort` closes
-        the connection."""
+        """Start a call. `abort` closes the connection.
+
+        If the method streams its responses, each is sent at once as one HTTP chunk.
+        """
         super().__init__()
         self._abort = abort
         self._responses = responses
@@ -107,7 +109,7 @@ class GatewayCall(EtcdCall):
         self._responses.end()
 
     def lost(self) -> None:
-        """End the call without a response."""
+        """Mark the call as ended and run `on_ended`, without sending anything."""
         if not self.ended:
             self.ended = True
             self._counters.end(self._code, self._began_us)

@@ -1,7 +1,7 @@
-"""A client's connection to the JSON gateway.
+"""This module handles a client's HTTP connection to the JSON gateway.
 
-Requests are answered in order: the next one is read when the last one has its response, in a new
-round of the loop. So a client that sends many at once does not hold up others.
+Requests are answered in order: the next one is read once the previous one has its response, in a
+new pass of the event loop. So a client that sends many at once does not hold up others.
 """
 
 from __future__ import annotations
@@ -33,19 +33,19 @@ from metadata.etcd.gateway.responses import PLAIN, ResponseWriter
 from raftlog.types import Buffer
 
 HEAD_BYTES_MAX: Final = 16 * 1024
-"""Maximum size of a request's head."""
+"""A request's line and headers may have at most this size together."""
 BODY_BYTES_MAX: Final = REQUEST_BYTES_MAX * 4 // 3 + 64 * 1024
-"""Maximum size of a request's body: base64 makes bytes a third longer."""
+"""A request's body may have at most this size, which allows for base64's extra third."""
 AHEAD_BYTES_MAX: Final = 512 * 1024
-"""Maximum size of the requests that a client sends before it has the response to the last one."""
+"""A client that pipelines more than this behind an unanswered request is disconnected."""
 EVENTS_AT_ONCE_MAX: Final = 250
-"""Maximum number of parts of requests, such as chunks, that are handled in one round."""
+"""One pass of the loop handles at most this many parts of a request, such as chunks."""
 _TOKENS: Final = (b"authorization", b"grpc-metadata-token")
 _ERROR_CHARACTERS_MAX: Final = 200
 
 
 class HttpPage(NamedTuple):
-    """The response to a GET request."""
+    """This is the response to a GET request, such as one for /metrics."""
 
     content_type: str
     status: int
@@ -54,11 +54,11 @@ class HttpPage(NamedTuple):
 
 Query = Mapping[str, list[str]]
 Probe = Callable[[Query, Callable[[HttpPage], None]], None]
-"""Answers a GET request with these parameters, at once or later."""
+"""A probe gets the query of a GET request, and passes its page to a callback, now or later."""
 
 
 def routes_of(methods: Iterable[Method]) -> dict[str, Method]:
-    """The methods by path, for the connections. etcd 3.5 also takes the prefix /v3beta/."""
+    """Map each HTTP path to its method. As in etcd 3.5, /v3beta/ is an alias of /v3/."""
     routes = {route: method for method in methods for route in method.routes}
     return routes | {
         route.replace("/v3/", "/v3beta/", 1): method for route, method in routes.items()
@@ -66,11 +66,13 @@ def routes_of(methods: Iterable[Method]) -> dict[str, Method]:
 
 
 class GatewayConnection:
-    """The state of a connection, without its socket: see
-    `metadata.host.etcd.TransportConnection`."""
+    """This is the state of one HTTP connection; `metadata.host.etcd` owns the socket.
+
+    It implements `metadata.host.etcd.TransportConnection`.
+    """
 
     common_name = ""
-    """That of the client's certificate."""
+    """This is the common name in the client's TLS certificate, or empty."""
 
     def __init__(
         self,
@@ -109,20 +111,20 @@ class GatewayConnection:
 
     @property
     def has_begun(self) -> bool:
-        """Whether the client has sent a whole request."""
+        """Return whether the client has sent at least one whole request."""
         return self._has_begun
 
     @property
     def queued_bytes(self) -> int:
-        """Output that the client has not taken yet."""
+        """Return how many bytes of output the kernel has not accepted yet."""
         return self._responses.queued_bytes
 
     def sent(self, size: int) -> None:
-        """The kernel has taken `size` bytes of what was written."""
+        """Record that the kernel has accepted `size` bytes of the output."""
         self._responses.sent(size)
 
     def lost(self) -> None:
-        """The connection is gone: ends its call."""
+        """Record that the connection has closed, and end the call in progress."""
         self._closed = True
         if self._call is not None:
             self._call.lost()
@@ -135,7 +137,7 @@ class GatewayConnection:
     # --- requests
 
     def _read(self) -> None:
-        """Read up to the end of a request."""
+        """Parse the received bytes, at most up to the end of the current request."""
         try:
             for _ in range(EVENTS_AT_ONCE_MAX):
                 if self._http.their_state not in (IDLE, SEND_BODY) or not self._read_part():
@@ -143,10 +145,11 @@ class GatewayConnection:
         except RemoteProtocolError as error:
             self._responses.plain(error.error_status_hint, ("Connection", "close"))
         else:
+            # The limit for one pass is reached; the flush continues reading.
             self._responses.schedule()  # which reads on
 
     def _read_part(self) -> bool:
-        """Handle the next part of a request; False if it was not received yet."""
+        """Handle the next part of a request, and return False if it has not arrived yet."""
         event = self._http.next_event()
         if isinstance(event, Request):
             self._responses.expect(event)
@@ -185,7 +188,6 @@ class GatewayConnection:
             self._responses.whole(page.status, page.content_type, page.body)
 
     def _start(self, method: Method, head: Request) -> None:
-        """Start the call of a method."""
         self._call = call = GatewayCall(self._responses, method, self._end)
         token = next((value for name, value in head.headers if name in _TOKENS), b"")
         call.token, call.common_name = token.removeprefix(b"Bearer "), self.common_name
@@ -212,7 +214,7 @@ class GatewayConnection:
     # --- responses
 
     def _proceed(self) -> None:
-        """Continue after output was written or sent."""
+        """Continue after a flush: close, wake a waiting stream, or read the next request."""
         if self._closed:
             return
         state = self._http.our_state

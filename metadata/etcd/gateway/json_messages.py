@@ -1,12 +1,10 @@
-"""Messages as JSON, in the form of etcd's gateway.
+"""This module converts protobuf messages to and from the JSON of etcd's gateway.
 
 Fields have the names of the .proto files. 64-bit integers are strings, bytes are base64, enums are
 names, and fields with default values are left out. In requests, integers and enums may be numbers,
-names may be in camel case, and base64 may be that of URLs, without padding.
-Unknown fields are ignored.
+names may be in camel case, and base64 may be URL-safe and unpadded. Unknown fields are ignored.
 
-`google.protobuf.json_format` is not used: it takes invalid base64 for valid, and is several times
-slower.
+`google.protobuf.json_format` is not used: it accepts invalid base64, and is several times slower.
 """
 
 from __future__ import annotations
@@ -24,34 +22,33 @@ from google.protobuf.descriptor import Descriptor, FieldDescriptor
 from metadata.etcd.pieces import Large
 
 VALUES_MAX: Final = 10_000
-"""Maximum number of values in a body, because each takes much more memory and time than its
-bytes."""
+"""A body may have at most this many JSON values, since each costs far more than its bytes."""
 DIGITS_MAX: Final = 20
-"""Maximum length of an integer: as long as those of 64 bits. Python needs long for long ones."""
+"""An integer may be as long as one of 64 bits. Python is slow to parse much longer ones."""
 DEPTH_MAX: Final = 100
-"""Maximum nesting of messages in a request; protobuf's own parser has the same limit."""
+"""Messages in a request may nest this deeply; protobuf's own parser has the same limit."""
 _STRINGS: Final = (
     FieldDescriptor.TYPE_INT64,
     FieldDescriptor.TYPE_UINT64,
 )
-"""Types of integers that are strings in JSON, because JavaScript rounds large numbers."""
+"""These integer types are strings in JSON, because JavaScript rounds large numbers."""
 _BASE64_BYTES: Final = 12 * 1024
-"""So much of a large value is encoded at once; a multiple of three needs no padding."""
+"""A large value is encoded in slices of this size. A multiple of three needs no padding."""
 _SPACE: Final = re.compile(r"[ \t\r\n]*")
 
 
 class Malformed(ValueError):
-    """A body is no JSON, or does not fit the message."""
+    """A request's body is not JSON, or does not match the message's fields."""
 
 
 class _Field(NamedTuple):
-    """How to convert one field of a message."""
+    """This holds the functions that convert one field of a message from and to JSON."""
 
     name: str
     read: Callable[[Any, int], Any]
-    """Converts a JSON value at this depth to what the message's constructor takes."""
+    """This converts a JSON value, given its depth, to an argument of the message's constructor."""
     write: Callable[[Any], Any] | None
-    """Converts a value of the message to JSON; None if it stays the same."""
+    """This converts the field's value to JSON. It is None if no conversion is needed."""
     has_presence: bool
 
 
@@ -59,7 +56,7 @@ class _Field(NamedTuple):
 
 
 def read(kind: Any, body: bytes) -> list[Any]:
-    """The messages of class `kind` in a body, one for each JSON object; raises Malformed."""
+    """Parse each JSON object in the body as a message of class `kind`, or raise Malformed."""
     if sum(map(body.count, (b"{", b"[", b","))) > VALUES_MAX:
         raise Malformed("too many values")
     try:
@@ -84,7 +81,7 @@ _decoder: Final = json.JSONDecoder(parse_int=_integer, parse_constant=_refuse)
 
 
 def _documents(text: str) -> Iterator[Any]:
-    """The JSON values that follow each other in a text."""
+    """Yield the JSON values that are concatenated in the text."""
     position = _end_of_space(text, 0)
     while position < len(text):
         document, position = _decoder.raw_decode(text, position)
@@ -99,7 +96,7 @@ def _end_of_space(text: str, position: int) -> int:
 
 
 def _arguments(message: Descriptor, document: Any, depth: int) -> dict[str, Any]:
-    """The arguments of a message's constructor."""
+    """Convert a JSON object to the keyword arguments of a message's constructor."""
     if not isinstance(document, dict):
         raise TypeError(f"{message.name} must be an object")
     if depth > DEPTH_MAX:
@@ -117,7 +114,7 @@ def _read_bytes(value: Any, _depth: int) -> bytes:
 
 
 def _read_integer(value: Any, _depth: int) -> int:
-    """The message's constructor checks its range."""
+    """Convert a JSON number or string to an integer. The message checks the range later."""
     if type(value) is str:
         return _integer(value)
     if type(value) is not int and not (type(value) is float and value.is_integer()):
@@ -164,12 +161,12 @@ def _reader(field: FieldDescriptor) -> Callable[[Any, int], Any]:
 
 
 def write(message: Any) -> bytes:
-    """A message as a JSON object."""
+    """Serialize a protobuf message as a JSON object."""
     return msgspec.json.encode(_document(message.DESCRIPTOR, message))
 
 
 def write_pieces(large: Large) -> Iterator[bytes]:
-    """Like `write`, in pieces. Some are empty, so that none takes long."""
+    """Serialize a large message as JSON in pieces. Empty pieces let the caller do other work."""
     start = write(large.message)[:-1]
     comma = b"," if len(start) > 1 else b""
     yield start
@@ -197,7 +194,7 @@ def write_pieces(large: Large) -> Iterator[bytes]:
 
 
 def _document(kind: Descriptor, message: Any) -> dict[str, Any]:
-    """The fields of a message. Values of type bytes are left to the JSON encoder."""
+    """Convert a message to a dict for the JSON encoder, which turns bytes into base64."""
     document = {}
     for name, _, convert, has_presence in _fields(kind):
         if has_presence and not message.HasField(name):
@@ -222,7 +219,7 @@ def _writer(field: FieldDescriptor) -> Callable[[Any], Any] | None:
 
 @cache
 def _fields(message: Descriptor) -> tuple[_Field, ...]:
-    """The fields of a message, by number."""
+    """Return the converters of a message's fields, ordered by field number."""
     return tuple(_field(field) for field in sorted(message.fields, key=lambda each: each.number))
 
 

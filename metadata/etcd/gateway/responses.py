@@ -1,4 +1,4 @@
-"""The HTTP responses of a connection. What is written in one pass of the loop is sent together."""
+"""This module writes a connection's HTTP responses, with one write for each pass of the loop."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ PLAIN: Final = "text/plain; charset=utf-8"
 
 
 class _Announced:
-    """Stands for data that is written later; h11 only needs its size."""
+    """This stands in for data that is written later; h11 only needs its size."""
 
     def __init__(self, size: int) -> None:
         self._size = size
@@ -25,7 +25,7 @@ class _Announced:
 
 
 class ResponseWriter:
-    """Writes responses, one after the other."""
+    """This writes the HTTP responses of one connection, one after the other."""
 
     def __init__(
         self,
@@ -36,7 +36,7 @@ class ResponseWriter:
     ) -> None:
         """`on_flushed` is called after each write, and when everything was sent."""
         self.queued_bytes = 0
-        """Bytes that the kernel has not taken yet."""
+        """This counts the bytes of output that the kernel has not accepted yet."""
         self._http = http
         self._write = write
         self._call_soon = call_soon
@@ -44,13 +44,13 @@ class ResponseWriter:
         self._out: list[Buffer] = []
         self._scheduled = False
         self.request: Request | None = None
-        """The request that is answered next."""
+        """The next response answers this request."""
         self.missing_bytes = 0
-        """What was announced, and not written yet."""
+        """This counts the bytes that `announce` promised and `pieces` has not written yet."""
         self._after: list[bytes] = []
 
     def expect(self, request: Request) -> None:
-        """The next response is for this request."""
+        """Note the request that is answered next, and send "100 Continue" if it asks for that."""
         self.request = request
         if self._http.they_are_waiting_for_100_continue:
             self._send(InformationalResponse(status_code=100, headers=[], reason=b"Continue"))
@@ -68,16 +68,18 @@ class ResponseWriter:
         self._send(EndOfMessage())
 
     def plain(self, status: int, *headers: tuple[str, str]) -> None:
-        """Write a response that only says its status."""
+        """Write a response whose body is only the phrase of its HTTP status."""
         self.whole(status, PLAIN, f"{HTTPStatus(status).phrase}\n".encode(), *headers)
 
     def start(self, *headers: tuple[str, str]) -> None:
-        """Write the head of a response of many parts."""
+        """Write the status line and headers of a JSON response whose body follows in parts."""
         self._start(200, JSON, *headers)
 
     def announce(self, size: int) -> None:
-        """Begin a part that follows in `pieces`. It is one chunk, because some clients take each
-        chunk for a message."""
+        """Begin a part of `size` bytes, whose data follows through `pieces`.
+
+        The part is one HTTP chunk, because some clients treat each chunk as a message.
+        """
         data: Any = _Announced(size)
         buffers = self._http.send_with_data_passthrough(Data(data=data)) or []
         at = buffers.index(data)
@@ -85,7 +87,7 @@ class ResponseWriter:
         self.missing_bytes, self._after = size, buffers[at + 1 :]
 
     def pieces(self, pieces: Sequence[Buffer]) -> None:
-        """Continue that part."""
+        """Write more data of the part that `announce` began."""
         data = b"".join(pieces)
         self.missing_bytes -= len(data)
         if data:
@@ -96,7 +98,7 @@ class ResponseWriter:
         self._send(Data(data=data))
 
     def end(self) -> None:
-        """End a response of many parts."""
+        """End the response that `start` began."""
         self._send(EndOfMessage())
 
     def _start(self, status: int, content_type: str, *headers: tuple[str, str]) -> None:
@@ -113,7 +115,7 @@ class ResponseWriter:
         self.schedule()
 
     def schedule(self) -> None:
-        """Flush at the end of this pass."""
+        """Schedule a flush for the end of this pass of the event loop."""
         if not self._scheduled:
             self._scheduled = True
             self._call_soon(self._flush)
@@ -126,7 +128,7 @@ class ResponseWriter:
         self._on_flushed()
 
     def sent(self, size: int) -> None:
-        """The kernel has taken `size` bytes."""
+        """Record that the kernel has accepted `size` bytes of the output."""
         self.queued_bytes -= size
         if not self.queued_bytes:
             self.schedule()

@@ -1,11 +1,13 @@
-"""gRPC's server side of HTTP/2 (RFC 9113), as a state machine: `GrpcConnection` gets bytes from a
-client and gives bytes to write. It is made for many small calls on one connection.
+"""This package is a gRPC server over HTTP/2 (RFC 9113), written as a state machine.
 
-- `connection` reads frames, and holds the client to the protocol and to limits.
+`GrpcConnection` gets bytes from a client and produces bytes to write. It is tuned for many small
+calls on one connection.
+
+- `connection` reads frames, and enforces the protocol and the limits.
 - `calls` turns DATA into requests and responses into DATA, and ends calls with a status.
-- `headers` reads the headers of requests, and has those of responses ready.
-- `output` collects what is written together, and keeps responses until the client takes them.
-- `credit` ends floods of frames that bring no call forward.
+- `headers` decodes the headers of requests, and encodes those of responses.
+- `output` batches writes, and queues responses under flow control.
+- `credit` disconnects clients that flood the server with useless frames.
 - `frames` has the types, constants and layouts of frames.
 """
 

@@ -1,4 +1,4 @@
-"""The calls of one connection: requests from DATA frames, responses, and the end."""
+"""This module runs the gRPC calls of one connection: their requests, responses and trailers."""
 
 from __future__ import annotations
 
@@ -38,38 +38,39 @@ from metadata.etcd.grpc.output import CONGESTED_BYTES, UNSENT_BYTES_MAX, Output
 from raftlog.types import Buffer
 
 CALL_WINDOW_BYTES: Final = 4 * 1024 * 1024
-"""What a client may send of one call before it gets a WINDOW_UPDATE: more than any request."""
+"""This is each call's receive window. It is larger than any request."""
 UNFINISHED_BYTES_MAX: Final = 256 * 1024 * 1024
-"""Maximum size of all incomplete requests of a connection. Calls beyond it fail."""
+"""A connection may buffer this many bytes of incomplete requests. A call beyond it fails."""
 RESPONSE_BYTES_MAX: Final = 2**32 - 1
-"""The most that gRPC can announce."""
+"""This is the largest message whose size fits gRPC's prefix."""
 LEFT_MAX: Final = 4096
-"""So many streams are remembered that ended here before the client had sent everything."""
+"""A connection remembers this many streams that it reset while the client was still sending."""
 
 _PREFIX: Final = Struct(">BL")
-"""Before each message: whether it is compressed, and its size."""
+"""Each gRPC message is prefixed by whether it is compressed, and by its size."""
 _MESSAGE: Final = Struct(">LBLBL")
-"""The head of a DATA frame, with size and type in one field, and the prefix of its message."""
+"""This packs a DATA frame's head (size and type in one field) and its message's prefix."""
 _RESPONSE_HEAD: Final = head(len(RESPONSE), HEADERS, END_HEADERS, 0)[:-4]
 _DONE_HEAD: Final = head(len(DONE), HEADERS, END_HEADERS | END_STREAM, 0)[:-4]
 
 
 class GrpcCalls:
-    """The open calls of a connection, by stream."""
+    """This tracks the open calls of one connection by their HTTP/2 stream id."""
 
     def __init__(self, output: Output, credit: Credit) -> None:
         self.output = output
         self.credit = credit
         self.open: dict[int, GrpcCall] = {}
         self.left: dict[int, None] = {}
-        """Streams that the server has reset. What still arrives for them is ignored."""
+        """The server has reset these streams, so frames that still arrive for them are ignored."""
         self.window = 65_535
-        """The window of new calls."""
+        """Each new call starts with this send window, in bytes."""
         self.unfinished_bytes = 0
-        """Size of all incomplete requests."""
+        """This counts the buffered bytes of all incomplete requests."""
 
     def closed(self, call: GrpcCall) -> None:
-        """The server has ended a call."""
+        """Forget a call that the server has ended, and reset its stream if the client still
+        sends."""
         self.credit.left += CREDIT_PER_CALL
         self.open.pop(call.stream, None)  # it is gone if the connection is
         if not call.client_done:
@@ -83,19 +84,19 @@ class GrpcCalls:
             del self.left[next(iter(self.left))]
 
     def abort(self, stream: int, code: Http2ErrorCode) -> None:
-        """End a stream for an error of the client."""
+        """Cancel a call and reset its stream, because the client violated the protocol."""
         self.credit.spend()
         self.cancel(stream)
         self.leave(stream, code)
 
     def cancel(self, stream: int) -> None:
-        """The client wants no answer any more."""
+        """Cancel the stream's call, if it is still open, without sending a response."""
         call = self.open.pop(stream, None)
         if call is not None:
             call.lost()
 
     def resize_windows(self, size: int) -> None:
-        """The client has changed the window that every call starts with."""
+        """Adjust every call's send window after the client has changed INITIAL_WINDOW_SIZE."""
         change = size - self.window
         self.window = size
         for call in self.open.values():
@@ -105,7 +106,7 @@ class GrpcCalls:
             self.output.resume(call)
 
     def lost(self) -> None:
-        """The connection is gone."""
+        """Cancel all calls, because the connection has closed."""
         calls = tuple(self.open.values())
         self.open.clear()
         for call in calls:
@@ -113,7 +114,7 @@ class GrpcCalls:
 
 
 class GrpcCall(EtcdCall):
-    """One call, which is one HTTP/2 stream."""
+    """This is one gRPC call, which takes one HTTP/2 stream."""
 
     __slots__ = (
         "stream",
@@ -141,15 +142,15 @@ class GrpcCall(EtcdCall):
         self.window = calls.window
         self.waiting = bytearray()
         self.client_done = False
-        """Whether the client has ended its side of the stream."""
+        """This is true once the client has closed its side of the stream."""
         self._method = method
         self._began_us = method.counters.start()
         self._calls = calls
         self._output = calls.output
         self._partial: bytearray | None = None
-        """Received data without a whole message."""
+        """This buffers received bytes that do not yet form a whole message."""
         self._request: Any = None
-        """The request of a call with only one, until the client is done."""
+        """A method that takes a single request keeps it here until the client closes its side."""
         self._unacknowledged = 0
         self._served = False
         self._answered = False
@@ -158,7 +159,7 @@ class GrpcCall(EtcdCall):
     # --- requests
 
     def count(self, size: int) -> None:
-        """The client has sent `size` bytes; let it send more, which is done for many at once."""
+        """Count received bytes, and send a WINDOW_UPDATE once half of the call's window is used."""
         self._unacknowledged += size
         if self._unacknowledged > CALL_WINDOW_BYTES // 2:
             self._output.add(window_update(self.stream, self._unacknowledged))
@@ -199,7 +200,7 @@ class GrpcCall(EtcdCall):
             self.end(GrpcStatus(RESOURCE_EXHAUSTED, "too many large requests at the same time"))
 
     def _end_of_message(self, partial: bytearray, start: int) -> int:
-        """The end of the message at `start`; 0 if it is incomplete or the call has ended."""
+        """Return where the message at `start` ends; 0 if it is incomplete or the call has ended."""
         if self.ended or len(partial) - start < _PREFIX.size:
             return 0
         _, size = _PREFIX.unpack_from(partial, start)
@@ -211,7 +212,7 @@ class GrpcCall(EtcdCall):
         return end if end <= len(partial) else 0
 
     def _take_compressed(self, message: bytes | bytearray) -> None:
-        """gzip is the only encoding that a call may have."""
+        """Decompress a request and handle it. gzip is the only encoding that is accepted."""
         gzip = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS)
         try:
             plain = gzip.decompress(message, REQUEST_BYTES_MAX + 1)
@@ -242,7 +243,7 @@ class GrpcCall(EtcdCall):
             self.end(GrpcStatus(INTERNAL, "more than one request"))
 
     def _finish(self) -> None:
-        """The client has sent everything."""
+        """Handle the end of the client's side of the stream."""
         if self._partial:
             self.end(GrpcStatus(INTERNAL, "the last request is incomplete"))
         elif self._request is not None:
@@ -266,6 +267,8 @@ class GrpcCall(EtcdCall):
         message = response.SerializeToString()
         self._method.counters.sent_bytes += len(message)
         size = len(message) + _PREFIX.size
+        # Skip the queue only if the response fits one frame and both windows, no call is waiting
+        # for its turn, and the socket keeps up.
         if (
             size > FRAME_BYTES_MAX
             or size > self.window
@@ -284,7 +287,7 @@ class GrpcCall(EtcdCall):
         self._output.add(_RESPONSE_HEAD + self.stream.to_bytes(4) + RESPONSE)
 
     def announce(self, size: int) -> None:
-        """Begin a response in pieces."""
+        """Begin a response of `size` bytes, whose data follows through `send_pieces`."""
         if size > RESPONSE_BYTES_MAX:
             self.end(GrpcStatus(RESOURCE_EXHAUSTED, f"grpc: message too large ({size} bytes)"))
         elif not self.ended:
@@ -294,7 +297,8 @@ class GrpcCall(EtcdCall):
             self._output.wait(self, _PREFIX.pack(0, size))
 
     def send_pieces(self, pieces: list[Buffer]) -> None:
-        """Continue that response. The client may answer each frame with window updates."""
+        """Queue more of the announced response, with credit for the window updates it will
+        cause."""
         if not self.ended:
             self._calls.credit.left += CREDIT_PER_CALL * (
                 1 + sum(map(len, pieces)) // FRAME_BYTES_MAX
@@ -303,16 +307,16 @@ class GrpcCall(EtcdCall):
 
     @property
     def congested(self) -> bool:
-        """Whether much waits on the connection."""
+        """Return whether the connection has more than CONGESTED_BYTES of output queued."""
         return self._output.queued_bytes > CONGESTED_BYTES
 
     @property
     def queued_bytes(self) -> int:
-        """Responses that wait for the client's windows or for the socket."""
+        """Return how many of this call's bytes wait for a send window or for the socket."""
         return len(self.waiting)
 
     def end(self, status: GrpcStatus = OK) -> None:
-        """End the call, after the responses sent before."""
+        """End the call. The trailers with its status follow the responses already queued."""
         if self.ended:
             return
         self.ended = True
@@ -327,7 +331,7 @@ class GrpcCall(EtcdCall):
         self.on_ended()
 
     def sent(self) -> None:
-        """Nothing is waiting any more."""
+        """Send the trailers or run `on_drained`, now that the call's queue is empty."""
         if self.ended:
             self._close()
         else:
@@ -342,7 +346,7 @@ class GrpcCall(EtcdCall):
         self._calls.closed(self)
 
     def lost(self) -> None:
-        """The client has cancelled the call, or is gone."""
+        """Drop the call and its queued output, because the client cancelled or disconnected."""
         self._output.drop(self)
         self._calls.credit.left += self._answered  # clients cancel all their watches at once
         if not self.ended:

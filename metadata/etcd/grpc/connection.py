@@ -1,7 +1,7 @@
-"""One client's HTTP/2 connection: reads its frames, and holds it to the protocol and the limits.
+"""This module reads the frames of one HTTP/2 connection, and enforces the protocol and limits.
 
-An error of the client that ends the connection is an `Http2ProtocolError`, which becomes GOAWAY.
-Errors that end one stream become RST_STREAM.
+A client's error that ends the connection is an `Http2ProtocolError`, which becomes GOAWAY. Errors
+that end one stream become RST_STREAM.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ from metadata.etcd.grpc.output import Output
 from raftlog.types import Buffer
 
 CALLS_MAX: Final = 20_000
-"""Maximum number of open calls. Many may be waiting for locks."""
+"""A connection may have this many open calls. It is high because many may wait for locks."""
 WINDOW_BYTES: Final = 16 * 1024 * 1024
-"""What a client may send before it gets a WINDOW_UPDATE. Received data is handled at once, so this
-is not what bounds memory."""
+"""This is the connection's receive window. It does not bound memory, because received data is
+handled at once."""
 CONTINUATIONS_MAX: Final = 8
-"""Maximum number of frames after the first one of a header block."""
+"""A header block may have at most this many CONTINUATION frames."""
 SMALL_BYTES: Final = 256
-"""Parts of a request that are smaller than this take credit."""
+"""A smaller DATA frame costs flood credit (see `credit`), unless it ends its stream."""
 
 _FIRST_BYTES: Final = len(PREFACE) + HEAD_BYTES
 _SETTINGS: Final = frames.settings(
@@ -54,11 +54,13 @@ _SETTINGS: Final = frames.settings(
 
 
 class GrpcConnection:
-    """The state of a connection, without its socket: see
-    `metadata.host.etcd.TransportConnection`."""
+    """This is the state of one gRPC connection; `metadata.host.etcd` owns the socket.
+
+    It implements `metadata.host.etcd.TransportConnection`.
+    """
 
     common_name = ""
-    """That of the client's certificate."""
+    """This is the common name in the client's TLS certificate, or empty."""
 
     def __init__(
         self,
@@ -67,8 +69,11 @@ class GrpcConnection:
         call_soon: Callable[[Callable[[], None]], None],
         close: Callable[[], None],
     ) -> None:
-        """`methods` are by path. `call_soon` runs a callback after the current pass. `close` closes
-        the socket, after what was written."""
+        """Start a connection that serves `methods`, which are keyed by their gRPC path.
+
+        `call_soon` runs a callback after the current pass of the event loop. `close` closes the
+        socket after the output that was already written.
+        """
         self._output = Output(write, call_soon, self._on_full)
         self._credit = Credit()
         self._calls = GrpcCalls(self._output, self._credit)
@@ -79,7 +84,7 @@ class GrpcConnection:
         self._last_stream = 0
         self._window = WINDOW_BYTES
         self._block: list[bytes] = []
-        """The parts of an incomplete header block."""
+        """This collects the fragments of a header block until its last frame arrives."""
         self._block_stream = 0
         self._block_flags = 0
         self._output.add(_SETTINGS)
@@ -105,20 +110,20 @@ class GrpcConnection:
 
     @property
     def has_begun(self) -> bool:
-        """Whether the client has sent its preface and settings."""
+        """Return whether the client has sent its preface and begun its SETTINGS frame."""
         return self._started
 
     @property
     def queued_bytes(self) -> int:
-        """Output that the client has not taken yet."""
+        """Return how many bytes of output are queued here or not yet accepted by the kernel."""
         return self._output.queued_bytes
 
     def sent(self, size: int) -> None:
-        """The kernel has taken `size` bytes of what was written."""
+        """Record that the kernel has accepted `size` bytes of the output."""
         self._output.sent(size)
 
     def lost(self) -> None:
-        """The connection is gone: ends all calls."""
+        """Record that the connection has closed, and cancel all its calls."""
         self._ended = True
         self._output.close()
         self._calls.lost()
@@ -126,7 +131,7 @@ class GrpcConnection:
     # --- frames
 
     def _start(self, data: bytes) -> int:
-        """Check the first bytes; returns the start of the frames, or 0 if there is too little."""
+        """Validate the preface. Return where the frames start, or 0 if more bytes are needed."""
         if not PREFACE.startswith(data[: len(PREFACE)]):
             raise violation("this is not HTTP/2")
         if len(data) < _FIRST_BYTES:
@@ -225,7 +230,7 @@ class GrpcConnection:
             self._calls.abort(stream, Http2ErrorCode.PROTOCOL_ERROR)
 
     def _open(self, last: int, stream: int, head: Head | None) -> None:
-        """Start a call; `last` if the client sends no DATA."""
+        """Start a call on a new stream. `last` is set if the client will send no DATA."""
         if not stream & 1:
             raise violation("streams of clients have odd numbers")
         self._last_stream = stream
@@ -246,7 +251,7 @@ class GrpcConnection:
                 call.receive(b"", last)
 
     def _on_priority(self, flags: int, stream: int, payload: bytes) -> None:
-        """Priorities are deprecated."""
+        """Validate a PRIORITY frame and ignore it, since HTTP/2 has deprecated priorities."""
         self._credit.spend()
         _check_size(payload, 5)
         if not stream:
@@ -288,7 +293,8 @@ class GrpcConnection:
             self._output.add(frames.frame(frames.PING, ACK, 0, payload))
 
     def _on_go_away(self, flags: int, stream: int, payload: bytes) -> None:
-        """The client makes no new calls. It closes the connection after those it has."""
+        """Accept a client's GOAWAY. The client closes the connection itself after its open
+        calls."""
         self._credit.spend()
         if stream:
             raise violation("GOAWAY for a stream")
@@ -316,7 +322,7 @@ class GrpcConnection:
     # --- the end
 
     def _fail(self, error: Http2ProtocolError) -> None:
-        """Tell the client why, and close."""
+        """Send GOAWAY with the error, and close the connection."""
         if self._ended:
             return
         self._ended = True

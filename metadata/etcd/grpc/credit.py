@@ -1,8 +1,9 @@
-"""The credit of a client, which ends floods of frames that cost work and bring no call forward.
+"""This module limits floods of HTTP/2 frames that cost work but advance no call.
 
-Resets, pings, settings, window updates, errors and tiny pieces of requests take credit. Finished
-calls give some, and so does each read of the socket: a client that sends a ping every few seconds
-may do so forever. Floods come in reads of thousands of frames.
+Each connection has a budget, its credit. Resets, pings, settings, window updates, errors and tiny
+pieces of requests cost credit. Finished calls earn some, and so does each read of the socket: a
+client that sends a ping every few seconds may do so forever. Floods come in reads of thousands of
+frames, so they use up the credit, and the connection is closed.
 """
 
 from __future__ import annotations
@@ -12,13 +13,13 @@ from typing import Final
 from metadata.etcd.grpc.frames import Http2ErrorCode, Http2ProtocolError
 
 CREDIT_MAX: Final = 10_000
-"""A client begins with this, and can cancel as many calls at once."""
+"""A connection starts with this much credit, so a client can cancel as many calls at once."""
 CREDIT_PER_CALL: Final = 4
 CREDIT_PER_READ: Final = 16
 
 
 class Credit:
-    """The credit of one connection."""
+    """This is one connection's remaining budget for frames that advance no call."""
 
     __slots__ = ("left",)
 
@@ -26,7 +27,7 @@ class Credit:
         self.left = CREDIT_MAX
 
     def begin_read(self) -> None:
-        """Data was received."""
+        """Add the credit for one read of the socket, up to CREDIT_MAX."""
         self.left = min(self.left + CREDIT_PER_READ, CREDIT_MAX)
 
     def spend(self, amount: int = 1) -> None:

@@ -1,4 +1,4 @@
-"""HTTP/2 frames: types, flags, error codes, and the frames that a server sends (RFC 9113)."""
+"""This module defines HTTP/2's frame types, flags and errors, and builds frames (RFC 9113)."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from struct import Struct
 from typing import Final
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-"""The first bytes of every client."""
+"""Every HTTP/2 client begins its connection with these bytes."""
 HEAD_BYTES: Final = 9
 FRAME_BYTES_MAX: Final = 16_384
-"""Maximum size of a payload, both ways. It is the protocol's default. Clients that take larger
-frames get these too, so that calls take turns often."""
+"""A frame's payload has at most this size in both directions, which is HTTP/2's default. It also
+applies to clients that accept larger frames, so that calls take turns often."""
 WINDOW_MAX: Final = 2**31 - 1
 
 DATA, HEADERS, PRIORITY, RST_STREAM, SETTINGS, PUSH_PROMISE, PING, GOAWAY = range(8)
@@ -27,13 +27,13 @@ INITIAL_WINDOW_SIZE, MAX_FRAME_SIZE, MAX_HEADER_LIST_SIZE = 4, 5, 6
 
 _HEAD: Final = Struct(">HBBBL")
 read_head: Final = _HEAD.unpack_from
-"""Reads (size >> 8, size & 255, type, flags, stream) of a frame."""
+"""This unpacks a frame's head as (size >> 8, size & 255, type, flags, stream)."""
 _SETTING: Final = Struct(">HL")
 read_settings: Final = _SETTING.iter_unpack
 
 
 class Http2ErrorCode(IntEnum):
-    """The reasons for the end of a stream or connection."""
+    """These codes give the reason in RST_STREAM and GOAWAY frames."""
 
     NO_ERROR = 0
     PROTOCOL_ERROR = 1
@@ -46,7 +46,7 @@ class Http2ErrorCode(IntEnum):
 
 
 class Http2ProtocolError(Exception):
-    """The client broke a rule that ends the connection."""
+    """The client violated HTTP/2 or a limit so badly that the connection must close."""
 
     def __init__(self, code: Http2ErrorCode, text: str) -> None:
         super().__init__(text)
@@ -55,22 +55,22 @@ class Http2ProtocolError(Exception):
 
 
 def violation(text: str) -> Http2ProtocolError:
-    """An error of the most common kind."""
+    """Return an exception with HTTP/2's general code PROTOCOL_ERROR."""
     return Http2ProtocolError(Http2ErrorCode.PROTOCOL_ERROR, text)
 
 
 def head(size: int, kind: int, flags: int, stream: int) -> bytes:
-    """The start of a frame, before `size` bytes of payload."""
+    """Build the nine bytes that precede a frame's payload of `size` bytes."""
     return _HEAD.pack(size >> 8, size & 255, kind, flags, stream)
 
 
 def frame(kind: int, flags: int, stream: int, payload: bytes) -> bytes:
-    """A whole frame."""
+    """Build a whole frame: its head and its payload."""
     return head(len(payload), kind, flags, stream) + payload
 
 
 def settings(values: dict[int, int]) -> bytes:
-    """Tell the client about limits."""
+    """Build the SETTINGS frame that announces the server's limits."""
     return frame(SETTINGS, 0, 0, b"".join(_SETTING.pack(*each) for each in values.items()))
 
 
@@ -87,22 +87,22 @@ def check_setting(key: int, value: int) -> None:
 
 
 def reset(stream: int, code: Http2ErrorCode) -> bytes:
-    """End a stream."""
+    """Build the RST_STREAM frame that aborts a stream."""
     return frame(RST_STREAM, 0, stream, code.to_bytes(4))
 
 
 def go_away(last_stream: int, code: Http2ErrorCode, text: str) -> bytes:
-    """Announce the end of the connection."""
+    """Build the GOAWAY frame that announces the end of the connection."""
     return frame(GOAWAY, 0, 0, last_stream.to_bytes(4) + code.to_bytes(4) + text.encode())
 
 
 def window_update(stream: int, size: int) -> bytes:
-    """Let the client send `size` more bytes; stream 0 is the connection."""
+    """Build a WINDOW_UPDATE that allows `size` more bytes. Stream 0 means the connection."""
     return frame(WINDOW_UPDATE, 0, stream, size.to_bytes(4))
 
 
 def without_padding(flags: int, payload: bytes) -> bytes:
-    """The content of a DATA or HEADERS frame, without padding and priority."""
+    """Return the content of a DATA or HEADERS frame, without its padding and priority."""
     end = len(payload)
     start = 0
     if flags & PADDED:

@@ -1,7 +1,8 @@
-"""Header blocks: reads those of requests, and has those of responses ready.
+"""This module decodes the header blocks of gRPC requests, and encodes those of responses.
 
-Clients are told to use no dynamic table. A block then means the same wherever it occurs, and the
-result for its bytes is kept. Only the timeout differs from call to call, so it is cut out before.
+The server's settings disable HPACK's dynamic table. A block then means the same wherever it occurs,
+so its decoded result is cached by its bytes. Only the timeout differs from call to call, so it is
+cut out of the cache key.
 """
 
 from __future__ import annotations
@@ -18,64 +19,64 @@ from metadata.etcd.grpc.credit import Credit
 from metadata.etcd.grpc.frames import Http2ErrorCode, Http2ProtocolError
 
 HEADER_LIST_BYTES_MAX: Final = 16 * 1024
-"""Maximum size of a request's headers, as HTTP/2 counts it. Tokens are the longest."""
+"""A request's headers may have this size, as HTTP/2 counts it. Tokens take the most."""
 KEPT_MAX: Final = 64
 KEPT_BYTES_MAX: Final = 4096
-"""Results are kept for this many blocks of at most this size."""
+"""The cache holds up to KEPT_MAX header blocks, each of at most this size."""
 FIELD_BYTES: Final = 32
 BYTES_PER_CREDIT: Final = 512
-"""A new block takes credit for its size and the number of its fields: for usual headers less than
-the call gives back."""
+"""Decoding an uncached block costs one flood credit for this many bytes, where each field adds
+FIELD_BYTES. Usual headers cost less than their call earns."""
 STATUS_TEXT_MAX: Final = 1024
-"""Longer texts are cut: they have to fit into one frame."""
+"""A longer error message is truncated, because the trailers must fit into one frame."""
 
 TIMEOUT_BYTES_MAX: Final = 9
-"""Eight digits and a unit."""
+"""The value of `grpc-timeout` has at most eight digits and a unit."""
 _TIMEOUTS: Final = (
     b"\x00\x89\x9a\xca\xc8\xb2\x4d\x49\x4f\x6a\x7f",  # Huffman code, as Go sends it
     b"\x00\x0cgrpc-timeout",
 )
-"""The starts of a literal field with this name."""
+"""A literal `grpc-timeout` field begins with one of these byte strings."""
 _PSEUDO: Final = frozenset({b":method", b":scheme", b":path", b":authority"})
 _REQUIRED: Final = frozenset({b":method", b":scheme", b":path"})
 _FORBIDDEN: Final = frozenset(
     {b"connection", b"keep-alive", b"proxy-connection", b"transfer-encoding", b"upgrade"}
 )
-"""Fields that HTTP/2 has no use for."""
+"""HTTP/2 forbids these connection-specific header fields."""
 _CONTENT_TYPES: Final = (b"application/grpc", b"application/grpc+proto")
 _PRINTABLE: Final = "".join(map(chr, range(0x20, 0x7F))).replace("%", "")
 
 
 class Head(NamedTuple):
-    """The meaning of a request's headers."""
+    """This is what a request's headers select: a method and credentials, or a refusal."""
 
     method: Method | None
     refusal: bytes = b""
-    """The header block of the answer if the call is refused; then there is no method."""
+    """If the call is refused, this is the response's header block, and `method` is None."""
     requires_leader: bool = False
     token: bytes = b""
 
 
 def _encode(fields: Iterable[tuple[str, str]]) -> bytes:
-    """A block without Huffman code, which does not use the client's dynamic table."""
+    """Encode a header block without Huffman coding and without the client's dynamic table."""
     return Encoder().encode([(name, value, True) for name, value in fields], huffman=False)
 
 
 RESPONSE: Final = _encode([(":status", "200"), ("content-type", "application/grpc")])
-"""The headers before the first response."""
+"""This header block precedes the first response of a call."""
 DONE: Final = _encode([("grpc-status", "0")])
-"""The trailers of a successful call."""
+"""These trailers end a successful call."""
 
 
 @lru_cache(maxsize=256)
 def trailers(status: GrpcStatus) -> bytes:
-    """The trailers after responses."""
+    """Encode the trailers that end a call which has already sent responses."""
     return _encode(_status_fields(status))
 
 
 @lru_cache(maxsize=256)
 def only_trailers(status: GrpcStatus, http_status: int = 200) -> bytes:
-    """The whole answer of a call without responses."""
+    """Encode the single header block that answers a call without responses ("Trailers-Only")."""
     start = [(":status", str(http_status)), ("content-type", "application/grpc")]
     return _encode(start + _status_fields(status))
 
@@ -98,7 +99,7 @@ class HeadReader:
         self._kept: dict[tuple[bytes, bytes], Head] = {}
 
     def read(self, block: bytes) -> Head | None:
-        """Read a request's headers; None if HTTP/2 calls them malformed."""
+        """Decode a request's headers, or return None if they are malformed by HTTP/2's rules."""
         parts = _without_timeout(block)
         head = self._kept.get(parts)
         if head is not None:
@@ -106,7 +107,7 @@ class HeadReader:
         return self._read_new(block, parts)
 
     def skip(self, block: bytes) -> None:
-        """Read headers that do not matter, because they may change the decoder's state."""
+        """Decode a header block and discard it, because it may change the decoder's state."""
         self._decode(block)
 
     def _read_new(self, block: bytes, parts: tuple[bytes, bytes]) -> Head | None:
@@ -132,7 +133,10 @@ class HeadReader:
         return fields
 
     def _is_constant(self, block: bytes, before: bytes) -> bool:
-        """Whether a block will mean the same again, whatever the timeout after `before` is."""
+        """Return whether the block can be cached: it means the same with any other timeout.
+
+        `before` is the part of the block that precedes the timeout.
+        """
         if self._decoder.header_table.dynamic_entries:
             return False
         if before == block:
@@ -145,9 +149,9 @@ class HeadReader:
 
 
 def _without_timeout(block: bytes) -> tuple[bytes, bytes]:
-    """The parts of a block before and after the timeout.
+    """Return the parts of a header block before and after its `grpc-timeout` field.
 
-    The timeout does not matter here, because clients cancel the call when it is over.
+    The server can ignore the timeout, because clients cancel a call when it expires.
     """
     for start in _TIMEOUTS:
         before, _, after = block.partition(start)
@@ -157,7 +161,7 @@ def _without_timeout(block: bytes) -> tuple[bytes, bytes]:
 
 
 def _checked(fields: Iterable[tuple[bytes, bytes]]) -> dict[bytes, bytes] | None:
-    """The fields of a well-formed request (RFC 9113, section 8.2 and 8.3), or None."""
+    """Return a request's header fields, or None if they violate RFC 9113, section 8.2 or 8.3."""
     found: dict[bytes, bytes] = {}
     regular = False
     for name, value in fields:
@@ -199,7 +203,8 @@ def _text(value: bytes) -> str:
 
 
 def _unknown(path: str, methods: Mapping[str, Method]) -> GrpcStatus:
-    """The words of gRPC's own servers, which some clients look for."""
+    """Return the error for an unknown method, worded as gRPC's servers do; some clients match
+    it."""
     service, slash, name = path.removeprefix("/").rpartition("/")
     if not slash:
         return GrpcStatus(UNIMPLEMENTED, f'malformed method name: "{path}"')

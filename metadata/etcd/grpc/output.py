@@ -1,7 +1,7 @@
-"""The output of a connection: frames that are written together, and responses that have to wait.
+"""This module batches a connection's outgoing frames, and queues responses under flow control.
 
-Responses wait while the client's windows are used up, or while much was written that the kernel has
-not taken. Calls with waiting responses take turns, one frame each.
+Responses wait while the client's windows are used up, or while the kernel has a backlog of
+unaccepted output. Calls with waiting responses take turns, one frame each.
 """
 
 from __future__ import annotations
@@ -24,25 +24,25 @@ UNSENT_BYTES_MAX: Final = 256 * 1024
 """Responses wait while more than this was written and not taken by the kernel."""
 CONGESTED_BYTES: Final = 2 * 1024 * 1024
 WAITING_BYTES_MAX: Final = 64 * 1024 * 1024
-"""If more than this is waiting when a response is added, the client does not read, and the
-connection ends. One response may be larger."""
+"""If more than this is queued when a response is added, the client is not reading, and the
+connection is closed. A single response may be larger."""
 
 
 class Receiver(Protocol):
-    """What is sent to one call."""
+    """This is the part of a call that `Output` needs to queue and send its responses."""
 
     stream: int
     window: int
-    """Bytes that the client takes for this call."""
+    """The client's flow control allows this many more bytes for this call."""
     waiting: bytearray
-    """Messages that were not sent yet."""
+    """This holds the encoded responses that have not been sent yet."""
 
     def sent(self) -> None:
-        """Called when nothing is waiting any more."""
+        """Continue the call, now that all its queued responses have been sent."""
 
 
 class Output:
-    """The frames and waiting responses of one connection."""
+    """This holds the outgoing frames and the queued responses of one connection."""
 
     def __init__(
         self,
@@ -52,11 +52,11 @@ class Output:
     ) -> None:
         """`on_full` is called when more than WAITING_BYTES_MAX are waiting."""
         self.window = 65_535
-        """Bytes that the client takes for all calls."""
+        """The client's flow control allows this many more bytes for all calls together."""
         self.unsent_bytes = 0
-        """Bytes written that the kernel has not taken."""
+        """This counts the written bytes that the kernel has not accepted yet."""
         self.turns: OrderedDict[Receiver, None] = OrderedDict()
-        """The calls that have something to send, and a window."""
+        """These calls have queued data and an open window, and are served round-robin."""
         self._waiting_bytes = 0
         self._frames: list[Buffer] = []
         self._write = write
@@ -67,11 +67,11 @@ class Output:
 
     @property
     def queued_bytes(self) -> int:
-        """Output that the client has not taken yet."""
+        """Return how many bytes wait in the calls' queues or for the kernel."""
         return self._waiting_bytes + self.unsent_bytes
 
     def add(self, frames: bytes) -> None:
-        """Write frames together with the others of this pass."""
+        """Queue encoded frames for the single write at the end of this pass of the event loop."""
         self._frames.append(frames)
         if not self._scheduled:
             self._schedule()
@@ -81,7 +81,7 @@ class Output:
         self._call_soon(self.flush)
 
     def wait(self, call: Receiver, *pieces: Buffer) -> None:
-        """Send a message, or a part of one, when it is the call's turn."""
+        """Queue a message, or a part of one, until it is the call's turn to send."""
         if self.queued_bytes > WAITING_BYTES_MAX:
             self._on_full()
             return
@@ -91,14 +91,14 @@ class Output:
         self.resume(call)
 
     def resume(self, call: Receiver) -> None:
-        """Give a call turns if it has something to send and a window."""
+        """Add a call to the round-robin if it has queued data and an open window."""
         if call.waiting and call.window > 0:
             self.turns[call] = None
             if not self._scheduled:
                 self._schedule()
 
     def widen(self, size: int) -> None:
-        """The client takes `size` bytes more."""
+        """Enlarge the connection's send window by `size` bytes, after a WINDOW_UPDATE."""
         self.window += size
         if self.window > WINDOW_MAX:
             raise Http2ProtocolError(
@@ -108,13 +108,13 @@ class Output:
             self._schedule()
 
     def drop(self, call: Receiver) -> None:
-        """Forget what is waiting for a call."""
+        """Discard the queued responses of a call."""
         self._waiting_bytes -= len(call.waiting)
         call.waiting.clear()
         self.turns.pop(call, None)
 
     def close(self) -> None:
-        """The connection is gone: write nothing more."""
+        """Stop writing, because the connection has closed."""
         self._closed = True
 
     def flush(self) -> None:
@@ -131,7 +131,7 @@ class Output:
             self._on_full()
 
     def sent(self, size: int) -> None:
-        """The kernel has taken `size` bytes."""
+        """Record that the kernel has accepted `size` bytes of the output."""
         self.unsent_bytes -= size
         if self.turns and not self._scheduled:
             self._schedule()
@@ -144,7 +144,7 @@ class Output:
                 bytes_left -= self._send_part(call)
 
     def _send_part(self, call: Receiver) -> int:
-        """Send one frame of a call; returns its size."""
+        """Send one DATA frame from the call's queue, and return the size of its payload."""
         size = min(len(call.waiting), call.window, self.window, FRAME_BYTES_MAX)
         self._frames += (head(size, DATA, 0, call.stream), call.waiting[:size])
         del call.waiting[:size]  # moves no bytes

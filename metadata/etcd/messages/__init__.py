@@ -1,7 +1,8 @@
-"""The messages of etcd's API, from the `.proto` files beside this one.
+"""This package has the message classes of etcd's API, built from the `.proto` files here.
 
-Their names, numbers and types are etcd's. They are in a descriptor pool of their own, because
-etcd's Python clients register messages of the same names in protobuf's default pool.
+`proto_files` parses the files. The names, numbers and types are etcd's. They are in a descriptor
+pool of their own, because etcd's Python clients register messages of the same names in protobuf's
+default pool. To list the fields of a message:
 
 `python -c "import metadata.etcd.messages as m; print(m.RangeRequest.DESCRIPTOR.fields_by_name)"`
 """
@@ -16,5 +17,5 @@ globals().update(read_messages())
 
 
 def __getattr__(name: str) -> Any:
-    """Tells type checkers that the classes of messages are attributes."""
+    """Raise AttributeError. This exists so that type checkers accept the generated classes."""
     raise AttributeError(f"etcd's API has no message {name}")

@@ -70,7 +70,7 @@ def _read_enum(tokens: Iterator[str], enum: EnumDescriptorProto) -> None:
 
 
 def read_messages() -> dict[str, Any]:
-    """The classes of all messages, by name."""
+    """Parse the `.proto` files, and return the class of each message by its name."""
     file = FileDescriptorProto(name="etcd.proto", package=PACKAGE, syntax="proto3")
     tokens = _tokens()
     for token in tokens:

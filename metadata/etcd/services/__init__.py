@@ -1,9 +1,10 @@
-"""The services of etcd's API: they answer calls from the store's member.
+"""This package has the services of etcd's API, which answer calls from one member of the store.
 
-- `table` lists all methods, and the pages for GET requests.
-- `keys`, `watches`, `leases`, `locks`, `cluster` and `maintenance` have one service or two each.
-- `requests` and `responses` convert messages about keys to the store's operations, and its results
-  to messages.
-- `sending` sends large responses in pieces; `health` answers probes.
-- `backend` is what they share; `waiting` is the queue of a lock or an election.
+- `table` lists all methods, and `admission` authorizes each request.
+- `keys`, `watches`, `leases`, `locks`, `auth`, `cluster` and `maintenance` have one or two services
+  each.
+- `requests` converts messages to the store's operations; `responses` converts the results back.
+- `sending` sends large responses in pieces.
+- `health` answers probes, and `pages` serves /version and /metrics.
+- `backend` is what the services share; `waiting` is the queue of a lock or an election.
 """

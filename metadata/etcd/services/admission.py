@@ -1,4 +1,4 @@
-"""What each method needs of its caller while authentication is enabled.
+"""This module checks that a caller may use a method, while authentication is enabled.
 
 Permissions on keys are checked later: by the services when they read, and when writes are applied.
 """
@@ -26,7 +26,8 @@ NEEDS: Final = {
         "RoleGet": RequiredAccess.USER,
     },
 }
-"""Methods that are not listed here, and whose service is not listed below, need the role root."""
+"""This gives the access that single methods require. A method that is not listed here, and whose
+service is not in OF_SERVICES, requires the role root."""
 OF_SERVICES: Final = {
     "etcdserverpb.Watch": RequiredAccess.NOTHING,  # it refuses single watches instead
     "grpc.health.v1.Health": RequiredAccess.NOTHING,
@@ -38,20 +39,20 @@ _OVERHEAD_BYTES: Final = 1024
 
 
 def need_of(path: str) -> RequiredAccess:
-    """What the method with this path in gRPC needs."""
+    """Return the access that a caller needs for the method with this gRPC path."""
     _, service, name = path.split("/")
     return NEEDS.get(service, {}).get(name, OF_SERVICES.get(service, RequiredAccess.ROOT))
 
 
 class RequestAdmission:
-    """The check before every request to one member."""
+    """This authenticates and authorizes every etcd request to one member."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
         self._authenticator = backend.member.authenticator
 
     def checked(self, method: Method) -> Method:
-        """The method, for those who have what it needs, with its exceptions as answers."""
+        """Wrap a method so that it checks the caller's access, and turns exceptions into errors."""
         auth, need, serve = self._backend.auth, need_of(method.path), method.serve
         contain = partial(self._backend.member.boundary.contain, f"request {method.path[1:]}")
 
@@ -86,7 +87,10 @@ class RequestAdmission:
 
 
 class _Held:
-    """The requests of a call whose token is from a member that is ahead of this one."""
+    """This holds a call's requests until this member has applied the entry that made its token.
+
+    Another member, which is further ahead in the log, issued the token.
+    """
 
     def __init__(self, call: EtcdCall, serve: Callable[[Any], None]) -> None:
         self._call = call
@@ -97,7 +101,7 @@ class _Held:
         call.state, call.on_last_request = self, self._end
 
     def add(self, request: Any) -> None:
-        """Raises Rejected."""
+        """Hold one more request, or raise Rejected if too many bytes are held already."""
         if self._bytes > REQUEST_BYTES_MAX:
             raise Rejected(TOO_MANY_REQUESTS)
         self._bytes += request.ByteSize() + _OVERHEAD_BYTES
@@ -107,7 +111,7 @@ class _Held:
         self._last = True
 
     def release(self) -> None:
-        """Serve them, in order."""
+        """Serve the held requests in the order of their arrival."""
         call = self._call
         call.state, call.on_last_request = None, lambda: None
         for request in self._requests:

@@ -1,4 +1,4 @@
-"""Users, roles and authentication: the service `Auth`."""
+"""This module implements etcd's service `Auth`: users, roles and authentication."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from metadata.store.errors import StoreError, Unavailable
 
 
 class AuthService:
-    """Changes are writes of the store; hashes are computed before, by this member."""
+    """This serves `Auth`. Each change is a write to the store, with passwords hashed beforehand."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -46,15 +46,15 @@ class AuthService:
     # --- the store as a whole
 
     def enable(self, call: EtcdCall, request: Any) -> None:
-        """From now on, clients need a user."""
+        """Enable authentication, so that clients need a user from now on."""
         self._change(call, "Enable", ChangeAuth(changes.ENABLE))
 
     def disable(self, call: EtcdCall, request: Any) -> None:
-        """Let every client do everything."""
+        """Disable authentication, so that every client may do everything."""
         self._change(call, "Disable", ChangeAuth(changes.DISABLE))
 
     def status(self, call: EtcdCall, request: Any) -> None:
-        """Whether authentication is enabled."""
+        """Reply with whether authentication is enabled, and with the auth revision."""
         names = ("enabled", "authRevision")
         self._describe(
             call,
@@ -101,7 +101,7 @@ class AuthService:
             self._with_password(call, "UserAdd", change, request)
 
     def change_password(self, call: EtcdCall, request: Any) -> None:
-        """Change a user's password. With an empty one it cannot authenticate."""
+        """Change a user's password. An empty one disables password authentication for the user."""
         change = ChangeAuth(changes.SET_PASSWORD, request.name)
         if request.password or request.hashedPassword:
             self._with_password(call, "UserChangePassword", change, request)
@@ -147,12 +147,12 @@ class AuthService:
         self._change(call, "UserRevokeRole", change)
 
     def get_user(self, call: EtcdCall, request: Any) -> None:
-        """The roles of a user."""
+        """Reply with the roles of a user."""
         what = permissions.ROLES_OF_USER
         self._describe(call, "UserGet", what, request.name, lambda found: {"roles": found})
 
     def list_users(self, call: EtcdCall, request: Any) -> None:
-        """The names of all users."""
+        """Reply with the names of all users."""
         self._describe(call, "UserList", permissions.USERS, "", lambda found: {"users": found})
 
     # --- roles
@@ -181,7 +181,7 @@ class AuthService:
         self._change(call, "RoleRevokePermission", change)
 
     def get_role(self, call: EtcdCall, request: Any) -> None:
-        """The permissions of a role."""
+        """Reply with the permissions of a role."""
 
         def fields(grants: Any) -> dict[str, Any]:
             return {"perm": [permission_of(*each) for each in grants]}
@@ -189,5 +189,5 @@ class AuthService:
         self._describe(call, "RoleGet", permissions.GRANTS_OF_ROLE, request.role, fields)
 
     def list_roles(self, call: EtcdCall, request: Any) -> None:
-        """The names of all roles."""
+        """Reply with the names of all roles."""
         self._describe(call, "RoleList", permissions.ROLES, "", lambda found: {"roles": found})

@@ -1,4 +1,4 @@
-"""What all services need: the member, response headers, and requests that wait for a majority."""
+"""This module gives all etcd services their writes, linearizable reads and response headers."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ from raftlog.seams import Timer
 from raftlog.time_slices import TimeSlices
 
 REQUEST_US: Final = 7_000_000
-"""Time limit of a request that waits for a majority, the same as etcd's."""
+"""A request that waits for a majority times out after this long, as in etcd."""
 PENDING_MAX: Final = 100_000
-"""Maximum requests that wait for a majority."""
+"""At most this many requests may wait for a majority; further ones are rejected."""
 SLICE_US: Final = 2_000
-"""Reads of many keys, watches and waits for locks share slices of this length."""
+"""Large reads, watches and waits for locks share time slices of this length on the loop."""
 
 
 class Rejected(Exception):
-    """The request is answered with this status."""
+    """A service raises this to end its call with the given gRPC status."""
 
     def __init__(self, status: GrpcStatus) -> None:
         super().__init__(status.text)
@@ -39,7 +39,7 @@ class Rejected(Exception):
 
 
 def end_for(call: EtcdCall, error: Exception) -> None:
-    """Answer a call with the exception that its service has raised."""
+    """End a call with the status that fits the exception which its service raised."""
     if isinstance(error, Rejected):
         call.end(error.status)
     elif isinstance(error, Refused):
@@ -51,8 +51,10 @@ def end_for(call: EtcdCall, error: Exception) -> None:
 
 
 def attempt(call: EtcdCall, step: Callable[..., object], *arguments: Any) -> None:
-    """Do a part of a call's work. Every callback of a service goes through here or `guarded`, so
-    that an exception ends only its call."""
+    """Run one step of a call's work, so that an exception ends only this call.
+
+    Every callback of a service must go through this function or `guarded`.
+    """
     try:
         step(*arguments)
     except Exception as error:
@@ -60,7 +62,7 @@ def attempt(call: EtcdCall, step: Callable[..., object], *arguments: Any) -> Non
 
 
 def guarded(serve: Serve) -> Serve:
-    """The service, with its exceptions as answers."""
+    """Wrap a handler so that its exceptions end the call with an error status."""
 
     def guard(call: EtcdCall, request: Any) -> None:
         try:
@@ -72,7 +74,7 @@ def guarded(serve: Serve) -> Serve:
 
 
 class _Work(TimeSlices):
-    """Work waits while the state is in the middle of an entry or a snapshot."""
+    """This runs deferred work, but never while an entry or a snapshot is half applied."""
 
     def __init__(self, member: StoreMember) -> None:
         super().__init__(member.reactor, SLICE_US)
@@ -89,7 +91,7 @@ class _Work(TimeSlices):
 
 
 class _Waiting:
-    """A call that waits for a majority, and is then continued by `then`."""
+    """This is a call that waits for a majority, and is then continued by `then`."""
 
     __slots__ = ("_call", "_number", "_pending", "_then")
 
@@ -100,14 +102,15 @@ class _Waiting:
         self._number = 0
 
     def begin(self, give_up: Callable[[], object], size: int) -> None:
-        """The member has the request. The arguments are those of `PendingRequests.add`."""
+        """Start the timeout of a submitted request. `PendingRequests.add` explains the
+        arguments."""
         self._number = self._pending.add(self._call, REQUEST_US, give_up, self._late, size)
 
     def _late(self) -> None:
         attempt(self._call, self._call.end, TIMED_OUT)
 
     def written(self, result: Any, error: StoreError | None) -> None:
-        """The write has its result."""
+        """Continue or fail the call with the write's outcome, unless it has timed out already."""
         if not self._pending.end(self._number):
             return
         if error is None:
@@ -119,7 +122,7 @@ class _Waiting:
         self._call.end(status_of(error))
 
     def current(self) -> None:
-        """The read is confirmed."""
+        """Continue the call, now that this member is up to date for a linearizable read."""
         if self._pending.end(self._number) and not self._call.ended:
             self._continue(())
 
@@ -131,7 +134,7 @@ class _Waiting:
 
 
 class EtcdBackend:
-    """The store as the services of one member see it."""
+    """This gives the etcd services of one member their access to the store."""
 
     def __init__(self, member: StoreMember, cluster_id: str) -> None:
         self.member = member
@@ -145,36 +148,38 @@ class EtcdBackend:
 
     @property
     def keys(self) -> Keyspace:
-        """The present state of this member."""
+        """Return the keys and leases as this member has applied them so far."""
         return self.member.machine.keys
 
     def later(self, call: EtcdCall, step: Callable[[], None]) -> None:
-        """Continue a call after other work."""
+        """Run the call's next step in a later time slice, so that other work comes first."""
         self._work.later(partial(attempt, call, step))
 
     def after(self, delay_us: int, call: EtcdCall, step: Callable[[], None]) -> Timer:
-        """Continue a call after some time."""
+        """Run the call's next step after a delay, and return the timer."""
         reactor = self.member.reactor
         return reactor.call_at(reactor.now_us() + delay_us, partial(attempt, call, step))
 
     def id_of(self, node: int) -> int:
-        """A member's id in etcd's API."""
+        """Return the id by which etcd's API knows the member with this node id."""
         return etcd_member_id(self.cluster_id, node)
 
     def header(self, revision: int = 0) -> Any:
-        """The header of a response, as of `revision` or the present one. It is shared: messages
-        copy it."""
+        """Return a response header for `revision`, or for the current revision if that is 0.
+
+        The object is cached and shared, which is safe because messages copy it.
+        """
         wanted = revision or self.member.machine.keys.revision, self.member.replica.state.term
         if wanted != self._header[0]:
             self._header = wanted, self._new_header(wanted[0])
         return self._header[1]
 
     def cluster_header(self) -> Any:
-        """The header of responses about the members, which belong to no revision."""
+        """Return a header with revision 0, for responses about the store's membership."""
         return self._new_header(0)
 
     def fill_header(self, header: Any, revision: int) -> None:
-        """Set the fields of a response's own header."""
+        """Fill in a response's header in place, which avoids a copy."""
         header.cluster_id, header.member_id = self.cluster_id, self.member_id
         header.revision, header.raft_term = revision, self.member.replica.state.term
 
@@ -188,7 +193,8 @@ class EtcdBackend:
     ) -> None:
         """Apply a write, then call `then` with its revision and result. An error ends the call.
 
-        `size` is that of the request. Raises Refused and Rejected.
+        `size` is the request's size in bytes. Raises Refused or Rejected if the write is not
+        submitted.
         """
         self.write_as(self.actor(call) if self.auth.enabled else None, call, operation, then, size)
 
@@ -200,7 +206,7 @@ class EtcdBackend:
         then: Callable[[int, Any], None],
         size: int = 0,
     ) -> None:
-        """As `write`, with the permissions of this actor."""
+        """Apply a write as `write` does, but with the permissions of `actor`."""
         self._refuse_if_full()
         if (refusal := self.alarms.refusal(operation)) is not None:
             raise Rejected(refusal)
@@ -210,8 +216,10 @@ class EtcdBackend:
         waiting.begin(lambda: session.give_up(written), size)
 
     def confirmed(self, call: EtcdCall, serve: Serve, request: Any) -> None:
-        """Serve the request once this member has applied all writes acknowledged before, if the
-        client still has what the method needs."""
+        """Serve the request linearizably: once this member has applied all acknowledged writes.
+
+        The caller's access is checked again, because one of those writes may have revoked it.
+        """
         self.when_current(call, lambda: self._serve_if_admitted(call, serve, request))
 
     def _serve_if_admitted(self, call: EtcdCall, serve: Serve, request: Any) -> None:
@@ -231,7 +239,7 @@ class EtcdBackend:
     # --- permissions: these raise Refused
 
     def actor(self, call: EtcdCall) -> RequestUser | None:
-        """The user of a call: that of its token, or else of its certificate."""
+        """Return the call's user: the one that its token names, or else its certificate."""
         if call.user is None and self.auth.enabled:
             token = call.token
             call.user = (
@@ -242,18 +250,18 @@ class EtcdBackend:
         return call.user
 
     def admit(self, call: EtcdCall) -> None:
-        """Check that the client has what the method needs."""
+        """Raise Refused unless the caller has the access that the call's method requires."""
         if call.need is not RequiredAccess.NOTHING:
             self.permissions.check(self.actor(call), call.need)
 
     def check_read(self, call: EtcdCall, key: bytes, end: bytes | None) -> None:
-        """Check that the client may read a range now."""
+        """Raise Refused unless the caller may read the key range now."""
         if self.auth.enabled:
             self.permissions.check_read(self.actor(call), key, end)
 
     @property
     def overloaded(self) -> bool:
-        """Whether too many requests wait for a majority."""
+        """Return whether too many requests, or too many bytes of them, wait for a majority."""
         return self.member.pending.exceeds(PENDING_MAX, self.member.limits.pending_bytes)
 
     def _refuse_if_full(self) -> None:

@@ -1,4 +1,4 @@
-"""The members: the service `Cluster`."""
+"""This module implements etcd's service `Cluster`, which lists and changes the members."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ SCHEME = "http://"
 
 
 class ClusterService:
-    """A member's peer URL is its address in the store. New members become voters by themselves."""
+    """This serves `Cluster`. A member's peer URL is its address in the store.
+
+    Unlike in etcd, a new member becomes a voter automatically.
+    """
 
     def __init__(self, backend: EtcdBackend, urls: ClientUrls) -> None:
         self._backend = backend
@@ -46,7 +49,7 @@ class ClusterService:
         return [self._member(member, member.node in voters) for member in membership.listed]
 
     def _member(self, member: ListedMember, votes: bool) -> Any:
-        """A member without a name was never started."""
+        """Describe a member. As in etcd, one that has never started has an empty name."""
         started, url = bool(member.directory), self._urls.of(member.node)
         return Member(
             ID=self._backend.id_of(member.node),
@@ -73,7 +76,7 @@ class ClusterService:
             refresh(call, request)
 
     def _free_address(self, request: Any, owner: int | None = None) -> str:
-        """The address in the request, which no other member than `owner` may have."""
+        """Return the request's peer address. Reject it if a member other than `owner` has it."""
         try:
             (url,) = request.peerURLs
             address = normal(url.removeprefix(SCHEME).removeprefix("https://"))
@@ -127,6 +130,6 @@ class ClusterService:
         self._backend.write(call, UpdateMember(node, self._free_address(request, node)), updated)
 
     def promote(self, call: EtcdCall, request: Any) -> None:
-        """Refused: learners become voters by themselves once they have caught up."""
+        """Reject the promotion, because learners become voters by themselves once caught up."""
         self._find(request)
         raise Rejected(MEMBER_NOT_LEARNER)

@@ -1,4 +1,4 @@
-"""Probes, as etcd 3.6 answers them: `/health`, `/livez`, `/readyz`, and gRPC's service `Health`."""
+"""This module answers `/health`, `/livez`, `/readyz` and gRPC's `Health` as etcd 3.6 does."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Show = Callable[[HttpPage], None]
 
 
 def probes_of(backend: EtcdBackend) -> dict[str, Probe]:
-    """The probes by path. Each check has a path of its own too."""
+    """Return the health probes by HTTP path. Each single check also has a path of its own."""
     probes: dict[str, Probe] = {"/health": partial(_health, backend)}
     for path, names in CHECKS.items():
         probes[path] = partial(_all_but_excluded, backend, path, names)
@@ -98,7 +98,7 @@ def _checks(
 
 
 def _read(backend: EtcdBackend, show: Show, answer: Callable[[str], None]) -> None:
-    """Have a read confirmed by a majority; `answer` gets the problem, or ""."""
+    """Try a linearizable read, and call `answer` with its error text, or "" on success."""
     pending, reads, boundary = backend.member.pending, backend.member.reads, backend.member.boundary
 
     def then(problem: str) -> None:
@@ -120,8 +120,11 @@ def _read(backend: EtcdBackend, show: Show, answer: Callable[[str], None]) -> No
 
 
 def health_methods() -> list[Method]:
-    """A member that answers is serving, with or without a majority. The only service is that with
-    an empty name, which stands for all."""
+    """Return the methods of gRPC's service `Health`.
+
+    A member that answers counts as serving, even without a majority. Only the empty service name,
+    which stands for all services, is known.
+    """
     serving = HealthCheckResponse(status="SERVING")
 
     def check(call: EtcdCall, request: Any) -> None:

@@ -1,4 +1,4 @@
-"""Reads, writes, transactions and compaction of keys: the service `KV`."""
+"""This module implements etcd's service `KV`: reads, writes, transactions and compaction."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ from metadata.store.state.sessions import size
 from metadata.store.state.transactions import ROW_BYTES, perform
 
 Respond = Callable[[Any, Any, bool], Any]
-"""Makes a response from a result, a header, and whether it is large."""
+"""This builds a response from a result, a header, and whether to send it in pieces."""
 
 
 class KeyService:
-    """Reads are answered from this member's state, once it is confirmed as current."""
+    """This serves `KV`. Reads use this member's state, by default once it is confirmed current."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend

@@ -1,4 +1,4 @@
-"""Leases: the service `Lease`."""
+"""This module implements etcd's service `Lease`, which grants, renews and revokes leases."""
 
 from __future__ import annotations
 
@@ -23,23 +23,23 @@ from metadata.store.lessor import GONE
 from metadata.store.operations import TTL_SECONDS_MAX, Grant, Revoke
 
 TTL_SECONDS_MIN: Final = 2
-"""Shorter leases are extended, as in etcd: they could expire during an election."""
+"""A shorter TTL is raised to this, as in etcd: the lease could expire during an election."""
 ID_BITS: Final = 63
 LEASE_MAX: Final = 2**ID_BITS - 1
 
 
 def new_id(backend: EtcdBackend) -> int:
-    """A random id for a lease, which is unique in practice."""
+    """Return a random, nonzero lease id, which is unique in practice."""
     return backend.member.reactor.random.getrandbits(ID_BITS) or 1
 
 
 def _seconds(left_ms: int) -> int:
-    """Rounded up: a lease that was just renewed has its full time."""
+    """Convert to seconds, rounding up so that a lease that was just renewed shows its full TTL."""
     return -(-left_ms // 1000)
 
 
 class LeaseService:
-    """The leader's clock decides, so it is asked for the remaining time."""
+    """This serves `Lease`. Only the leader's clock counts, so remaining times come from it."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -74,7 +74,7 @@ class LeaseService:
         call.state.renew(request.ID)
 
     def time_to_live(self, call: EtcdCall, request: Any) -> None:
-        """The remaining time of a lease, and its keys."""
+        """Reply with a lease's remaining time, and with its keys if the client asks for them."""
         self._backend.confirmed(call, self._time_to_live, request)
 
     def _time_to_live(self, call: EtcdCall, request: Any) -> None:
@@ -121,7 +121,7 @@ class LeaseService:
 
 
 class _KeepAlives:
-    """A client's stream of keep-alives. It ends when all have been answered."""
+    """This serves a stream of keep-alives, and ends it once the client's last one is answered."""
 
     def __init__(self, call: EtcdCall, backend: EtcdBackend) -> None:
         self._call = call
@@ -131,7 +131,7 @@ class _KeepAlives:
         call.on_last_request = self._finish
 
     def renew(self, lease: int) -> None:
-        """Renew a lease. The response for one that does not exist has no time-to-live."""
+        """Renew a lease. If the lease does not exist, the response has a TTL of 0."""
         self._pending += 1
 
         def renewed(left_ms: int | None) -> None:

@@ -1,4 +1,4 @@
-"""Locks and elections: the services `Lock` and `Election`."""
+"""This module implements etcd's services `Lock` and `Election`."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ from metadata.store.state.transactions import read
 
 
 class LockService:
-    """A lock is held as long as its key exists."""
+    """This serves `Lock`. A client holds an acquired lock for as long as its key exists."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
 
     def lock(self, call: EtcdCall, request: Any) -> None:
-        """Acquire a lock, after all earlier calls for it."""
+        """Acquire a lock, after every client that asked for it earlier has released it."""
 
         def held(waiting: WaitingCall) -> None:
             call.reply(LockResponse(header=self._backend.header(), key=waiting.key))
@@ -49,7 +49,7 @@ class LockService:
 
 
 class ElectionService:
-    """The leader is the owner of the oldest key, whose value it proclaims."""
+    """This serves `Election`. The owner of the oldest key leads, and proclaims that key's value."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -84,7 +84,10 @@ class ElectionService:
         response: Any,
         otherwise: Any = None,
     ) -> None:
-        """Apply the operation if the client is still the leader; else end with `otherwise`."""
+        """Apply the operation only if the client still leads the election.
+
+        If it does not, the call fails with the status `otherwise`, or succeeds if that is None.
+        """
         if not request.HasField("leader"):
             raise Rejected(MISSING_LEADER_KEY)
         leader = request.leader
@@ -99,7 +102,7 @@ class ElectionService:
         self._backend.write(call, txn, applied)
 
     def leader(self, call: EtcdCall, request: Any) -> None:
-        """Name the leader."""
+        """Reply with the key and value of the election's current leader."""
         self._backend.confirmed(call, self._leader, request)
 
     def _leader(self, call: EtcdCall, request: Any) -> None:

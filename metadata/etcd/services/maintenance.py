@@ -1,4 +1,4 @@
-"""Status, alarms, hashes, snapshots and the transfer of leadership: the service `Maintenance`."""
+"""This module implements etcd's `Maintenance`: status, alarms, hashes, snapshots, MoveLeader."""
 
 from __future__ import annotations
 
@@ -44,15 +44,15 @@ from raftlog.logs import get_logger
 log = get_logger()
 
 VERSION: Final = "3.5.13"
-"""The release of etcd whose API this is. Clients decide by it which features they use."""
+"""The store reports this etcd version, by which clients decide which features to use."""
 HASHED_ROWS: Final = 1_000
-"""Rows that are hashed at once, which takes about two milliseconds."""
+"""One step of a hash covers this many rows, which takes about two milliseconds."""
 HASHES_MAX: Final = 4
-"""Maximum concurrent hashes."""
+"""A member computes at most this many hashes at the same time."""
 
 
 class MaintenanceService:
-    """Requests to one member, whose own state it reports."""
+    """This serves `Maintenance`, whose requests mostly concern the member that receives them."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self._backend = backend
@@ -60,7 +60,7 @@ class MaintenanceService:
         self._snapshots = 0
 
     def status(self, call: EtcdCall, request: Any) -> None:
-        """This member's status, also without a majority."""
+        """Reply with this member's status. That works without a majority."""
         member, backend = self._backend.member, self._backend
         status, node = member.status(), member.replica.group.node
         alarms = [
@@ -100,7 +100,7 @@ class MaintenanceService:
         )
 
     def defragment(self, call: EtcdCall, request: Any) -> None:
-        """Nothing to do: a store has no file that could be fragmented."""
+        """Reply with success at once, because the store has no file that could be fragmented."""
         call.reply(DefragmentResponse(header=self._backend.header()))
 
     def move_leader(self, call: EtcdCall, request: Any) -> None:
@@ -118,7 +118,7 @@ class MaintenanceService:
     # --- hashes
 
     def hash(self, call: EtcdCall, request: Any) -> None:
-        """The hash of all keys and their history."""
+        """Reply with a hash of all keys and their history."""
 
         def reply(value: int, compacted: int, revision: int) -> None:
             call.reply(HashResponse(header=self._backend.header(revision), hash=value))
@@ -126,8 +126,10 @@ class MaintenanceService:
         self._hash(call, 0, reply)
 
     def hash_kv(self, call: EtcdCall, request: Any) -> None:
-        """The hash up to a revision. It is the same on all members that were compacted to the same
-        one."""
+        """Reply with a hash of the history up to a revision.
+
+        All members that were compacted to the same revision return the same hash.
+        """
 
         def reply(value: int, compacted: int, revision: int) -> None:
             call.reply(
@@ -173,7 +175,10 @@ class MaintenanceService:
     # --- snapshots
 
     def snapshot(self, call: EtcdCall, request: Any) -> None:
-        """Send the store as a snapshot file of etcd; without a majority, what this member has."""
+        """Stream the store as an etcd snapshot file.
+
+        If no majority confirms the read in time, send this member's possibly stale state.
+        """
         backend, member = self._backend, self._backend.member
 
         def current() -> None:
@@ -204,14 +209,14 @@ class MaintenanceService:
 
 
 def _saved_stale(replica: MachineReplica[None]) -> Iterator[tuple[int, bytes]]:
-    """The protocol cannot say that a snapshot may be stale: the member's log does."""
+    """Yield a snapshot that may be stale, and log a warning, since the protocol cannot flag it."""
     log.warning(WARNING)
     for machine in complete_state(replica):
         yield from [(0, b"")] if machine is None else saved(machine.keys, machine.auth)
 
 
 class _Snapshot:
-    """One snapshot that is being sent: the next part follows when the client has taken the last."""
+    """This streams one snapshot, sending each part once the client has read the previous one."""
 
     def __init__(
         self,
@@ -244,7 +249,7 @@ class _Snapshot:
         self._timer = self._backend.after(IDLE_US, self._call, self._check_progress)
 
     def send_soon(self) -> None:
-        """Continue after other work."""
+        """Schedule the next part for a later time slice."""
         if not self._scheduled:
             self._scheduled = True
             self._backend.later(self._call, self._send)

@@ -1,4 +1,4 @@
-"""Pages for GET requests: the version and the metrics of a member."""
+"""This module serves a member's HTTP pages /version and /metrics."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from raftlog.metrics.exposition import TEXT
 
 
 def pages_of(backend: EtcdBackend) -> dict[str, Callable[[], HttpPage]]:
-    """The pages by path."""
+    """Return the function that renders each page, by HTTP path."""
     return {
         "/version": _version,
         "/metrics": lambda: HttpPage(

@@ -1,4 +1,4 @@
-"""Converts requests for keys to operations of the store. Raises Rejected for invalid ones."""
+"""This module converts `KV` requests to the store's operations, or raises Rejected."""
 
 from __future__ import annotations
 
@@ -32,9 +32,9 @@ from metadata.store.state.rows import CREATED, KEY, LEASE, MODIFIED, VALUE, VERS
 
 REVISION_MAX: Final = 2**63 - 1
 ENVELOPE_BYTES: Final = 17
-"""What etcd adds to a request before it checks its size."""
+"""etcd adds this many bytes to a request before it checks the size limit."""
 SORTED_BY: Final = (KEY, VERSION, CREATED, MODIFIED, VALUE)
-"""The fields of a row, by number of `RangeRequest.SortTarget`."""
+"""This maps each `RangeRequest.SortTarget`, as an index, to a field of the store's rows."""
 _COMPARED: Final = (
     (VERSION, "version"),
     (CREATED, "create_revision"),
@@ -42,12 +42,12 @@ _COMPARED: Final = (
     (VALUE, "value"),
     (LEASE, "lease"),
 )
-"""The fields of a row and of `Compare`, by number of `Compare.CompareTarget`."""
+"""This maps each `Compare.CompareTarget` to a row's field and the operand's field in `Compare`."""
 _NOT_SORTED, _ASCENDING, _DESCENDING = range(3)
 
 
 def size_of(write: Any) -> int:
-    """The size of a request that is written to the log, if it is within the limit."""
+    """Return the size of a write request in bytes, or raise Rejected if it exceeds the limit."""
     size: int = write.ByteSize()
     if size + ENVELOPE_BYTES > REQUEST_BYTES_MAX:
         raise Rejected(REQUEST_TOO_LARGE)
@@ -55,7 +55,10 @@ def size_of(write: Any) -> int:
 
 
 def end_of(range_end: bytes) -> bytes | None:
-    """The end of a range, as in `Range`: etcd writes all keys from the first on as a zero byte."""
+    """Convert etcd's `range_end` to the end of a `Range`.
+
+    Empty becomes None, for a single key. A zero byte becomes b"", for all keys from the first on.
+    """
     if not range_end:
         return None
     return b"" if range_end == b"\0" else range_end
@@ -69,7 +72,10 @@ def _key_of(request: Any) -> bytes:
 
 
 def limited_before_sorting(request: Any) -> bool:
-    """Whether the limit applies to the first keys, and only these and the next are sorted."""
+    """Return whether the limit applies before the sort, as etcd does without a sort order.
+
+    Then only the first `limit` + 1 keys are read and sorted.
+    """
     bounds = (
         request.min_mod_revision,
         request.max_mod_revision,
@@ -80,12 +86,12 @@ def limited_before_sorting(request: Any) -> bool:
 
 
 def sorted_after_limit(request: Any) -> int:
-    """The field by which the result of `range_of` is still to be sorted; KEY if it is not."""
+    """Return the field by which the result of `range_of` must still be sorted, or KEY for none."""
     return SORTED_BY[request.sort_target] if limited_before_sorting(request) else KEY
 
 
 def range_of(request: Any) -> Range:
-    """The read of a RangeRequest; `limited_before_sorting` ones are not sorted yet."""
+    """Convert a RangeRequest to a read. With `limited_before_sorting`, the caller sorts later."""
     if not (0 <= request.sort_order <= _DESCENDING and 0 <= request.sort_target < len(SORTED_BY)):
         raise Rejected(INVALID_SORT_OPTION)
     return Range(
@@ -103,12 +109,12 @@ def range_of(request: Any) -> Range:
 
 
 def _bounds(low: int, high: int) -> tuple[int, int]:
-    """Both bounds of a revision; 0 is no limit. Nothing is below a negative one."""
+    """Normalize a filter on revisions. 0 means no limit; a negative maximum matches nothing."""
     return (REVISION_MAX, 0) if high < 0 else (max(0, low), high)
 
 
 def put_of(request: Any) -> Put:
-    """The write of a PutRequest."""
+    """Validate a PutRequest, and convert it to the store's operation."""
     key, value, lease = _key_of(request), request.value, request.lease
     if request.ignore_value and value:
         raise Rejected(VALUE_PROVIDED)
@@ -118,12 +124,12 @@ def put_of(request: Any) -> Put:
 
 
 def delete_of(request: Any) -> Delete:
-    """The write of a DeleteRangeRequest."""
+    """Validate a DeleteRangeRequest, and convert it to the store's operation."""
     return Delete(_key_of(request), end_of(request.range_end), request.prev_kv)
 
 
 def txn_of(request: Any, nested: int = 0) -> Txn:
-    """The transaction of a TxnRequest."""
+    """Validate a TxnRequest, and convert it to the store's transaction. `nested` is its depth."""
     if nested >= NESTED_MAX:
         raise Rejected(TOO_MANY_OPERATIONS)
     return Txn(
@@ -142,7 +148,7 @@ def _compare_of(compare: Any) -> Compare:
 
 
 def _range_in_txn(request: Any) -> Range:
-    """What is `sorted_after_limit` has one more key, and the values."""
+    """Convert a transaction's read. If it is sorted later, read one more key, and the values."""
     wanted = range_of(request)
     if sorted_after_limit(request):
         return wanted._replace(limit=min(wanted.limit + 1, REVISION_MAX), keys_only=False)

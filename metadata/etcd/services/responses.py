@@ -1,6 +1,6 @@
-"""Converts results of the store to responses for keys.
+"""This module converts the results of the store's operations to the responses of `KV`.
 
-With `large`, a response is a `pieces.Large` that refers to the rows; else it has copies of them.
+With `large`, a response is a `pieces.Large` that refers to the rows; otherwise it has copies.
 """
 
 from __future__ import annotations
@@ -26,7 +26,10 @@ from metadata.store.state.rows import KEY, VALUE, Row
 
 
 def one_key_response(packed: bytes | None, header: Any) -> Any:
-    """The response to a read of one key. Setting fields takes half the time of constructors."""
+    """Build the response to a read of one key. `packed` is None if the key does not exist.
+
+    The fields are set one by one, which takes half the time of the constructors.
+    """
     response = RangeResponse()
     response.header.CopyFrom(header)
     if packed is not None:
@@ -37,7 +40,7 @@ def one_key_response(packed: bytes | None, header: Any) -> Any:
 
 
 def key_value(row: Row) -> Any:
-    """One version of a key."""
+    """Convert a row, which is one version of a key, to etcd's `KeyValue`."""
     key, value, created, modified, version, lease = row
     return KeyValue(
         key=key,
@@ -50,14 +53,17 @@ def key_value(row: Row) -> Any:
 
 
 def large_key_value(row: Row) -> Any:
-    """Like `key_value`, without a copy of a large value. A view is one, whatever its length."""
+    """Convert a row to a `KeyValue`, or to a `Large` one that does not copy the value.
+
+    The second form is used for a long value, and for a memoryview of any length.
+    """
     if type(row[VALUE]) is bytes and len(row[VALUE]) <= VIEW_BYTES:
         return key_value(row)
     return Large(key_value((row[KEY], b"", *row[2:])), ("value", [memoryview(row[VALUE])]))
 
 
 class _KeyValues:
-    """The items of a `Large` field."""
+    """This yields rows as `KeyValue` items of a `Large` response, anew for each iteration."""
 
     def __init__(self, rows: Iterable[Row]) -> None:
         self._rows = rows
@@ -76,13 +82,13 @@ def _with_rows(message: Any, name: str, rows: Iterable[Row], large: bool) -> Any
 
 
 def range_response(answer: Sequence[Any], header: Any, large: bool) -> Any:
-    """The response to a read, from its result."""
+    """Build a RangeResponse from a read's result: the rows, whether more follow, and the count."""
     rows, more, count = answer
     return _with_rows(RangeResponse(header=header, more=more, count=count), "kvs", rows, large)
 
 
 def put_response(previous: Row | None, header: Any, large: bool) -> Any:
-    """The response to a put, from its result."""
+    """Build a PutResponse, with the key's previous version if the store returned one."""
     if previous is None:
         return PutResponse(header=header)
     if large:
@@ -91,30 +97,31 @@ def put_response(previous: Row | None, header: Any, large: bool) -> Any:
 
 
 def delete_response(answer: Sequence[Any], header: Any, large: bool) -> Any:
-    """The response to a deletion, from its result."""
+    """Build a DeleteRangeResponse from the count of deleted keys and their previous rows."""
     count, rows = answer
     return _with_rows(DeleteRangeResponse(header=header, deleted=count), "prev_kvs", rows, large)
 
 
 def txn_response(request: Any, answer: Sequence[Any], header: Any, large: bool) -> Any:
-    """The response to a transaction, from its result.
+    """Build a TxnResponse from a transaction's result.
 
-    Parts have headers too. Their revision is that of the transaction from its first change on, and
-    the one before it until then.
+    Each operation's response has a header too. As in etcd, it has the revision before the
+    transaction until an operation changes a key. For example, if [get, put, get] commits as
+    revision 8, the three headers have 7, 8 and 8.
     """
     changed = _Changed(header.revision - _changes(request, answer))
     return _txn_response(request, answer, header, changed, large)
 
 
 class _Changed:
-    """The revision as the parts of a transaction see it."""
+    """This tracks the revision that each operation of a transaction reports in its header."""
 
     def __init__(self, before: int) -> None:
         self._revision = before
         self._changes = False
 
     def header(self, changes: bool = False) -> Any:
-        """The header of the next part."""
+        """Return the next operation's header. `changes` is whether that operation changed a key."""
         if changes and not self._changes:
             self._changes = True
             self._revision += 1
@@ -122,7 +129,7 @@ class _Changed:
 
 
 def _parts(request: Any, answer: Sequence[Any]) -> Iterable[tuple[str, Any, Any]]:
-    """The parts that were applied: kind, request and result."""
+    """Yield the kind, request and result of each operation in the branch that was applied."""
     succeeded, answers = answer
     for part, result in zip(
         request.success if succeeded else request.failure, answers, strict=True
@@ -132,7 +139,7 @@ def _parts(request: Any, answer: Sequence[Any]) -> Iterable[tuple[str, Any, Any]
 
 
 def _changes(request: Any, answer: Sequence[Any]) -> bool:
-    """Whether the transaction has changed a key."""
+    """Return whether the transaction changed any key."""
     return any(
         kind == "request_put"
         or (kind == "request_delete_range" and result[0])

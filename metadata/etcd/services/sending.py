@@ -1,6 +1,6 @@
-"""Sends large responses: in slices of time, and only as fast as the client takes them.
+"""This module sends large responses in time slices, and only as fast as the client reads.
 
-Both transports tell the size first, so a response is encoded twice: to count, and to send.
+Both transports send the size first, so a response is encoded twice: to count, and to send.
 """
 
 from __future__ import annotations
@@ -17,30 +17,36 @@ from raftlog.types import Buffer
 
 WHOLE_BYTES: Final = 256 * 1024
 CONGESTED_WHOLE_BYTES: Final = 8 * 1024
-"""So much is queued for a call at once, without and with `EtcdCall.congested`."""
+"""A call queues at most this much at once on a congested connection, else WHOLE_BYTES."""
 STEP_PIECES: Final = 400
-"""Pieces that are encoded at once, which takes a millisecond or two."""
+"""One step encodes this many pieces, which takes a millisecond or two."""
 STALLED_US: Final = 60_000_000
-"""A call ends if its client takes nothing for this long, and there was a compaction: its response
-keeps versions in memory that no longer count towards the quota."""
+"""A call times out if its client reads nothing for this long and the store was compacted. Its
+response would keep versions in memory that no longer count towards the quota."""
 
 
 def whole_bytes(call: EtcdCall) -> int:
-    """The size up to which a response is sent at once."""
+    """Return the size up to which a response is sent at once, instead of in pieces."""
     return CONGESTED_WHOLE_BYTES if call.congested else WHOLE_BYTES
 
 
 def reply_in_pieces(
     backend: EtcdBackend, call: EtcdCall, responses: Iterable[Large | None]
 ) -> None:
-    """Like `EtcdCall.reply`, for the only one of the `responses` that is not None."""
+    """Send a large response in pieces, and end the call.
+
+    Exactly one item of `responses` is the response. Each None is a pause while it is computed.
+    """
     if not call.ended:
         sender = ResponseSender(backend, call, responses, call.end)
         call.on_drained, call.on_ended = sender.resume, sender.stop
 
 
 class ResponseSender:
-    """Sends responses to one call. Its owner calls `resume` and `stop` at the call's events."""
+    """This streams large responses to one call.
+
+    Its owner must call `resume` when the call's queue has drained, and `stop` when the call ends.
+    """
 
     def __init__(
         self,
@@ -49,7 +55,7 @@ class ResponseSender:
         responses: Iterable[Large | None],
         on_sent: Callable[[], None],
     ) -> None:
-        """None among the `responses` ends a step of the work that makes them."""
+        """Start sending. Each None in `responses` is a pause; `on_sent` runs after the last one."""
         self._backend = backend
         self._call = call
         self._on_sent = on_sent
@@ -60,13 +66,14 @@ class ResponseSender:
         self.resume()
 
     def resume(self) -> None:
-        """Continue after other work."""
+        """Schedule the next step for a later time slice."""
         if not self._scheduled and self._steps is not None:
             self._scheduled = True
             self._backend.later(self._call, self._step)
 
     def stop(self) -> None:
-        """Free the rows now: this object is in a cycle with its call."""
+        """Stop sending, and free the rows now: this object is in a reference cycle with its
+        call."""
         self._steps = None
         self._timer.cancel()
 

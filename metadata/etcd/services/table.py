@@ -1,4 +1,4 @@
-"""All methods of the API, with their paths in gRPC and in the JSON gateway."""
+"""This module lists all methods of etcd's API, with their paths in gRPC and the JSON gateway."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from metadata.store.metrics.calls import CallCounters
 def methods_of(
     backend: EtcdBackend, urls: ClientUrls, watches: WatchService | None = None
 ) -> list[Method]:
-    """The methods as served by one member."""
+    """Return all methods that one member serves, each with its access check and its counters."""
     methods = [
         *_key_methods(backend, watches or WatchService(backend)),
         *_lease_methods(backend),
@@ -43,7 +43,7 @@ def _counted(backend: EtcdBackend, method: Method) -> Method:
 
 
 def _service(name: str, route: str) -> Callable[..., Method]:
-    """A function that describes the methods of one service."""
+    """Return a function that builds the `Method` entries of one gRPC service."""
 
     def method(
         rpc: str, path: str, request: str, serve: Serve, *others: str, **streams: Any

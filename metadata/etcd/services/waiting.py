@@ -1,5 +1,6 @@
-"""Waits for a lock or an election: for the deletion of the keys that are older than one's own.
+"""This module queues clients for a lock or an election.
 
+Each client writes a key, and waits until all older keys of that lock or election are deleted.
 `metadata.store.locks` has the rules.
 """
 
@@ -19,13 +20,13 @@ from metadata.store.state.rows import CREATED, KEY, Row
 from metadata.store.state.transactions import read
 
 TTL_SECONDS: Final = 60
-"""Time-to-live of the lease for a client that gives none; etcd's default."""
+"""A client that gives no lease gets a new one with this TTL, which is etcd's default."""
 
 
 def next_change(
     backend: EtcdBackend, call: EtcdCall, key: bytes, end: bytes | None, then: Callable[[], None]
 ) -> Callable[[], None]:
-    """Call `then` once after the next change in the range; returns a function to cancel that."""
+    """Call `then` once after the next change in the key range. Return a function to cancel that."""
     watchers = backend.member.watchers
     cancelled = False
 
@@ -44,7 +45,7 @@ def next_change(
 
 
 class WaitingCall:
-    """A call that waits until its key is the oldest. If the call ends first, the key is deleted."""
+    """This call waits until its key is the oldest. If the call ends first, its key is deleted."""
 
     def __init__(
         self,
@@ -53,7 +54,8 @@ class WaitingCall:
         name: bytes,
         on_held: Callable[[WaitingCall], None],
     ) -> None:
-        """`on_held` is called when the wait is over; `key`, `lease` and `created` are then set."""
+        """`on_held` runs once the client holds the lock; `key`, `lease` and `created` are then
+        set."""
         self._backend = backend
         self._call = call
         self._name = name
@@ -68,6 +70,7 @@ class WaitingCall:
         """Create the key, with a new lease if the client has none. Raises Refused and Rejected."""
         key = key_of(self._name, lease or LEASE_MAX)
         refuse_invalid(Put(key, value, lease or LEASE_MAX))
+        # Validate the later deletion now: when it runs, no client is left to hear of a refusal.
         refuse_invalid(_withdrawal(key, LEASE_MAX))  # nobody could be told of its refusal
         self._check_permissions()
         if lease:
@@ -79,12 +82,12 @@ class WaitingCall:
         )
 
     def _check_permissions(self) -> None:
-        """Who waits reads the keys of the others. Raises Refused."""
+        """Raise Refused unless the client may read the other clients' keys, which waiting does."""
         prefix = self._name + b"/"
         self._backend.check_read(self._call, prefix, prefix_end(prefix))
 
     def _enter(self, lease: int, value: bytes) -> None:
-        """A client that repeats its request keeps its place: the key exists already."""
+        """Write the client's key. A retry keeps its place in the queue, because the key exists."""
         self.lease, self.key = lease, key_of(self._name, lease)
         self._backend.write(self._call, Put(self.key, value, lease, previous=True), self._entered)
 
@@ -106,6 +109,7 @@ class WaitingCall:
             self._forget = next_change(self._backend, self._call, older[0][KEY], None, self._look)
             return
         self._waits = False
+        # No older key is left, but the client's own lease may have expired while it waited.
         row = self._backend.keys.get(self.key)
         if row is None or row[CREATED] != self.created:
             self._call.end(SESSION_EXPIRED)
@@ -120,5 +124,5 @@ class WaitingCall:
 
 
 def _withdrawal(key: bytes, created: int) -> Txn:
-    """Deletes the key of a call that waits no longer."""
+    """Return the transaction that deletes a waiter's key, unless the key was created anew since."""
     return Txn((Compare(key, None, CREATED, EQUAL, created),), (Delete(key),))

@@ -1,4 +1,4 @@
-"""Changes of keys, as streams that each have several watches: the service `Watch`."""
+"""This module implements etcd's service `Watch`, in which one stream carries many watches."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ from metadata.store.state.rows import KEY, MODIFIED, VALUE, VERSION, Row
 from metadata.store.watchers import Watcher
 
 CATCH_UP_US: Final = 100_000
-"""Streams wait in steps of this length until a restarted member has caught up."""
+"""A stream checks at this interval whether its restarted member has caught up."""
 EARLY_BYTES_MAX: Final = 1024 * 1024
-"""Maximum size of the requests of one stream that wait for that."""
+"""A stream may buffer this many bytes of requests while its member catches up."""
 HELD_MAX: Final = 100_000
-"""Maximum responses to a client's requests that wait for the end of a large one."""
+"""A stream may hold back this many responses while it sends a large one."""
 FRAGMENT_BYTES: Final = 1536 * 1024
-"""Approximate size of a response's parts, if the client accepts several."""
+"""A large response is split into fragments of about this size, if the client allows that."""
 WATCHES_AT_ONCE: Final = 4
-"""Watches of a stream that get their changes in one step."""
+"""One step sends the changes of at most this many watches of a stream."""
 PROGRESS_US: Final = 600_000_000
-"""Interval of the notifications that nothing has changed; etcd's default."""
+"""Idle watches get progress notifications at this interval, which is etcd's default."""
 LEADERLESS_US: Final = 3_000_000
-"""Streams that require a leader end when there is none for this long."""
+"""A stream that requires a leader fails after the store has had none for this long."""
 NO_WATCH: Final = -1
-"""The watch id of responses that are not about one watch."""
+"""A response has this watch id if it does not concern one particular watch."""
 _CODES: Final = {
     INVALID_ARGUMENT: "InvalidArgument",
     PERMISSION_DENIED: "PermissionDenied",
@@ -46,7 +46,7 @@ _PUT, _DELETE = range(2)
 
 
 class WatchService:
-    """All streams of one member."""
+    """This serves `Watch`, and tracks all the watch streams of one member."""
 
     def __init__(self, backend: EtcdBackend) -> None:
         self.backend = backend
@@ -64,12 +64,13 @@ class WatchService:
         call.state.request(request)
 
     def ended(self, call: EtcdCall) -> None:
-        """Forget a stream."""
+        """Forget the stream of a call that has ended."""
         self._leader_required.pop(call, None)
         self._streams.pop(call, None)
 
     def before_stop(self) -> None:
-        """This member stops serving, so its clients are about to resume their watches."""
+        """Send progress to lagging watches, so that clients can resume them after this member
+        stops."""
         for call, stream in list(self._streams.items()):
             attempt(call, stream.keep_resumable)
 
@@ -86,7 +87,7 @@ class WatchService:
 
 
 class _Watch:
-    """One watch of a stream."""
+    """This is the state of one watch in a stream."""
 
     __slots__ = ("id", "request", "silent", "told", "watcher")
 
@@ -95,13 +96,13 @@ class _Watch:
         self.request = request
         self.watcher: Watcher
         self.told = 0
-        """The revision of its last change, or the one before its start."""
+        """This is the revision of the watch's last change, or the one before its start."""
         self.silent = True
-        """No changes were sent since the last notification of progress."""
+        """This is true if no events were sent since the last periodic progress check."""
 
 
 class WatchStream:
-    """One client's stream of requests and responses."""
+    """This is one client's `Watch` call, which carries any number of watches."""
 
     def __init__(self, service: WatchService, call: EtcdCall) -> None:
         self._service = service
@@ -113,18 +114,20 @@ class WatchStream:
         self._scheduled = self._progress_wanted = self._notifies = False
         self._next = 0
         self._sender: ResponseSender | None = None
-        """Sends a large response; others are held until its end."""
+        """This is set while a large response is being sent; other responses are held until then."""
         self._held: list[Any] = []
         self._early: list[Any] = []
-        """Requests that wait until the member has caught up."""
+        """These requests wait until the member has caught up after its start."""
         self._early_bytes = 0
         call.on_drained = self._send_soon
         call.on_ended = self._ended
 
     def request(self, request: Any) -> None:
-        """Handle one of the client's requests. Before the member has caught up, a watch from its
-        present revision would report old changes as new ones, and its permissions may be
-        outdated."""
+        """Handle a client's request, or buffer it while the member is still catching up.
+
+        Until then, a watch from the current revision would report old changes as new ones, and
+        permissions may be outdated.
+        """
         if not self._early and not self._member.reads.is_catching_up():
             self._handle(request)
             return
@@ -213,7 +216,7 @@ class WatchStream:
         return ""
 
     def _refusal(self, key: bytes, end: bytes | None) -> str:
-        """Why the client may not read this range now, in the words that etcd's clients know."""
+        """Return why the client may not read the range now, in etcd's wording, or "" if it may."""
         try:
             self._backend.check_read(self._call, key, end)
         except Refused as error:
@@ -248,7 +251,7 @@ class WatchStream:
             self._backend.later(self._call, self._send)
 
     def _send(self) -> None:
-        """Send changes until the client has enough to read; continued by `on_drained`."""
+        """Send changes until the call's queue is full; `on_drained` then continues."""
         self._scheduled = False
         call = self._call
         for watch in list(islice(self._woken, WATCHES_AT_ONCE)):
@@ -258,13 +261,17 @@ class WatchStream:
             self._send_changes(watch)
         if self._woken:
             self._send_soon()
+        # Progress promises that all earlier events were sent, so it waits until no watch has any.
         elif self._progress_wanted and self._sender is None:
             self._progress_wanted = False
             if self._watches and all(map(self._has_begun, self._watches.values())):
                 self._respond(NO_WATCH)
 
     def _has_begun(self, watch: _Watch) -> bool:
-        """A client resumes its watch after the last progress, so there is none before its start."""
+        """Return whether the store has reached the watch's start revision.
+
+        No progress may be reported earlier, because a client resumes after the last progress.
+        """
         return bool(watch.request.start_revision <= self._backend.keys.revision)
 
     def _send_changes(self, watch: _Watch) -> None:
@@ -308,8 +315,10 @@ class WatchStream:
     # --- progress
 
     def keep_resumable(self) -> None:
-        """Tell watches their progress, even unasked, if they could soon not be resumed. Programs
-        may not expect a response without events, but their cancellation would be one too."""
+        """Send unrequested progress to the watches whose resume point may soon be compacted.
+
+        A client may not expect a response without events, but a cancellation would be one too.
+        """
         keys, kept = self._backend.keys, self._member.limits.history_revisions
         oldest = max(keys.compacted - 1, keys.revision - kept // 2)
         for watch in list(self._watches.values()):
@@ -321,7 +330,8 @@ class WatchStream:
         self._backend.after(delay_us, self._call, self._notify)
 
     def _notify(self) -> None:
-        """Tell the clients of silent watches up to which revision nothing has changed."""
+        """Send idle watches that asked for progress the revision up to which nothing has
+        changed."""
         if self._call.ended:
             return
         for watch in list(self._watches.values()):
@@ -338,7 +348,7 @@ class WatchStream:
 
 
 def _event(change: Change, request: Any) -> Any:
-    """The event of a change; None if the client does not want it."""
+    """Convert a change to a watch event, or return None if the watch's filters exclude it."""
     row, old = change
     kind = _PUT if row[VERSION] else _DELETE
     if kind in request.filters:  # the numbers of the filters are those of the events
@@ -351,7 +361,7 @@ def _event(change: Change, request: Any) -> Any:
 
 
 class _Events:
-    """The items of a `Large` response."""
+    """This yields changes as the events of a `Large` response, anew for each iteration."""
 
     def __init__(self, lists: list[ChangeList], request: Any) -> None:
         self._lists = lists
@@ -372,7 +382,10 @@ class _Events:
 
 
 def _large_responses(watch: _Watch, header: Any, events: Iterable[Any]) -> Iterator[Large | None]:
-    """One response with all events, if there are any; or fragments, if the client takes them."""
+    """Yield one response with all events, or fragments if the watch allows them.
+
+    Nothing is sent if all events are filtered out. Each None is a pause for other work.
+    """
 
     def response(some: Iterable[Any], fragment: bool = False) -> Large:
         start = WatchResponse(header=header, watch_id=watch.id, fragment=fragment)
