@@ -9,6 +9,9 @@ import pyarrow
 import pytest
 
 from cli.sql import results
+from tests.partitions.tools.tables.conftest import registry, topics
+
+__all__ = ["registry", "topics"]
 
 
 def test_a_short_result_has_one_header_however_it_arrives(capfd):

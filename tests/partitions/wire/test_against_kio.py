@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from random import Random
 
 import pytest
 from kio.schema.index import api_key_map, schema_name_map
 
-from docs.generators import wire_schemas
+from docs.generators import wire_schemas, wire_stubs
 from partitions import wire
 from tests.partitions.wire import oracle
 
@@ -16,8 +15,7 @@ _INSTANCES = 3
 
 
 def test_data_files_equal_a_fresh_generation() -> None:
-    directory = Path(wire_schemas.__file__).parent / "schemas"
-    found = {path.stem: path.read_text() for path in directory.glob("*.json")}
+    found = {path.stem: path.read_text() for path in wire_stubs.SCHEMAS.glob("*.json")}
     assert found == wire_schemas.generate(), "run: python -m docs.generators.wire_schemas"
 
 
