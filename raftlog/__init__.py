@@ -1,37 +1,46 @@
-"""raftlog: replicated logs by Raft, many groups on one write-ahead log, for one process.
+"""raftlog replicates logs with Raft, and runs many groups in one process on one write-ahead log.
 
 It knows nothing of Kafka, topics or brokers. An application implements a `StateMachine` (apply a
 command, save and restore the state), or an `Application` with a `GroupLog` if it needs more
 control. It gets elections, replication, durable votes, linearizable reads, snapshots, membership
 changes and leadership transfer.
 
-`docs/reference/compatibility.md` lists what is public.
-`docs/embed/raftlog.md` is the guide, `docs/examples/counter.py` a minimal service.
+`docs/reference/compatibility.md` lists what is public. `docs/embed/raftlog.md` is the guide, and
+`docs/examples/counter.py` a minimal service.
 
-- A service: `StateMachine`, given to `raftlog.host.RaftHost` (trio, real sockets and files).
-- The same on another event loop or in a simulation: `Engine`, `open_groups`, `StateMachines` of
-  `MachineReplica`s; implement the protocols `Reactor`, `FileSystem` and `Transport` for them.
-- A service with its own log and snapshots: `Application`, `Group`, `Outcome`, `GroupLog`.
-- Membership and positions: `ReplicaId`, `Configuration`, `Entry`, `SnapshotMeta`, `SoftState`.
-- Errors: `RaftError` and its subclasses.
+- To write a service, give a `StateMachine` to `raftlog.host.RaftHost` (trio, real sockets and
+  files).
+- To run it on another event loop or in a simulation, use `Engine`, `open_groups`, and
+  `StateMachines` of `MachineReplica`s, and implement the protocols `Reactor`, `FileSystem` and
+  `Transport` for them.
+- A service with its own log and snapshots uses `Application`, `Group`, `Outcome` and `GroupLog`.
+- Members and positions are described by `ReplicaId`, `Configuration`, `Entry`, `SnapshotMeta` and
+  `SoftState`.
+- Errors are `RaftError` and its subclasses.
 
-The modules, from the inside out:
+The folders, from the inside out:
 
-- `types`, `messages`, `ready`, `errors`, `storage`, `seams`: shared types; frozen values and
-  protocols, no behaviour.
-- `boundary`: which unexpected exceptions end a request or a periodic run, and which the process.
-- `core`: the Raft algorithm for one group, without I/O. It takes events and the time, and returns
-  `Ready`.
-- `codec`: encodes and decodes the messages of one group.
-- `wal`: the write-ahead log and its recovery.
-- `disk`: the data directory: its identity, the file system and a generic GroupLog.
-- `engine`: runs many groups over one WAL and one link per peer, also without I/O of its own.
-- `system`: all that differs between operating systems and builds of Python.
-- `host`: trio sockets, timers and storage threads for an engine. Not imported from here.
-- `testing`: virtual time, network and disk; the invariants; the simulated cluster.
+    core       the Raft algorithm for one group: it takes events and the time, and returns `Ready`
+    system     all that differs between operating systems and builds of Python
+    launcher   how the project starts its own Python processes
+    wal        the write-ahead log and its recovery
+    disk       the data directory: its identity, the file system and a generic GroupLog
+    engine     many groups on one write-ahead log and one link per peer, without I/O of its own
+    metrics    metrics in the formats of Prometheus
+    host       trio sockets, timers and storage threads for an engine; not imported from here
+    testing    virtual time, network and disk; the invariants; the simulated cluster
 
-Rules: the core and the engine import neither trio nor time, random, os or socket; a message never
-claims more than what is durable; a failed disk write ends the process; every length is bounded.
+The modules, by purpose:
+
+- Shared values and interfaces: `types`, `messages`, `ready`, `errors`, `storage`, `seams`.
+- Encodings: `codec` (Raft messages), `framing`, `untrusted_cbor`, `cbor_schema`.
+- Which unexpected exceptions end a request, and which the process: `boundary`, `only_reads`.
+- Waiting and scheduling: `tasks`, `backoff`, `deadlines`, `timeouts`, `time_slices`.
+- Logging and measuring: `logs`, `log_writer`, `histogram`.
+- Helpers: `addresses`, `free_ports`, `volumes`, `thresholds`, `lazy_exports`, `former_names`.
+
+The core and the engine import none of trio, time, random, os and socket. A message never claims
+more than what is durable, a failed disk write ends the process, and every length is bounded.
 Modules of this package import names from the module that defines them, not from `raftlog`.
 
 To read the code, begin with `types`, then `ready`, then `core.node`.
@@ -90,7 +99,7 @@ if TYPE_CHECKING:
     )
 
 __version__ = "0.5.0"
-"""Of both wheels."""
+"""Both of the project's wheels take their version number from here."""
 
 __all__ = [
     # a service

@@ -1,4 +1,4 @@
-"""Addresses as users write them: `host:port`, with an IPv6 host in brackets."""
+"""Parses and formats addresses as users write them: `host:port`, with an IPv6 host in brackets."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ _PLAIN_HOST: Final = re.compile(r"[\w.-]*")
 
 
 class InvalidAddress(Misconfigured, ValueError):
-    """The text is not an address."""
+    """A text that should be an address or a URL is malformed. The message shows the expected
+    form."""
 
 
 class Address(NamedTuple):
-    """Host and port of a listener."""
+    """An address names the host and port of a listener, and prints as `host:port`."""
 
     host: str
     port: int
@@ -28,7 +29,7 @@ class Address(NamedTuple):
 
 
 def split(address: str, *, to_bind: bool = False) -> tuple[str, int]:
-    """Host and port. Raises InvalidAddress.
+    """Split `host:port` into its host, without brackets, and its port. Raises InvalidAddress.
 
     With `to_bind`, the host may be empty (all interfaces), and the port 0 (any free one).
     """
@@ -45,7 +46,7 @@ def split(address: str, *, to_bind: bool = False) -> tuple[str, int]:
 
 
 def _is_valid(host: str) -> bool:
-    """Whether the host can stand without brackets, as `join` writes it."""
+    """Return whether `host` is a valid name or IPv4 address, which needs no brackets."""
     try:
         host.encode("idna")
     except UnicodeError:  # for example, two dots in a row
@@ -54,7 +55,7 @@ def _is_valid(host: str) -> bool:
 
 
 def is_address(text: str) -> bool:
-    """Whether `split` takes the text."""
+    """Return whether `text` is a valid `host:port` to connect to."""
     try:
         split(text)
     except InvalidAddress:
@@ -63,7 +64,10 @@ def is_address(text: str) -> bool:
 
 
 def is_misspelt(text: str) -> bool:
-    """Whether the text is no address, but earlier releases made it of one with brackets."""
+    """Return whether `text` is a malformed address that an earlier release may have stored.
+
+    Those releases accepted any host in brackets, and wrote it back without them.
+    """
     host, _, port = text.rpartition(":")
     bracketed = f"[{host.removeprefix('[').removesuffix(']')}]:{port}"
     match = _ADDRESS.fullmatch(bracketed)
@@ -71,7 +75,7 @@ def is_misspelt(text: str) -> bool:
 
 
 def is_name(host: str) -> bool:
-    """Whether the host has to be resolved: it is neither an IP address nor empty."""
+    """Return whether `host` needs a DNS lookup, because it is neither an IP address nor empty."""
     try:
         ip_address(host)
     except ValueError:
@@ -80,7 +84,8 @@ def is_name(host: str) -> bool:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether only programs on the same machine reach this host."""
+    """Return whether `host` is `localhost` or a loopback address, which only this machine can
+    reach."""
     try:
         return ip_address(host).is_loopback
     except ValueError:
@@ -88,8 +93,11 @@ def is_loopback(host: str) -> bool:
 
 
 def normal_host(text: str) -> str:
-    """An IP address in its usual form: an address has several in IPv6, and IPv4 clients of an IPv6
-    socket have another one. Other text is returned as it is."""
+    """Return the canonical spelling of an IP address, and any other text unchanged.
+
+    An IPv6 address has several spellings, and an IPv6 socket reports an IPv4 client as
+    `::ffff:a.b.c.d`, which becomes `a.b.c.d`.
+    """
     try:
         address = ip_address(text)
     except ValueError:
@@ -99,12 +107,13 @@ def normal_host(text: str) -> str:
 
 
 def join(host: str, port: int) -> str:
-    """The address of a host and port."""
+    """Format `host:port`, with brackets around an IPv6 host."""
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
 def client_url(url: str) -> str:
-    """The canonical form of a URL that clients are told to connect to. Raises InvalidAddress."""
+    """Validate an HTTP or HTTPS URL that is advertised to clients, and return its canonical form.
+    Raises InvalidAddress."""
     scheme, _, address = url.removesuffix("/").partition("://")
     if scheme not in ("http", "https") or len(url) > URL_CHARACTERS_MAX or not is_address(address):
         raise InvalidAddress(f"{url!r} is not a URL for clients: write http[s]://host:port")
@@ -115,5 +124,6 @@ def client_url(url: str) -> str:
 
 
 def normal(address: str) -> str:
-    """The canonical form of an address."""
+    """Validate `host:port`, and return it without needless brackets or leading zeros in the
+    port."""
     return join(*split(address))

@@ -1,4 +1,4 @@
-"""Pauses that double with each failure."""
+"""Computes exponential backoff: the pause before a retry doubles with each failure."""
 
 from __future__ import annotations
 
@@ -8,12 +8,13 @@ N = TypeVar("N", int, float)
 
 
 def pause_after(failures: int, first: N, longest: N) -> N:
-    """Return the pause after so many failures in a row, in the unit of the arguments."""
+    """Return the pause after `failures` consecutive failures: 0 for none, then `first`, doubling up
+    to `longest`."""
     return min(first * (1 << min(failures - 1, 62)), longest) if failures else 0
 
 
 class Backoff(Generic[N]):
-    """Counts the failures of one piece of work."""
+    """Counts the consecutive failures of one operation, and doubles the pause before each retry."""
 
     __slots__ = ("_first", "_longest", "failures")
 
@@ -28,5 +29,5 @@ class Backoff(Generic[N]):
         return pause_after(self.failures, self._first, self._longest)
 
     def reset(self) -> None:
-        """Begin with the first pause again."""
+        """Forget the failures, so that the next pause is the shortest again."""
         self.failures = 0

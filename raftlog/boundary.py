@@ -1,9 +1,12 @@
-"""The boundary of a fault: an unexpected exception ends one request, or one periodic run.
+"""Decides whether an unexpected exception ends only one request or periodic run, or the process.
 
 Whoever catches such an exception gives it to `Boundary.contain`, which decides by its traceback. If
 it has passed through a protected module, that module's state may be half changed, and the process
-ends. So new code in these modules is protected without a word, and no caller can decide otherwise.
-Any other exception is counted, logged once, and shown by health for `RECENT_US`.
+ends. So new code in these modules is protected automatically, and no caller can decide otherwise.
+Any other exception is *contained*: it is counted, logged once, and shown in health reports for
+`RECENT_US`.
+
+A *place* is a label for where an exception was caught, such as "request Produce".
 
 Nothing here runs until something is raised.
 """
@@ -24,16 +27,18 @@ from raftlog.seams import Reactor, Timer
 log = get_logger()
 
 EVENT = "unexpected exception contained"
-"""The line in the log."""
+"""A contained exception is logged under this event name."""
 RECENT_US = 15 * 60 * 1_000_000
-"""Health shows a place for so long after its last exception."""
+"""Health reports show a contained exception for this long after it last occurred."""
 PAUSE_US = 5_000_000
-"""A failed run is tried again after this time, unless its periodic task has set another."""
+"""A failed run of a periodic task is retried after this time, unless the task has scheduled its
+next run itself."""
 PLACES_MAX = 200
-"""Further places are counted together, as `OTHERS`."""
+"""Contained exceptions are counted separately for at most this many places where they were caught.
+The rest are counted together as `OTHERS`."""
 OTHERS = "others"
 CAUSES_MAX = 8
-"""So many different exceptions are logged for each place."""
+"""At most this many different exceptions are logged for each place that catches them."""
 
 _REFUSALS = (
     errors.NotLeader,
@@ -43,25 +48,30 @@ _REFUSALS = (
     errors.GroupOffline,
 )
 _REFUSERS = ("raftlog.core.", "raftlog.engine.group.")
-"""These modules raise `_REFUSALS` as their answer to a call, before they change anything."""
+"""These modules raise `_REFUSALS` to refuse a call before they change anything, so that is not
+fatal."""
 _WRITES = frozenset({"pwrite", "sync", "sync_directory"})
-"""The methods of `seams.File` and `seams.FileSystem` whose failure is final."""
+"""An OSError from one of these methods of `seams.File` or `seams.FileSystem` is a failed write, and
+always ends the process."""
 
 Frame = tuple[str, str, int]
-"""The module with a dot at its end, the function, and the line."""
+"""A traceback's frame is reduced to its module (with a trailing dot), its function and its line
+number."""
 
 
 class ContainedFault(NamedTuple):
-    """The exceptions that were contained at one place."""
+    """This summarizes the unexpected exceptions that were caught at one place in the code, and did
+    not end the process."""
 
     place: str
     total: int
     error: str
-    """The type of the last one. Its text may have clients' data, and is only in the log."""
+    """This is the type name of the latest exception. Its message may contain clients' data, so only
+    the log has that."""
     is_recent: bool
 
     def sentence(self) -> str:
-        """For health."""
+        """Describe the contained exceptions in one sentence for a health report."""
         times = "once" if self.total == 1 else f"{self.total} times"
         return f"an unexpected {self.error} was contained in {self.place} ({times}): see the log"
 
@@ -75,7 +85,8 @@ class _Place:
 
 
 class Contained(NamedTuple):
-    """One exception, as tests see it."""
+    """This records one contained exception and where it was caught, for tests that use
+    `watching`."""
 
     place: str
     error: Exception
@@ -86,9 +97,11 @@ _watchers: list[tuple[str | None, list[Contained]]] = []
 
 @contextmanager
 def watching(*, expected: str | None = None) -> Iterator[list[Contained]]:
-    """For tests: collect what any boundary of this process contains. The innermost block gets it.
+    """Collect, for a test, the exceptions that any boundary of this process contains. Of nested
+    blocks, the innermost one that matches gets each exception.
 
-    With `expected`, only at places that begin so; there, strict boundaries contain it too.
+    With `expected`, only places whose label has that prefix match, and even a strict boundary
+    contains their exceptions.
     """
     watcher: tuple[str | None, list[Contained]] = (expected, [])
     _watchers.append(watcher)
@@ -99,7 +112,8 @@ def watching(*, expected: str | None = None) -> Iterator[list[Contained]]:
 
 
 def _tell_watchers(place: str, error: Exception) -> bool:
-    """Returns whether a test expects the exception."""
+    """Pass a contained exception to the innermost matching `watching` block, and return whether
+    that test expects it."""
     for expected, seen in reversed(_watchers):
         if place.startswith(expected or ""):
             seen.append(Contained(place, error))
@@ -121,7 +135,8 @@ class Boundary:
         *,
         strict: bool = False,
     ) -> None:
-        """`fatal` ends the process. `strict`, for simulations: every exception is fatal."""
+        """`fatal` is called to end the process. With `strict`, which simulations use, every
+        exception is fatal."""
         self.strict = strict
         self._now_us = now_us
         self._fatal = fatal
@@ -135,19 +150,21 @@ class Boundary:
         self.protect("raftlog.core", "raftlog.engine", "raftlog.wal", "raftlog.disk")
 
     def protect(self, *modules: str) -> None:
-        """An exception that passes through these modules or packages ends the process, unless
-        all its functions there are marked `only_reads`."""
+        """Declare modules or packages as protected. An exception that passes through one ends the
+        process, unless all its frames there are of functions marked `only_reads`."""
         self._protected += tuple([f"{module}." for module in modules])
 
     def deliberate(self, *kinds: type[Exception]) -> None:
-        """Protected modules raise these on purpose: to fail while handling one is not fatal."""
+        """Declare exception types that protected modules raise on purpose, so that another error
+        raised while handling one is not fatal for that reason."""
         self._deliberate += kinds
 
     def contain(self, place: str, error: Exception) -> bool:
-        """Decide about an exception that was caught at `place`, such as "request Produce". That is
-        a metric's label, so it has no names of topics or clients.
+        """Contain an unexpected exception that was caught at `place`, or end the process.
 
-        True: end the request or the run, and go on. False: the process ends, so answer nothing.
+        `place`, such as "request Produce", becomes a metric's label, so it must not include names
+        of topics or clients. If the result is True, abandon the request or the run, and continue.
+        If it is False, the process is ending, so send no response.
         """
         is_fatal = self.is_fatal(error)
         is_expected = not is_fatal and _tell_watchers(place, error)
@@ -168,7 +185,8 @@ class Boundary:
         return True
 
     def run(self, place: str, callback: Callable[..., object], *args: object) -> bool:
-        """Call `callback(*args)`, and `contain` its exception. True if it raised none."""
+        """Call `callback(*args)`, pass any exception to `contain`, and return whether the call
+        succeeded."""
         try:
             callback(*args)
         except Exception as error:
@@ -177,7 +195,8 @@ class Boundary:
         return True
 
     def faults(self) -> list[ContainedFault]:
-        """The places at which exceptions were contained since the start."""
+        """Return a summary for each place at which an exception was contained since the process
+        started."""
         since_us = self._now_us() - RECENT_US
         return [
             ContainedFault(place, known.total, known.error, known.last_us > since_us)
@@ -185,8 +204,11 @@ class Boundary:
         ]
 
     def is_fatal(self, error: BaseException) -> bool:
-        """Is this a failed write, or has it passed through a protected module? The same goes for
-        the exceptions that it wraps, so it does not help to raise another one in their place."""
+        """Return whether `error` is a failed disk write, or has passed through a protected module.
+
+        The exceptions that it wraps are checked too, so raising another one in their place hides
+        nothing.
+        """
         waiting, seen = [error], {id(error)}
         while waiting:
             each = waiting.pop()
@@ -216,8 +238,11 @@ class Boundary:
 
 
 def _frames(error: BaseException) -> list[Frame]:
-    """From where it was caught to where it was raised. Compiled modules add theirs too. Lambdas and
-    comprehensions are left out if their function is there."""
+    """Return the frames of a traceback, from where `error` was caught to where it was raised.
+
+    Compiled modules add their frames too. A lambda or comprehension takes the name of its calling
+    function in the same module.
+    """
     frames: list[Frame] = []
     for frame, line in walk_tb(error.__traceback__):
         module, function = f"{frame.f_globals.get('__name__')}.", frame.f_code.co_name
@@ -228,16 +253,18 @@ def _frames(error: BaseException) -> list[Frame]:
 
 
 def boundary_of(reactor: Reactor) -> Boundary:
-    """The boundary of the engine whose reactor this is. With any other, exceptions are raised."""
+    """Return the exception boundary of the engine that owns `reactor`. For any other reactor,
+    return a strict boundary, which raises every exception again."""
     boundary: Boundary | None = getattr(reactor, "boundary", None)
     return boundary or Boundary(reactor.now_us, strict=True)
 
 
 class PeriodicTask:
-    """Runs some work again and again, with one timer. A run that fails is tried again."""
+    """Runs recurring work on one timer. If a run raises an exception that is not fatal, it is
+    retried later."""
 
     def __init__(self, reactor: Reactor, name: str, work: Callable[[], object]) -> None:
-        """`work` is one run, and calls `after` if there is more to do."""
+        """`work` performs one run, and calls `after` to schedule the next one."""
         self._reactor = reactor
         self._boundary = boundary_of(reactor)
         self._place = f"duty {name}"  # "duty" is the released spelling in metrics and logs
@@ -246,26 +273,27 @@ class PeriodicTask:
 
     @property
     def is_due(self) -> bool:
-        """Is a run scheduled?"""
+        """Return whether a next run is scheduled."""
         return self._timer is not None
 
     def after(self, delay_us: int) -> None:
-        """Schedule the next run, in place of one that is scheduled."""
+        """Schedule the next run in `delay_us`, replacing any run that is already scheduled."""
         self.cancel()
         self._timer = self._reactor.call_at(self._reactor.now_us() + delay_us, self._fire)
 
     def cancel(self) -> None:
-        """No run follows, until `after` or `run`."""
+        """Cancel the scheduled run. The task stays idle until `after` or `run` is called."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
 
     def run(self) -> bool:
-        """Run the work now. True if it raised nothing."""
+        """Run the work now, and return whether it finished without an exception."""
         return self.step(self._work)
 
     def step(self, callback: Callable[..., object], *args: object) -> bool:
-        """Continue a run, for example in the callback of a job. True if it raised nothing."""
+        """Call `callback(*args)` as part of a run, for example when a background job has finished,
+        and return whether it succeeded. After an exception, a retry of the task is scheduled."""
         if self._boundary.run(self._place, callback, *args):
             return True
         if self._timer is None:
@@ -273,7 +301,8 @@ class PeriodicTask:
         return False
 
     def later(self, callback: Callable[..., object]) -> Callable[..., None]:
-        """`callback` as a `step`, for somebody else to call."""
+        """Wrap `callback` so that, whoever calls it later, its exceptions are handled like those of
+        this task's runs."""
 
         def call(*args: object) -> None:
             self.step(callback, *args)

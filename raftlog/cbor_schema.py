@@ -1,8 +1,8 @@
-"""Schemas for CBOR from other nodes, clients and files: types and bounds of the values.
+"""Validates the types and bounds of CBOR values from other nodes, clients and files.
 
 `untrusted_cbor` decodes bytes to plain data, which may have any shape. A schema's `unpack` checks
-every part of it and returns typed values. `pack` is the reverse, and checks the same bounds: what
-this node writes, others can read.
+every part of it and returns typed values. `pack` is the reverse, and checks the same bounds, so
+that other nodes can read whatever this one writes.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from typing import Any, Protocol
 
 _SHOWN = 80
 _SURROGATE = re.compile("[\ud800-\udfff]")
-"""Surrogates: code points that are valid in Python's str but not in UTF-8."""
+"""This matches surrogates, the code points that Python's str allows and UTF-8 does not."""
 
 
 class SchemaError(ValueError):
-    """A value has another type, or is out of bounds. The text begins with the path to it."""
+    """A value has the wrong type, or is out of bounds. The message begins with the path to that
+    value."""
 
     def __init__(self, reason: str, path: str = "") -> None:
         super().__init__(reason, path)
@@ -31,7 +32,7 @@ class SchemaError(ValueError):
 
 
 class TooLong(SchemaError):
-    """A text or byte string is over its limit."""
+    """A byte string is longer than its schema allows. `limit` is the allowed length."""
 
     def __init__(self, reason: str, limit: int) -> None:
         super().__init__(reason)
@@ -39,20 +40,21 @@ class TooLong(SchemaError):
 
 
 def shown(value: object) -> str:
-    """`value` for an error message, cut to a line's length."""
+    """Return the repr of `value`, shortened to fit into an error message."""
     text = repr(value)
     return text if len(text) <= _SHOWN else text[:_SHOWN] + "..."
 
 
 class CborSchema(Protocol):
-    """The schema of one value."""
+    """A schema validates one value, and converts it to and from the plain data that CBOR
+    encodes."""
 
     def pack(self, value: Any) -> object:
-        """`value` as plain data; SchemaError if it is out of bounds."""
+        """Convert `value` to plain data for encoding. Raises SchemaError if it is out of bounds."""
 
     def unpack(self, raw: object) -> Any:
-        """The checked value of plain data; SchemaError if it has another type or is out of
-        bounds."""
+        """Validate decoded plain data, and return its typed value. Raises SchemaError for a wrong
+        type or a value out of bounds."""
 
 
 _Convert = Callable[[Any], Any]
@@ -60,7 +62,7 @@ _Convert = Callable[[Any], Any]
 
 @dataclass(frozen=True, slots=True)
 class Int:
-    """A whole number, both bounds included."""
+    """This schema accepts an integer from `low` to `high`, inclusive."""
 
     low: int = -(2**63)
     high: int = 2**63 - 1
@@ -73,14 +75,14 @@ class Int:
     pack = unpack
 
     def allows(self, items: list[Any]) -> bool:
-        """Whether all items are such numbers."""
+        """Return whether every item is an integer within this schema's bounds."""
         low, high = self.low, self.high
         return not [n for n in items if type(n) is not int or not low <= n <= high]
 
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """Text of `low` to `high` characters."""
+    """This schema accepts a string of `low` to `high` characters that UTF-8 can encode."""
 
     high: int
     low: int = 0
@@ -97,7 +99,7 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Bytes:
-    """A byte string of `low` to `high` bytes."""
+    """This schema accepts a byte string of `low` to `high` bytes."""
 
     high: int
     low: int = 0
@@ -116,7 +118,7 @@ class Bytes:
 
 @dataclass(frozen=True, slots=True)
 class Id:
-    """Exactly `size` bytes."""
+    """This schema accepts an id of exactly `size` bytes, and with `or_empty` also an empty one."""
 
     size: int
     or_empty: bool = False
@@ -147,12 +149,13 @@ class _Anything:
 
 BOOL = _Bool()
 ANYTHING = _Anything()
-"""For values that are checked later, or not used."""
+"""This schema accepts any value. Use it for values that are validated later, or never used."""
 
 
 @dataclass(frozen=True, slots=True)
 class OneOf:
-    """A number or text that the enumeration has as a value."""
+    """This schema accepts the integers or strings that are values of an enum, and converts them to
+    its members."""
 
     type: type[Enum]
 
@@ -167,7 +170,7 @@ class OneOf:
 
 @dataclass(frozen=True, slots=True)
 class Maybe:
-    """A value that can be None."""
+    """This schema accepts None, or a value of the schema `kind`."""
 
     kind: CborSchema
 
@@ -179,7 +182,8 @@ class Maybe:
 
 
 class Items:
-    """A tuple of `low` to `high` items of one kind."""
+    """This schema accepts a list of `low` to `high` items of the schema `kind`, and unpacks it to a
+    tuple."""
 
     __slots__ = ("_bounds", "_kind")
 
@@ -208,7 +212,8 @@ class Items:
 
 
 class Struct:
-    """A fixed list of named fields; `make` creates the value from them, in order."""
+    """This schema encodes an object as a list of its fields in a fixed order. `make` builds the
+    object from them."""
 
     __slots__ = ("_same", "_unpack", "fields", "make")
 
@@ -220,7 +225,8 @@ class Struct:
         self._unpack = tuple([kind.unpack for _, kind in fields])
         kinds = {kind for _, kind in fields}
         self._same = next(iter(kinds)) if len(kinds) == 1 else None
-        """The kind of all fields. Rows of numbers are checked without a call for each."""
+        """If all fields share one schema, this is that schema. A row of integers is then validated
+        without a call for each."""
 
     def pack(self, value: Any) -> list[object]:
         values = [getattr(value, name) for name, _ in self.fields]
@@ -242,7 +248,11 @@ class Struct:
 
 
 def _located(items: Sequence[Any], locations: list[tuple[str, _Convert]]) -> SchemaError:
-    """The first error among the items, with the path to it. Only errors take the time for paths."""
+    """Convert the items again to find the first error, and prefix its path with the item's
+    location.
+
+    Paths are built only after a failure, so that valid data does not pay for them.
+    """
     for item, (location, convert) in zip(items, locations, strict=True):
         try:
             convert(item)
@@ -253,13 +263,14 @@ def _located(items: Sequence[Any], locations: list[tuple[str, _Convert]]) -> Sch
 
 
 def tuple_of(**fields: CborSchema) -> Struct:
-    """A list of these fields, which `unpack` returns as a tuple."""
+    """Return a schema for a list of these fields, which `unpack` returns as a plain tuple."""
     return Struct(lambda *values: values, tuple(fields.items()))
 
 
 @dataclass(frozen=True, slots=True)
 class Tagged:
-    """A list of a number, which selects one of the structs, and the fields of that struct."""
+    """This schema encodes a union: a list whose first number selects one of `structs`, followed by
+    that struct's fields."""
 
     structs: tuple[Struct, ...]
 
@@ -277,7 +288,7 @@ class Tagged:
 
 @dataclass(frozen=True, slots=True)
 class Map:
-    """A map of any text keys to values of one kind."""
+    """This schema accepts a map from any string keys to values of the schema `kind`."""
 
     kind: CborSchema = ANYTHING
 
@@ -292,11 +303,12 @@ class Map:
 
 @dataclass(frozen=True, slots=True)
 class CborTable:
-    """A map with text keys. Unknown keys are ignored: later releases may add some."""
+    """This schema accepts a map with named fields. Unknown keys are ignored, so that later releases
+    can add some."""
 
     fields: Mapping[str, CborSchema]
     defaults: Mapping[str, Any] = field(default_factory=dict)
-    """Values of missing keys: earlier releases do not send them."""
+    """These values stand in for keys that are missing because earlier releases do not send them."""
 
     def pack(self, value: Mapping[str, Any]) -> dict[str, object]:
         return {name: self.fields[name].pack(each) for name, each in value.items()}

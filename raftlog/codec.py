@@ -45,7 +45,7 @@ from raftlog.types import (
 
 VERSION: Final = 1
 MAX_ENTRIES: Final = 65_536
-"""The most entries in one append."""
+"""One append on the wire may carry at most this many entries."""
 
 (
     _VOTE_REQUEST,

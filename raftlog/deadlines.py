@@ -1,10 +1,10 @@
-"""The deadlines of many items: one heap, and one timer.
+"""Tracks the deadlines of many items with one heap and one timer.
 
-Entries are lazy: an item whose deadline moves later keeps its entry, and gets a new one when that
-is due.
+The heap is updated lazily: an item whose deadline moves later keeps its entry, and gets a new one
+when that entry is due.
 
-A deadline that passed while the process was paused proves nothing yet: the input that arrived
-meanwhile is handled first, and the deadline is checked again at the next turn.
+A deadline that passed while the process was paused proves nothing yet. The input that arrived
+meanwhile is handled first, and the deadline is checked again when the timer next fires.
 """
 
 from __future__ import annotations
@@ -17,24 +17,28 @@ from raftlog.seams import Reactor, Timer
 
 T = TypeVar("T", bound=Hashable)
 STALE_MAX: Final = 1_000
-"""Entries of forgotten items that may remain in the heap, besides twice the number of others."""
+"""The heap is rebuilt when it has this many entries more than twice the number of live
+deadlines."""
 
 
 class Deadlines(Generic[T]):
-    """Calls `on_due(item, passed_us)` at an item's deadline, or at one that has moved later.
+    """Calls `on_due(item, passed_us)` at each item's deadline. If a deadline was moved later, the
+    call still comes at the earlier time.
 
-    The item has no deadline then, until the next `set`, which must be later than `passed_us`.
-    Deadlines after `passed_us` have not passed yet, even if the clock says so.
+    After the call the item has no deadline until the next `set`, which must be later than
+    `passed_us`. The callback must treat deadlines after `passed_us` as not yet reached, even if the
+    clock is past them.
     """
 
     def __init__(self, reactor: Reactor, on_due: Callable[[T, int], None], late_us: int) -> None:
-        """If the timer fires later than `late_us`, the process was paused."""
+        """A timer that fires more than `late_us` late shows that the process was paused."""
         self._reactor = reactor
         self._on_due = on_due
         self._late_us = late_us
         self._heap: list[tuple[int, int, T]] = []
         self.due: dict[T, int] = {}
-        """The time of each item's entry in the heap; other entries are stale. Read only."""
+        """This maps each item to the time of its live heap entry; its other entries are stale.
+        Callers must not change it."""
         self._sequence = 0
         self._timer: Timer | None = None
         self._timer_us = 0
@@ -42,11 +46,12 @@ class Deadlines(Generic[T]):
         self._rests_until_us = 0
 
     def __len__(self) -> int:
-        """The number of items with a deadline."""
+        """Return the number of items that have a deadline."""
         return len(self.due)
 
     def set(self, item: T, deadline_us: int | None) -> None:
-        """Set a deadline; None: there is none, but `on_due` may still be called."""
+        """Make sure that `on_due` is called for `item` no later than `deadline_us`. None does
+        nothing, and does not cancel an earlier deadline."""
         due_us = self.due.get(item)
         if deadline_us is None or (due_us is not None and due_us <= deadline_us):
             return
@@ -85,6 +90,8 @@ class Deadlines(Generic[T]):
         self._timer = None
         now_us = self._reactor.now_us()
         passed_us = now_us
+        # The process was paused. Expire only what was due when the timer last fired, and leave
+        # `late_us` for reading the input that may move the other deadlines.
         if now_us - self._timer_us > self._late_us:
             passed_us, self._rests_until_us = self._fired_us, now_us + self._late_us
         self._fired_us = now_us

@@ -1,4 +1,5 @@
-"""Errors of raftlog. The type tells which side is at fault, the text what to do."""
+"""Defines raftlog's errors. An error's type tells which side is at fault, and its message what to
+do."""
 
 from __future__ import annotations
 
@@ -9,14 +10,16 @@ from raftlog.types import ReplicaId
 
 
 class RaftError(Exception):
-    """Base class of all errors that raftlog raises on purpose."""
+    """This is the base class of the errors that raftlog raises on purpose."""
 
 
 class NotLeader(RaftError):
-    """This replica is not the leader, or not *yet* able to serve: its no-op is uncommitted."""
+    """This replica is not the leader, or cannot serve *yet* because the first entry of its term is
+    uncommitted."""
 
     def __init__(self, text: str, leader: ReplicaId | None = None) -> None:
-        """`leader` is the known leader to ask instead. If it is this replica, try again later."""
+        """`leader` is the replica to retry at, if one is known. If it is this replica, retry
+        later."""
         super().__init__(text)
         self.leader = leader
 
@@ -33,7 +36,7 @@ class Overloaded(RaftError):
 
 
 class ChangeRefused(RaftError):
-    """The membership cannot change now; the text tells what has to happen first."""
+    """The Raft group's membership cannot change now. The message says what has to happen first."""
 
 
 class Compacted(RaftError):
@@ -41,23 +44,26 @@ class Compacted(RaftError):
 
 
 class OfflineCause(IntEnum):
-    """Why a replica is offline, which decides whether it may return. The numbers are stored."""
+    """The cause for which a replica is offline decides whether it may return to service. The
+    numbers are stored on disk."""
 
     DAMAGED = 1
     OUT_OF_REACH = 2
     DIVERGED = 3
     RETIRED = 4
-    """Its group has continued without it, after a forced recovery."""
+    """The replica's group has continued without it after a forced recovery."""
     HALF_RECOVERED = 5
     CUT_BY_REPLAY = 6
-    """An earlier release has cut its files at their checkpoint, and could not complete them."""
+    """An earlier release truncated the replica's files to their checkpoint during recovery, and
+    could not restore the later entries."""
     REWOUND = 7
-    """Its snapshot was later than those from which its group has continued after a restore. The
-    broker replaces such a replica by itself."""
+    """The cluster was restored from disk snapshots, and the group continued from an earlier state
+    than this replica has. The broker replaces such a replica automatically."""
 
 
 class OfflineReason(str):
-    """A text for the operator that carries its `cause`. Decisions use only the latter."""
+    """This string tells the operator why a replica is offline. Code must decide by its `cause`,
+    never by its words."""
 
     __slots__ = ("cause",)
     cause: OfflineCause
@@ -69,7 +75,8 @@ class OfflineReason(str):
 
 
 def cause_of(reason: object, default: OfflineCause = OfflineCause.DAMAGED) -> OfflineCause:
-    """A plain text has the `default`, whatever it says."""
+    """Return the cause that an OfflineReason carries, or `default` for a plain string or any other
+    value."""
     return reason.cause if isinstance(reason, OfflineReason) else default
 
 
@@ -79,8 +86,8 @@ class CorruptLog(RaftError):
     _cause = OfflineCause.DAMAGED
 
     def __str__(self) -> OfflineReason:
-        """The text has the cause of the OfflineReason that the error was made with, or of its
-        class."""
+        """Return the message as an OfflineReason. Its cause is that of the error's argument, if
+        that has one, and otherwise that of the error's class."""
         return OfflineReason(
             super().__str__(), cause_of(self.args[0] if self.args else "", self._cause)
         )
@@ -93,33 +100,40 @@ class Diverged(CorruptLog):
 
 
 class Inaccessible(CorruptLog):
-    """A group's files are out of reach, as with a wrong owner or a missing mount. It goes offline
-    like a corrupt one, and returns at the first start after the cure."""
+    """A group's files cannot be accessed, for example because of a wrong owner or a missing mount.
+
+    The replica goes offline like a corrupt one, and returns at the first start after the problem is
+    fixed.
+    """
 
     _cause = OfflineCause.OUT_OF_REACH
 
 
 class ReadFailed(Exception):
-    """The read of a WouldBlock was too slow, or lacked a descriptor or memory: try again."""
+    """The background read that `WouldBlock.wait` started was too slow, or lacked a file descriptor
+    or memory. The caller may retry."""
 
 
 ReadDone = Callable[[ReadFailed | None], None]
 
 
 class WouldBlock(Exception):
-    """The data is not in memory. Call `wait`, then do the whole operation again: the log may have
-    been truncated, compacted or deleted meanwhile."""
+    """A read would block the event loop, because its data is not in memory.
+
+    Call `wait`, then repeat the whole operation: the log may have been truncated, compacted or
+    deleted meanwhile.
+    """
 
     def __init__(self, start: Callable[[ReadDone, bool], None]) -> None:
         super().__init__("the read would wait for the disk")
         self._start = start
 
     def wait(self, callback: ReadDone, *, urgent: bool = False) -> None:
-        """Start the read. `callback` runs once, later and within a bounded time: with None when it
-        is worth trying again, or with the error.
+        """Start reading the data in the background. `callback` runs once, later and within a
+        bounded time: with None when a retry is worthwhile, or with the error.
 
-        The data stays in memory during the callback, and during what that passes to `call_soon`.
-        `urgent` reads do not queue behind those of consumers.
+        The data stays in memory during the callback, and during whatever the callback passes to
+        `call_soon`. `urgent` reads do not queue behind those of consumers.
         """
         self._start(callback, urgent)
 
@@ -136,7 +150,8 @@ class GroupOffline(RaftError):
 
 
 class DiskFailed(RaftError):
-    """A write or sync failed. Fatal: the process ends, it never retries a failed fsync."""
+    """A write or sync failed. The process must exit, because retrying a failed fsync can hide lost
+    data."""
 
 
 class PeerFault(RaftError):

@@ -1,4 +1,5 @@
-"""Names and parameters of earlier releases. They still work, and warn with what replaces them."""
+"""Keeps the names and parameters of earlier releases working, with a warning that names their
+replacement."""
 
 from __future__ import annotations
 
@@ -12,18 +13,20 @@ OF_ENGINE = {"open_machines": "raftlog.engine.former_names"}
 OF_DISK = dict.fromkeys(
     ("Recovered", "RecoveredGroup", "RetirablePart", "Wal", "WalStatistics"), "raftlog.wal"
 )
-"""Names that a package has had, with the modules that have them now."""
+"""These tables map each name that a package used to export to the module that has it now."""
 
 
 def warn(old: str, new: str, depth: int = 1) -> None:
-    """`depth` is the number of functions between the program and this one."""
+    """Issue a DeprecationWarning that points at the user's code. `depth` is the number of library
+    functions between that code and this call."""
     warnings.warn(f"{old} is deprecated: use {new}", DeprecationWarning, stacklevel=depth + 2)
 
 
 def with_former(
     package: str, homes: Mapping[str, str], find: Callable[[str], object] | None = None
 ) -> Callable[[str], object]:
-    """Make a package's `__getattr__`, which asks `find` for names that are not in `homes`."""
+    """Make a package's `__getattr__` that resolves the deprecated names in `homes` with a warning,
+    and passes other names to `find`."""
 
     def get(name: str) -> object:
         if name in homes:
@@ -38,7 +41,8 @@ def with_former(
 
 
 def takes_position(machine: object, apply: Callable[..., object]) -> bool:
-    """False for a state machine with `apply(command)`."""
+    """Return whether a state machine's `apply` accepts a log position. Warn if it has the
+    deprecated form `apply(command)`."""
     try:
         inspect.signature(apply).bind(b"", None)
     except TypeError:
@@ -50,19 +54,22 @@ def takes_position(machine: object, apply: Callable[..., object]) -> bool:
 
 
 def ignore_clock(what: str, now_us: object) -> None:
-    """For the parameter `now_us`: lease reads use the engine's clock."""
+    """Warn if a caller still passes the deprecated `now_us` to the method `what`. Lease reads now
+    use the engine's clock."""
     if now_us:
         warn(f"now_us of {what}", "the same call without it", 2)
 
 
 def scanned_groups(given: Any, books: Any) -> Any:
-    """`scanned_groups` of a Recovered, under either name."""
+    """Return the argument `scanned_groups` of a Recovered, which callers may still pass under its
+    deprecated name `books`."""
     if books is not None:
         warn("books of Recovered", "scanned_groups", 2)
     return books if given is None else given
 
 
 def skew_before_latency(wall_skew_ms: Any, latency: Any) -> tuple[int, Any]:
-    """The last two of seven positional arguments of a VirtualProcess."""
+    """Warn that a VirtualProcess got `wall_skew_ms` and `latency` in their deprecated positional
+    order, and return the two values."""
     warn("wall_skew_ms of VirtualProcess before latency", "wall_skew_ms=...", 2)
     return wall_skew_ms, latency

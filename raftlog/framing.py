@@ -17,13 +17,15 @@ from raftlog.types import Buffer
 PREFIX: Final = Struct(">I")
 PREFIX_BYTES: Final = 4
 HEADER_BYTES: Final = 2
-"""Version and type byte: the size of the shortest frame."""
+"""A frame has at least a version byte and a type byte, so none is shorter than this."""
 MAX_FRAME_BYTES: Final = 256 * 1024 * 1024
-"""Default size limit of a frame; a transport should set a lower one from its largest append."""
+"""By default, longer frames are refused. A transport should set a lower limit that fits its largest
+append."""
 
 
 def frame_bytes(prefix: Buffer, offset: int = 0, *, max_frame_bytes: int = MAX_FRAME_BYTES) -> int:
-    """The frame size in the 4-byte prefix at `offset`; PeerFault if it is not allowed."""
+    """Return the frame length in the 4-byte prefix at `offset`. Raises PeerFault if the length is
+    out of bounds."""
     length: int = PREFIX.unpack_from(prefix, offset)[0]
     if not HEADER_BYTES <= length <= max_frame_bytes:
         raise _not_allowed(length, max_frame_bytes)
@@ -37,9 +39,10 @@ def _not_allowed(length: int, max_frame_bytes: int) -> PeerFault:
 def take_frames(
     view: memoryview, take: Callable[[memoryview], None], max_frame_bytes: int
 ) -> tuple[int, int]:
-    """Pass every whole frame of `view`, without its prefix, to the callback. Raises PeerFault.
+    """Pass every whole frame of `view`, without its length prefix, to `take`. Raises PeerFault.
 
-    Returns the bytes consumed, and the size of the next frame or 0 if it is not known yet.
+    Returns the number of bytes consumed, and the size of the next, incomplete frame with its
+    prefix, or 0 if that is not known yet.
     """
     position, end = 0, len(view)
     while end - position >= PREFIX_BYTES:
@@ -55,7 +58,8 @@ def take_frames(
 
 
 class FrameTaker:
-    """`take_frames` for one connection. A PeerFault goes to `refuse`, which has to close it."""
+    """Splits one connection's input into frames for `take`. A PeerFault is passed to `refuse`,
+    which must close the connection."""
 
     __slots__ = ("_max_frame_bytes", "_refuse", "_take")
 
@@ -70,7 +74,8 @@ class FrameTaker:
         self._max_frame_bytes = max_frame_bytes
 
     def consume(self, view: memoryview) -> tuple[int, int]:
-        """After a fault, all bytes count as consumed."""
+        """Handle all whole frames in `view`, and return the bytes consumed and the size of the next
+        frame (0 if unknown). After a PeerFault, all bytes count as consumed."""
         try:
             return take_frames(view, self._take, self._max_frame_bytes)
         except PeerFault as error:
@@ -79,7 +84,8 @@ class FrameTaker:
 
 
 class FrameSplitter:
-    """Splits one stream and buffers at most one incomplete frame. Unusable after a PeerFault."""
+    """Splits one stream into frames, and buffers at most one incomplete frame. It cannot be used
+    after a PeerFault."""
 
     __slots__ = ("_max_frame_bytes", "_rest", "_wanted")
 
@@ -103,7 +109,7 @@ class FrameSplitter:
 
     @property
     def buffered(self) -> int:
-        """Number of bytes buffered of an incomplete frame."""
+        """Return how many bytes of an incomplete frame are buffered."""
         return len(self._rest)
 
     def _split(self, view: memoryview) -> Iterator[memoryview]:

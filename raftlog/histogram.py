@@ -1,7 +1,7 @@
-"""A histogram that costs two integer additions per value.
+"""Provides a histogram that costs only two integer additions per value.
 
-Buckets are powers of two, so a value's bucket is its number of bits, without a search or an
-allocation. There is one writer at a time; readers take a copy.
+Bucket bounds are powers of two, so a value's bucket follows from its number of bits, without a
+search or an allocation. There is one writer at a time; readers take a copy.
 """
 
 from __future__ import annotations
@@ -14,19 +14,20 @@ BUCKETS = 64
 
 
 class HistogramCounts(NamedTuple):
-    """A copy of a histogram's counts."""
+    """This is an immutable copy of a histogram's counts, taken at one moment."""
 
     buckets: tuple[int, ...] = (0,) * BUCKETS
     total: int = 0
-    """Sum of all values."""
+    """This is the sum of all recorded values."""
 
     @property
     def number(self) -> int:
-        """Number of values."""
+        """Return how many values were recorded."""
         return sum(self.buckets)
 
     def cumulative(self, first: int, last: int) -> Iterator[tuple[int, int]]:
-        """(2**n, number of values up to that) for n from `first` to `last`."""
+        """Yield (2**n, number of values up to 2**n) for each bucket n from `first` to `last`,
+        inclusive."""
         below = sum(self.buckets[:first])
         for n in range(first, last + 1):
             below += self.buckets[n]
@@ -34,7 +35,7 @@ class HistogramCounts(NamedTuple):
 
 
 class Histogram:
-    """Counts whole numbers; the owner defines the unit."""
+    """Counts integers in buckets whose bounds are powers of two. The owner chooses the unit."""
 
     __slots__ = ("_buckets", "_total")
 
@@ -43,10 +44,10 @@ class Histogram:
         self._total = 0
 
     def add(self, value: int) -> None:
-        """Count `value`, 0 or more."""
+        """Record one value, which must not be negative."""
         self._buckets[(value - 1).bit_length()] += 1
         self._total += value
 
     def statistics(self) -> HistogramCounts:
-        """A copy of the current counts."""
+        """Return a copy of the current counts."""
         return HistogramCounts(tuple(self._buckets), self._total)

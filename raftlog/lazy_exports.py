@@ -1,4 +1,4 @@
-"""Lazy imports of a package's public names (PEP 562).
+"""Imports a package's public names lazily, on first use (PEP 562).
 
 Importing any module of a package runs the package's `__init__`. With lazy names, code that only
 needs an error class does not import the engine, so that `quorate dev` starts its brokers sooner.

@@ -17,33 +17,37 @@ from collections.abc import Callable
 
 WAITING_BYTES_MAX = 1024 * 1024
 STALLED_S = 1.0
-"""`flush` gives up when the reader has taken nothing for so long."""
+"""`flush` gives up when the log's reader has accepted nothing for this long."""
 FLUSH_S = 5.0
-"""It also gives up after this time, however slowly the reader goes on."""
+"""`flush` waits at most about this long in total, even if the log's reader is still making
+progress."""
 
 _writers: list[LogWriter] = []
 
 
 def has_reader(descriptor: int) -> bool:
-    """Does a write wait for another process? One to a file does not."""
+    """Return whether `descriptor` is a pipe, socket or terminal, where a write may block until
+    another process reads."""
     mode = os.fstat(descriptor).st_mode
     return stat.S_ISFIFO(mode) or stat.S_ISSOCK(mode) or os.isatty(descriptor)
 
 
 def dropped() -> int:
-    """The lines that this process has dropped."""
+    """Return how many log lines this process has dropped because their reader stalled or a write
+    failed."""
     return sum(writer.dropped for writer in _writers)
 
 
 @atexit.register
 def flush() -> None:
-    """Wait until the last lines are written, unless their reader stalls."""
+    """Wait until all queued log lines of this process are written, unless their reader stalls."""
     for writer in _writers:
         writer.flush()
 
 
 class LogWriter:
-    """Any thread may write."""
+    """Queues log lines from any thread, and writes them to one descriptor on a thread of its
+    own."""
 
     def __init__(self, descriptor: int, tell_dropped: Callable[[int], object]) -> None:
         """`tell_dropped(lines)` is called when the reader has caught up after lines were dropped.
@@ -53,14 +57,15 @@ class LogWriter:
         self._tell_dropped = tell_dropped
         self._untold = 0
         self._waiting: deque[bytes] = deque()
-        """The first ones are being written."""
+        """Lines stay in this queue until they are written, so the first ones may be in progress."""
         self._waiting_bytes = 0
         self._changed = threading.Condition()
         threading.Thread(target=self._run, name="log", daemon=True).start()
         _writers.append(self)
 
     def write(self, line: bytes) -> None:
-        """Have a whole line written, or drop it."""
+        """Queue a whole line for writing, or drop and count it if the queue is full. The call never
+        waits for the reader."""
         with self._changed:
             if self._waiting_bytes >= WAITING_BYTES_MAX:
                 self.dropped += 1
@@ -71,7 +76,8 @@ class LogWriter:
             self._changed.notify_all()
 
     def flush(self) -> None:
-        """See the function of this name."""
+        """Wait until the queued lines are written. Give up after `STALLED_S` without progress, or
+        after `FLUSH_S` in total."""
         until_s = time.monotonic() + FLUSH_S
         with self._changed:
             while self._waiting and time.monotonic() < until_s and self._changed.wait(STALLED_S):
@@ -95,7 +101,8 @@ class LogWriter:
                 self._tell_dropped(untold)
 
     def _next_lines(self) -> list[bytes]:
-        """As many as a pipe takes in one piece: several processes may share it."""
+        """Return as many queued lines as a pipe accepts in one atomic write, and at least one.
+        Several processes may share the pipe, and their lines must not interleave."""
         lines: list[bytes] = []
         bytes_left = select.PIPE_BUF
         for line in self._waiting:

@@ -1,4 +1,5 @@
-"""Logging: by structlog if the program has configured it, else by `logging`.
+"""Provides loggers that use structlog if the program has configured it, and `logging` otherwise. It
+also limits the rate of log lines.
 
 structlog's own default would print to standard output, which belongs to the program.
 """
@@ -17,7 +18,8 @@ from raftlog.seams import Reactor
 WARNING_US = 60_000_000
 WINDOW_US = 10_000_000
 KEYS_MAX = 1000
-"""Causes counted individually per window; further ones are counted as one."""
+"""Suppressed log lines are counted separately for at most this many causes per window. The rest are
+counted together."""
 OTHERS = "others"
 
 _STANDARD = structlog.wrap_logger(
@@ -33,26 +35,29 @@ _STANDARD = structlog.wrap_logger(
 
 
 class _Logger:
-    """Chooses for each line, because a program may configure structlog after importing this."""
+    """Chooses between structlog and `logging` at each call, because a program may configure
+    structlog after importing this module."""
 
     def __getattr__(self, name: str) -> Any:
         return getattr(structlog.get_logger() if structlog.is_configured() else _STANDARD, name)
 
 
 def get_logger() -> Any:
-    """The logger for a module's `log` variable."""
+    """Return a logger that a module can keep in its global `log`, even before logging is
+    configured."""
     return _Logger()
 
 
 class WarningLimit:
-    """Lets a failure that goes on be logged once a minute."""
+    """Limits the warnings about a persistent failure to one a minute."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self._quiet_until_us = 0
 
     def may(self) -> bool:
-        """May the warning be written now? If so, it counts as written."""
+        """Return whether the warning may be logged now. If so, the next one is suppressed for a
+        minute."""
         now_us = self._reactor.now_us()
         if now_us < self._quiet_until_us:
             return False
@@ -61,7 +66,8 @@ class WarningLimit:
 
 
 class LineLimit:
-    """Limits the lines that clients and peers cause per window: some for each, and for all."""
+    """Limits how many log lines clients and peers can cause in ten seconds: `each_max` for one
+    cause, and `all_max` in total."""
 
     def __init__(
         self,
@@ -70,7 +76,8 @@ class LineLimit:
         all_max: int,
         tell_left_out: Callable[[Counter[str]], None],
     ) -> None:
-        """`tell_left_out` runs at the end of a window in which lines were left out."""
+        """`tell_left_out` is called at the end of a window in which lines were suppressed, with
+        their number for each cause."""
         self._reactor = reactor
         self._each_max = each_max
         self._all_max = all_max
@@ -80,7 +87,8 @@ class LineLimit:
         self._left_out: Counter[str] = Counter()
 
     def may(self, cause: str) -> bool:
-        """May another line about `cause` be written? It counts as written, or as left out."""
+        """Return whether another line about `cause` may be logged, and count it as logged or as
+        suppressed."""
         now = self._reactor.now_us()
         if now >= self._window_end_us:
             self._window_end_us = now + WINDOW_US

@@ -1,7 +1,7 @@
-"""The messages between the replicas of one group.
+"""Defines the messages that the replicas of one Raft group exchange.
 
-The envelope (group id, sender, addressee) belongs to the transport; a message holds only
-what the protocol needs. Every message carries the sender's term.
+The envelope (group id, sender, addressee) belongs to the transport; a message holds only what the
+protocol needs. Every message carries the sender's term.
 """
 
 from __future__ import annotations
@@ -12,28 +12,31 @@ from raftlog.types import Entry, SnapshotMeta
 
 
 class VoteRequest(NamedTuple):
-    """RequestVote (Raft paper, figure 2), or a pre-vote for `term` (dissertation, 9.6)."""
+    """A candidate requests a vote (RequestVote in the Raft paper, figure 2) or a pre-vote
+    (dissertation, 9.6) for `term`."""
 
     term: int
-    """For a pre-vote, the term in which the sender would campaign, which is its own term + 1."""
+    """In a pre-vote, this is the term in which the sender would campaign: its own term plus one."""
     last_index: int
     last_term: int
     pre_vote: bool
     forced: bool = False
-    """Set in a leadership transfer: voters answer although they hear a leader."""
+    """A candidate sets this in a leadership transfer, so that voters consider it although they
+    still hear a leader."""
 
 
 class VoteReply(NamedTuple):
-    """Answer to a VoteRequest. A granted vote is sent only after it is durable."""
+    """A voter grants or refuses a VoteRequest. A granted vote is sent only after it is durable."""
 
     term: int
-    """For a granted pre-vote, the term of the request; otherwise the voter's own term."""
+    """A granted pre-vote repeats the request's term. Every other reply has the voter's own term."""
     granted: bool
     pre_vote: bool
 
 
 class AppendRequest(NamedTuple):
-    """AppendEntries. Entries follow `prev_index` without a gap; may be empty (a probe)."""
+    """A leader sends entries that directly follow `prev_index` (Raft's AppendEntries). With no
+    entries, it only checks where the follower's log matches."""
 
     term: int
     prev_index: int
@@ -43,11 +46,11 @@ class AppendRequest(NamedTuple):
 
 
 class AppendReply(NamedTuple):
-    """Answer to an AppendRequest, sent when the entries are durable.
+    """A follower acknowledges an AppendRequest once the entries are durable, or rejects it.
 
-    accepted: `index` is the follower's durable index that is known to match the leader.
-    rejected: `index` is the `prev_index` refused, `hint_index`/`hint_term` the largest
-    position of the follower's log that could match (etcd's reject hint).
+    If `accepted`, the follower's log is durable and matches the leader's up to `index`. Otherwise
+    `index` is the rejected `prev_index`, and `hint_index` and `hint_term` name the last entry of
+    the follower's log that could match (etcd's reject hint).
     """
 
     term: int
@@ -58,46 +61,52 @@ class AppendReply(NamedTuple):
 
 
 class Heartbeat(NamedTuple):
-    """Maintains a leadership; `commit` never exceeds the index that the follower matches."""
+    """A leader asserts its leadership, and passes on its commit index. `commit` never exceeds the
+    index that the follower has acknowledged."""
 
     term: int
     commit: int
     context: int
-    """The ReadIndex round, which the reply repeats; 0 if no read is pending."""
+    """The follower repeats this ReadIndex round number in its reply. It is 0 if no read is
+    pending."""
 
 
 class HeartbeatReply(NamedTuple):
-    """Answer to a Heartbeat."""
+    """A follower confirms to the leader that it has received a Heartbeat."""
 
     term: int
     context: int
     commit: int
-    """The follower's commit index, so that the leader knows whether it is up to date."""
+    """The follower reports its commit index, so that the leader knows whether it is up to date."""
 
 
 class SnapshotChunk(NamedTuple):
-    """A part of a snapshot. Chunks are sent one at a time, the next on the reply to the last."""
+    """A leader sends one piece of a snapshot, and sends the next only after the follower's
+    reply."""
 
     term: int
     meta: SnapshotMeta
     cursor: int
-    """Byte position of `data` in the snapshot's stream."""
+    """`data` starts at this byte position of the snapshot."""
     data: bytes
     done: bool
 
 
 class SnapshotReply(NamedTuple):
-    """`cursor` is the next byte to send; `installed` is set once the snapshot is in use."""
+    """A follower requests the snapshot chunk at byte `cursor`, or reports with `installed` that it
+    needs no more."""
 
     term: int
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
-    """The snapshot's index, which identifies late replies to another snapshot."""
+    """This is the snapshot's last index, by which the leader recognizes late replies about another
+    snapshot."""
     cursor: int
     installed: bool
 
 
 class TimeoutNow(NamedTuple):
-    """Leadership transfer: campaign at once (dissertation, 3.10)."""
+    """A leader tells the target of a leadership transfer to campaign at once (dissertation,
+    3.10)."""
 
     term: int
 

@@ -1,4 +1,5 @@
-"""Marks the functions of protected modules that change nothing (`raftlog.boundary`).
+"""Marks the functions of protected modules that change no state, so that their exceptions need not
+end the process (see `raftlog.boundary`).
 
 A compiled function's frame tells only its module and its name. So functions of one module that
 share a name are all marked or none is, which a test checks.
@@ -15,17 +16,21 @@ _marked: set[tuple[str, str]] = set()
 
 
 def only_reads(function: F) -> F:
-    """An exception that passes through this function does not end the process, unless it passes
-    through an unmarked one too. Write it directly above the `def`. It adds nothing to a call."""
+    """Mark `function` as read-only: an exception that passes through it ends the process only if it
+    also passes through unmarked protected code.
+
+    Write the decorator directly above the `def`. It adds no cost to a call.
+    """
     mark_reads(function.__module__, function.__name__)
     return function
 
 
 def mark_reads(module: str, *functions: str) -> None:
-    """Compiled modules call this in place of the decorator, which would make their calls slow."""
+    """Mark these functions of `module` as read-only. Compiled modules call this instead of using
+    the decorator `only_reads`, which would make their calls slow."""
     _marked.update([(module, function) for function in functions])
 
 
 def is_marked(module: str, function: str) -> bool:
-    """Does the function of this name only read?"""
+    """Return whether the function of this name in `module` is marked as read-only."""
     return (module, function) in _marked

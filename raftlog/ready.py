@@ -1,14 +1,17 @@
-"""The decisions of the core, which a host has to carry out.
+"""Defines `Ready`, the batch of decisions that the Raft core returns and its host carries out.
 
-A host loop is: feed events to a `Node`, take its `Ready`, and
-  1. send `messages` (their promises are durable already);
-  2. install `snapshot`, cut the log at `truncate_from`, append `entries`, write `hard_state`,
-     all in this order and in one group commit of the write-ahead log;
-  3. when that group commit is durable, call `node.stored(ready.number)`: the core then releases
-     the acks and votes that waited for it, in its next Ready;
-  4. apply the entries up to `commit`, answer `reads`. Steps 1, 2 and 4 need not wait for each
-     other, except that 4 never reads past `commit`;
-  5. only if its `LogReader` raises WouldBlock: wait for each of `paused`, then call `node.resume`.
+A host feeds events to a `Node`, takes its `Ready`, and then does the following:
+
+1. It sends `messages`. Whatever they promise is durable already.
+2. It installs `snapshot`, truncates the log at `truncate_from`, appends `entries` and writes
+   `hard_state`, in this order and in one group commit of the write-ahead log.
+3. When that group commit is durable, it calls `node.stored(ready.number)`. The core's next Ready
+   then has the acks and votes that waited for the write.
+4. It applies the entries up to `commit`, and answers `reads`.
+5. If its `LogReader` has raised WouldBlock, it waits for each read in `paused`, and then calls
+   `node.resume`.
+
+Steps 1, 2 and 4 need not wait for each other, but step 4 never reads past `commit`.
 """
 
 from __future__ import annotations
@@ -23,14 +26,16 @@ from raftlog.types import Configuration, Entry, HardState, ReplicaId, Role, Snap
 
 
 class ReadState(NamedTuple):
-    """A linearizable read may be served once `index` is applied; `index` < 0: try again."""
+    """The linearizable read `context` may be served once entry `index` is applied. A negative
+    `index` means that the caller should retry."""
 
     context: int
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
 
 
 class SoftState(NamedTuple):
-    """The known leader, term and role. `confirmed` once the leader's no-op is committed."""
+    """This is what a replica knows of its role, term and leader. `confirmed` is true once an entry
+    of the current term is committed."""
 
     role: Role
     term: int
@@ -39,12 +44,13 @@ class SoftState(NamedTuple):
 
 
 class SnapshotWanted(NamedTuple):
-    """A follower needs compacted entries: the host reads its snapshot from `cursor` and answers
-    with `node.snapshot_chunk(...)`."""
+    """A follower needs compacted entries, so the host must read its snapshot from byte `cursor` and
+    pass the chunk to `Node.snapshot_chunk`."""
 
     follower: ReplicaId
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
-    """Index of the snapshot being sent; 0: start with the newest one."""
+    """The snapshot being sent ends at this index. 0 asks the host to start with its newest
+    snapshot."""
     cursor: int
 
 
@@ -63,36 +69,45 @@ class SnapshotInstall(NamedTuple):
 
 
 class PausedRead(NamedTuple):
-    """A read of the log would have waited. Only the work that needs it is paused, until the host
-    calls `node.resume(follower)`: heartbeats, votes and other followers go on."""
+    """A read of the log would have blocked, so the work that needs it is paused until the host
+    calls `node.resume(follower)`.
+
+    Heartbeats, votes and replication to other followers continue.
+    """
 
     follower: ReplicaId | None
-    """For whom the leader read; None: a follower read for itself, to commit or to truncate."""
+    """The leader was reading entries for this follower. None means that a follower was reading for
+    itself, to commit or to truncate."""
     error: WouldBlock
 
 
 @dataclass(slots=True)
 class Ready:
-    """One batch of decisions; see the module's docstring for the order of use."""
+    """A Ready is one batch of the Raft core's decisions: what to send, store and apply. The
+    module's docstring gives the order of these steps."""
 
     number: int
-    """Rises by one per Ready; the argument for `Node.stored`."""
+    """The number rises by one with each Ready. The host passes it to `Node.stored`."""
     must_store: bool = False
-    """True if there is anything to do in step 2, so that `stored` must be called."""
+    """This is true if the Ready has anything to write. The host must then call `Node.stored` once
+    the write is durable."""
     messages: list[tuple[ReplicaId, Message]] = field(default_factory=list)
     hard_state: HardState | None = None
     truncate_from: int = 0
-    """First index to delete, 0 for none."""
+    """The host must delete this entry and all later ones before it appends. 0 means no
+    truncation."""
     entries: list[Entry] = field(default_factory=list)
     snapshot: SnapshotInstall | None = None
     snapshot_wanted: list[SnapshotWanted] = field(default_factory=list)
     commit: int = 0
-    """The current commit index (monotonic)."""
+    """Entries up to this index are committed, and may be applied. It never falls."""
     reads: list[ReadState] = field(default_factory=list)
     soft_state: SoftState | None = None
-    """Set if it has changed."""
+    """This has the new role, term and leader if they have changed, and is None otherwise."""
     configuration: Configuration | None = None
-    """The configuration in force, set if it has changed; not necessarily committed."""
+    """This has the active voters and learners if they have changed. The change may not be committed
+    yet."""
     paused: Sequence[PausedRead] = ()
     has_news: bool = True
-    """False if `snapshot_wanted`, `reads`, `soft_state`, `configuration` and `paused` are empty."""
+    """If this is false, the host can skip `snapshot_wanted`, `reads`, `soft_state`, `configuration`
+    and `paused`: all are empty."""

@@ -1,4 +1,5 @@
-"""Protocols for time and the disk, so that simulations can replace them and inject faults.
+"""Defines the interfaces to time and the disk, so that simulations can replace them and inject
+faults.
 
 `Reactor` has the clock, random numbers, deferred calls and storage threads. `FileSystem` is the
 disk. raftlog.host implements them on trio and the operating system; raftlog.testing implements them
@@ -16,28 +17,32 @@ from raftlog.types import Buffer
 
 
 class Timer(Protocol):
-    """A scheduled callback."""
+    """A timer is the handle of a scheduled callback, with which it can be cancelled."""
 
     def cancel(self) -> None:
         """Cancel the callback; does nothing if it has run already."""
 
 
 class Reactor(Protocol):
-    """Time, randomness and deferred work of one process."""
+    """The reactor is a process's event loop: it provides time, randomness, timers and threads for
+    blocking work."""
 
     random: Random
 
     def now_us(self) -> int:
-        """Monotonic microseconds; never goes back, has no relation to the wall clock."""
+        """Return the monotonic time in microseconds. It never goes back, and is unrelated to the
+        wall clock."""
 
     def wall_ms(self) -> int:
-        """Wall clock, milliseconds since 1970 UTC. Never used for safety."""
+        """Return the wall clock in milliseconds since 1970 UTC. Raft's safety never depends on
+        it."""
 
     def call_at(self, when_us: int, callback: Callable[[], None]) -> Timer:
         """Run `callback` once `now_us() >= when_us`."""
 
     def call_soon(self, callback: Callable[[], None]) -> None:
-        """Run `callback` after the events that are ready now: the end of this pass."""
+        """Run `callback` at the end of this iteration of the event loop, after the events that are
+        ready now."""
 
     def offload(
         self,
@@ -55,63 +60,73 @@ class Reactor(Protocol):
     def offload_read(
         self, job: Callable[[], object], done: Callable[[BaseException | None], None]
     ) -> None:
-        """Like `offload`, on a thread of its own: these jobs run side by side, end in any order,
-        and may hang. The caller bounds their number. Only brokers use it."""
+        """Run the blocking read `job` on a thread of its own, then `done(error or None)` on the
+        loop.
+
+        Such jobs run concurrently, finish in any order, and may hang. The caller limits their
+        number. Only brokers use this method.
+        """
 
 
 class File(Protocol):
-    """An open file. Offsets and sizes are bytes. Every method may raise OSError."""
+    """An open file is read and written at explicit byte offsets. Every method may raise OSError."""
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         """Write all of `buffers` one after another at `offset`, or raise."""
 
     def pread(self, length: int, offset: int) -> bytes:
-        """Up to `length` bytes; fewer only at the end of the file."""
+        """Read `length` bytes at `offset`. Fewer are returned only at the end of the file."""
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
-        """The same without waiting for the disk; None unless all of it is in memory."""
+        """Read `length` bytes at `offset` if all of them are in the page cache. Otherwise return
+        None, without waiting for the disk."""
 
     def pread_once(self, length: int, offset: int) -> bytes:
-        """Like `pread`, and the bytes do not stay in the page cache."""
+        """Read like `pread`, but do not leave the bytes in the page cache."""
 
     def sync(self) -> None:
-        """fdatasync: what was written is durable when this returns. An error is final."""
+        """Make everything written so far durable, with fdatasync. A failed sync must not be
+        retried."""
 
     def truncate(self, size: int) -> None:
-        """Cut or extend with zeros to `size`."""
+        """Shorten the file to `size` bytes, or extend it with zeros."""
 
     def size(self) -> int:
-        """Current length."""
+        """Return the file's current length in bytes."""
 
     def close(self) -> None:
         """Close the file without a sync."""
 
 
 class DirectFile(File, Protocol):
-    """A file that can also be written past the page cache. A FileSystem need not have such."""
+    """This kind of file also supports direct I/O, which bypasses the page cache. A FileSystem need
+    not offer it."""
 
     def pwrite_direct(self, buffers: Sequence[Buffer], offset: int) -> None:
-        """Like `pwrite`, but it waits for the disk, and the whole blocks among the bytes do not
-        enter the page cache. They are not durable before a `sync`."""
+        """Write like `pwrite`, but wait for the disk, and keep whole blocks out of the page cache.
+        The bytes are still not durable before a `sync`."""
 
 
 class FileSystem(Protocol):
-    """A directory tree. Paths are relative to its root, '/' separated; '..' is refused."""
+    """A file system gives access to one directory tree. Paths are relative to its root and
+    separated by '/'; '..' is refused."""
 
     def open(self, path: str, *, create: bool = False) -> File:
-        """Open for reading and writing; FileNotFoundError unless it exists or `create`."""
+        """Open a file for reading and writing. A missing file raises FileNotFoundError, unless
+        `create` is set."""
 
     def try_open(self, path: str) -> File:
-        """Open an existing file for a read that may fail: never waits for a free descriptor."""
+        """Open an existing file without ever waiting for a free descriptor, for a read that is
+        allowed to fail."""
 
     def exists(self, path: str) -> bool:
-        """True for a file or a directory."""
+        """Return whether a file or a directory exists at `path`."""
 
     def modified_ms(self, path: str) -> int:
-        """The time of the last write to a file, in milliseconds since 1970."""
+        """Return when the file was last written, in milliseconds since 1970."""
 
     def listdir(self, path: str) -> list[str]:
-        """Names in the directory, sorted."""
+        """Return the names in a directory, sorted."""
 
     def mkdir(self, path: str) -> None:
         """Make the directory and its parents; existing ones are fine."""
@@ -129,7 +144,7 @@ class FileSystem(Protocol):
         """Make creations, renames and removals in the directory durable."""
 
     def free_bytes(self) -> int:
-        """Free bytes for this process on the file system."""
+        """Return how many bytes of the file system are available to this process."""
 
     def total_bytes(self) -> int:
-        """Size of the file system."""
+        """Return the capacity of the file system in bytes."""

@@ -1,8 +1,9 @@
-"""Protocols of a group's log. The core only reads, through `LogReader`; hosts write `GroupLog`.
+"""Defines the interfaces of a Raft group's log. The core only reads, through `LogReader`; hosts
+write to a `GroupLog`.
 
-Durability is not the GroupLog's job: entries are durable in the shared write-ahead log
-first. A GroupLog writes its own files at once and without fsync; `sync` makes them durable
-before the segment of the write-ahead log that covers them is recycled.
+Durability is not the GroupLog's job: entries are durable in the shared write-ahead log first. A
+GroupLog writes its own files at once and without fsync. Its `sync_job` makes them durable before
+the segment of the write-ahead log that covers them is recycled.
 """
 
 from __future__ import annotations
@@ -15,59 +16,69 @@ from raftlog.types import Configuration, Entry, LogPosition, SnapshotMeta
 
 
 class LogReader(Protocol):
-    """Read access to the entries of earlier Readies, which the host has stored.
+    """Through this interface the Raft core reads the entries that the host has stored from earlier
+    Readies.
 
     `end_offset` and `read` may raise WouldBlock instead of waiting for the disk: see
     `raftlog.ready.PausedRead`. The other methods answer from memory.
     """
 
     def snapshot(self) -> SnapshotMeta:
-        """The snapshot before the log; for a new group position zero and its first members."""
+        """Return the position and members of the snapshot that the log starts after. For a new
+        group, these are position zero and the initial members."""
 
     def last(self) -> LogPosition:
-        """The last entry's position (the snapshot's when the log is empty)."""
+        """Return the position of the last entry, or that of the snapshot if the log is empty."""
 
     def term(self, index: int) -> int:
-        """Term of `index`, snapshot.index <= index <= last.index; else Compacted / IndexError."""
+        """Return the term of entry `index`. Raises Compacted below the snapshot's index, and
+        IndexError after the last entry."""
 
     def end_offset(self, index: int) -> int:
-        """Offset after entry `index`; same range as `term`."""
+        """Return the offset after entry `index`, which must be between the snapshot's index and the
+        last entry, inclusive."""
 
     def read(self, low: int, high: int, max_bytes: int) -> list[Entry]:
-        """Entries low..high-1, in order, cut after `max_bytes` of payload but at least one.
+        """Return the entries from `low` up to, but not including, `high`: at least one, and
+        otherwise at most `max_bytes` of payload.
 
-        Raises Compacted when `low` <= snapshot.index.
+        Raises Compacted if the snapshot covers `low`.
         """
 
     def configurations(self) -> list[tuple[int, Configuration]]:
-        """The CONFIG entries in the log, (index, configuration), oldest first."""
+        """Return (index, configuration) for each CONFIG entry in the log, oldest first."""
 
 
 class Checkpoint(NamedTuple):
-    """The position up to which a GroupLog's own files are durable, kept in the write-ahead log."""
+    """A checkpoint is the position up to which a group's own files are synced. It is kept in the
+    write-ahead log, and recovery replays from there."""
 
     position: LogPosition
     detail: bytes
-    """Data of the GroupLog, opaque here (for a partition: segment base and byte position)."""
+    """The GroupLog stores here what it needs to reopen its files. For a partition, that is a
+    segment's base offset and a byte position."""
 
 
 class GroupLog(LogReader, Protocol):
-    """A group's log on disk. Errors: OSError from the disk, CorruptLog."""
+    """A GroupLog keeps one Raft group's entries in files of its own. Its methods may raise OSError
+    and CorruptLog."""
 
     def append(self, entries: Sequence[Entry]) -> None:
-        """Write entries that follow `last()`; readable when this returns, not durable."""
+        """Write entries that follow `last()`. They are readable when the call returns, but not
+        durable."""
 
     def truncate(self, first: int) -> None:
-        """Delete `first` and everything after it; never below the snapshot."""
+        """Delete entry `first` and all later ones. `first` is always after the snapshot."""
 
     def checkpoint(self) -> Checkpoint:
-        """The current end, to be recorded once a `sync_job` made at the same time has run."""
+        """Return a checkpoint for the log's current end. It may be recorded only after a `sync_job`
+        that was made at the same time has run."""
 
     def sync_job(self) -> Callable[[], None]:
-        """A job for the storage thread that makes all entries appended so far durable.
+        """Return a job for the storage thread that makes all entries appended so far durable.
 
-        If it raises OSError, the process ends. CorruptLog, for example for a missing directory,
-        only takes this group offline.
+        If the job raises OSError, the process ends. CorruptLog, for example for a missing
+        directory, only takes this group offline.
         """
 
     def close(self) -> None:
@@ -75,34 +86,39 @@ class GroupLog(LogReader, Protocol):
 
 
 class NonBlockingLog(GroupLog, Protocol):
-    """A GroupLog that may be larger than memory. The engine uses these methods if it finds them."""
+    """A GroupLog that may be larger than memory implements these methods, so that its reads do not
+    block the event loop. The engine uses them if they exist."""
 
     def nowait(self) -> AbstractContextManager[object]:
-        """Within it, reads of entries and of the snapshot raise WouldBlock rather than wait."""
+        """Return a context in which reads of entries and of the snapshot raise WouldBlock instead
+        of waiting for the disk."""
 
     def prepare_truncate(self, first: int) -> None:
-        """Read what `truncate(first)` needs, which may follow in this pass. Raises WouldBlock."""
+        """Load what `truncate(first)` needs, so that it does not block if it follows in this
+        iteration of the loop. Raises WouldBlock."""
 
 
 class PinnedFile(Protocol):
-    """A file of a GroupLog that stays open until it is released, whatever happens to the log."""
+    """A pinned file belongs to a GroupLog, and stays open until it is released, whatever happens to
+    the log."""
 
     path: str
-    """In the file system of the write-ahead log."""
+    """The path is relative to the file system that holds the write-ahead log."""
 
     def sync(self) -> None:
-        """Make the file and its name durable. On any thread, any number of times.
+        """Make the file and its name durable. Any thread may call this, any number of times.
 
-        Errors are those of `GroupLog.sync_job`. After another sync of the file has failed, this
-        one must fail too.
+        Errors are those of `GroupLog.sync_job`. After another sync of the file has failed, this one
+        must fail too.
         """
 
     def release(self) -> None:
-        """No sync follows."""
+        """Allow the file to be closed. The caller will not sync it again."""
 
 
 class FileEnd(NamedTuple):
-    """The payloads of the DATA entries from `first_index` on are back to back, up to `size`."""
+    """This locates a log's newest payloads: those of the DATA entries from `first_index` on lie
+    back to back in `file`, and end at byte `size`."""
 
     file: PinnedFile
     first_index: int
@@ -111,21 +127,23 @@ class FileEnd(NamedTuple):
 
 @runtime_checkable
 class ReferableLog(GroupLog, Protocol):
-    """A GroupLog whose payloads the write-ahead log may refer to, instead of holding them.
+    """The write-ahead log may store references to this kind of log's payloads, instead of a second
+    copy.
 
-    Such bytes must stay in their place until they are truncated, a checkpoint covers them, or a
-    durable snapshot does with which the log is opened. A checkpoint makes the name of the log's
-    directory durable.
+    Referenced bytes must stay where they are until they are truncated, a checkpoint covers them, or
+    the log would be opened with a durable snapshot that covers them. A checkpoint makes the name of
+    the log's directory durable.
     """
 
     def pin_end(self) -> FileEnd | None:
-        """The file with the newest payloads; None if there is none, or it cannot stay open."""
+        """Pin the file with the newest payloads, and return where they end. Return None if there is
+        no such file, or it cannot stay open."""
 
 
 @runtime_checkable
 class DirectLog(ReferableLog, Protocol):
-    """A ReferableLog that may leave the writing of payloads to the sync of their file."""
+    """This kind of ReferableLog can postpone writing payloads until their file is synced."""
 
     def append_direct(self, entries: Sequence[Entry]) -> None:
-        """Like `append`. The caller then syncs the file of `pin_end` soon, and does not expect to
-        read the entries."""
+        """Append entries whose payloads may be written only by the next sync. The caller must sync
+        the file of `pin_end` soon, and does not expect to read the entries."""

@@ -1,7 +1,7 @@
-"""Work that waits, written as a coroutine on the reactor.
+"""Runs background work that has to wait as coroutines, driven by the reactor's callbacks.
 
-It needs no trio: the callback of whatever it awaits goes on with it, in the same pass. So it runs
-in simulations as it does in a broker.
+It needs no trio: the callback of whatever a coroutine awaits resumes it, in the same pass of the
+loop. So it runs in simulations as it does in a broker.
 
     async def work() -> None:
         backoff = Backoff(20_000, 1_000_000)
@@ -45,12 +45,13 @@ class Call(Generic[T]):
 
 
 def sleep(reactor: Reactor, delay_us: int) -> Call[None]:
-    """Wait for this time."""
+    """Return an awaitable that completes after `delay_us` on the reactor's clock."""
     return Call(lambda done: reactor.call_at(reactor.now_us() + delay_us, partial(done, None)))
 
 
 async def unblocked(work: Callable[[], Awaitable[T]]) -> T:
-    """Begin `work` again whenever it has had to wait for the disk. Raises ReadFailed."""
+    """Await `work()`. Whenever it raises WouldBlock, wait for the disk read and start it over.
+    Raises ReadFailed if that read fails."""
     while True:
         try:
             return await work()
@@ -60,7 +61,8 @@ async def unblocked(work: Callable[[], Awaitable[T]]) -> T:
 
 
 class Wakeup:
-    """Tells one coroutine that there may be something new to do."""
+    """Wakes one coroutine when it may have new work, like an event that resets itself after each
+    wait."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
@@ -70,17 +72,18 @@ class Wakeup:
 
     @property
     def is_set(self) -> bool:
-        """Has `set` been called since the last wait ended?"""
+        """Return whether `set` has been called since the last wait ended."""
         return self._is_set
 
     def set(self) -> None:
-        """End the present wait, or else the next one. The coroutine never runs inside this call."""
+        """Wake the waiting coroutine, or make its next wait return at once. The coroutine never
+        runs inside this call."""
         if not self._is_set:
             self._is_set = True
             self._end_after(0)
 
     def wait(self, timeout_us: int | None = None) -> Call[None]:
-        """Wait for `set`, or until the time has passed."""
+        """Wait until `set` is called, or until `timeout_us` has passed."""
         return Call(partial(self._begin, timeout_us))
 
     def _begin(self, timeout_us: int | None, done: Callable[[None], None]) -> None:
@@ -100,7 +103,8 @@ class Wakeup:
 
 
 class _Driver:
-    """Steps one coroutine. Calls that answer at once do not deepen the stack."""
+    """Drives one coroutine from callbacks. Calls that complete at once are handled in a loop, so
+    they do not deepen the stack."""
 
     def __init__(
         self,
@@ -113,15 +117,19 @@ class _Driver:
         self._done = done
         self._goes_on = goes_on
         self._answers = 0
-        """The number of calls that were answered, which is also the number of the open one."""
+        """This counts the awaited calls that have completed, and so is also the number of the
+        pending one."""
         self._answer: object = None
         self._is_running = self._has_ended = False
 
     def resume(self, number: int, answer: object) -> None:
-        """Go on with the answer to a call."""
+        """Resume the coroutine with the result of its call `number`. Late and repeated results are
+        ignored."""
         if number != self._answers or self._has_ended:
             return
         self._answers, self._answer = number + 1, answer
+        # The call has completed inside its own `begin`. The loop in `_advance`, further up the
+        # stack, picks up the result.
         if self._is_running:
             return
         self._is_running, outcome = True, None
@@ -141,11 +149,12 @@ class _Driver:
         del outcome
 
     def stop(self) -> None:
-        """Notice now that `goes_on` has become false."""
+        """Close the coroutine now, without waiting for its pending call. `goes_on` must already be
+        false."""
         self.resume(self._answers, None)
 
     def _advance(self) -> bool:
-        """Return True when the coroutine waits, and False when it has to stop."""
+        """Run the coroutine until it has to wait (True) or has to stop (False)."""
         work = self._work
         while self._goes_on():
             answer, number, self._answer = self._answer, self._answers, None
@@ -167,8 +176,11 @@ class _Driver:
 
 
 def run(work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: type[E]) -> None:
-    """Begin `work` now, for a caller that wants a callback. `done` gets the result or the
-    `expected` exception. Any other exception is raised to whoever has called or answered last."""
+    """Start the coroutine `work` now, and pass its result or an `expected` exception to `done`.
+
+    Any other exception propagates to the caller of `run`, or of the callback that last resumed the
+    coroutine.
+    """
 
     def ended(outcome: Any) -> None:
         if isinstance(outcome, Exception) and not isinstance(outcome, expected):
@@ -179,8 +191,11 @@ def run(work: Coroutine[Any, Any, T], done: Callable[[T | E], None], expected: t
 
 
 class Task:
-    """Background work, which begins at the end of this pass. As with a `PeriodicTask`, an
-    unexpected exception goes to the boundary, and the work begins again after a pause."""
+    """Runs a coroutine in the background, starting at the end of this pass of the loop.
+
+    As with a `PeriodicTask`, an unexpected exception goes to the boundary, and the work starts over
+    after a pause.
+    """
 
     def __init__(
         self,
@@ -191,8 +206,8 @@ class Task:
         as_long_as: Callable[[], bool] = lambda: True,
         on_end: Callable[[], object] = lambda: None,
     ) -> None:
-        """`as_long_as` is asked after every wait, so the work never goes on after the end of, for
-        example, a leadership. `on_end` is called once, however the task ends."""
+        """`as_long_as` is checked after every wait, so that the work never outlives a condition
+        such as a leadership. `on_end` is called once, however the task ends."""
         self._reactor = reactor
         self._place = f"duty {name}"
         self._work = work
@@ -203,7 +218,7 @@ class Task:
         self._driver.resume(0, None)
 
     def cancel(self) -> None:
-        """End the work where it waits. If it is running, it ends at its next `await`."""
+        """Stop the coroutine where it waits. If it is running, it stops at its next `await`."""
         self._is_cancelled = True
         self._driver.stop()
 

@@ -13,9 +13,12 @@ T = TypeVar("T")
 
 
 class TimeSlices:
-    """Runs the parts of all work in turn, one in each slice of time, or as many as fit. The host
-    runs several deferred calls before it serves connections and peers again, so there is one object
-    for all work of a kind, such as the logs that coordinators load."""
+    """Runs queued callbacks in order, for `slice_us` at a time and at least one, and then yields to
+    the event loop.
+
+    The host runs several deferred calls before it serves connections and peers again. So all work
+    of one kind, such as the loading of coordinators' logs, shares one instance.
+    """
 
     def __init__(self, reactor: Reactor, slice_us: int = 0) -> None:
         self._reactor = reactor
@@ -23,8 +26,8 @@ class TimeSlices:
         self._waiting: deque[Callable[[], None]] = deque()
 
     def later(self, callback: Callable[[], None]) -> None:
-        """Schedule `callback`, which may run for a millisecond or two. It schedules itself again if
-        there is more to do."""
+        """Queue `callback`, which should run for at most a millisecond or two, and queue itself
+        again if there is more to do."""
         self._waiting.append(callback)
         if len(self._waiting) == 1:
             self._reactor.call_soon(self._run)
@@ -32,6 +35,8 @@ class TimeSlices:
     def _run(self) -> None:
         until_us = self._reactor.now_us() + self._slice_us
         while self._waiting:
+            # The callback stays in the queue while it runs, so that a `later` from within it does
+            # not schedule a second `_run`.
             self._waiting[0]()
             self._waiting.popleft()
             if self._reactor.now_us() >= until_us:
@@ -41,7 +46,7 @@ class TimeSlices:
 
 
 def slices(items: Iterable[T], size: int) -> Iterator[list[T]]:
-    """The items in lists of `size`."""
+    """Yield the items in lists of `size`. The last list may be shorter."""
     rest = iter(items)
     while some := list(islice(rest, size)):
         yield some

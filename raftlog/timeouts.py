@@ -1,9 +1,9 @@
-"""Cheap time-outs of requests, which almost never fire.
+"""Provides cheap timeouts for requests, which almost never expire.
 
-Every acks=all produce has a time-out of many seconds and is done within milliseconds. One timer of
-the reactor each would leave hundreds of thousands of cancelled timers in its heap. Here, time-outs
-are kept by time slice, and a cancelled one is removed at once. Only the first slice has a timer,
-and it skips those that have become empty, each of which would wake the process for nothing. For
+Every acks=all produce has a timeout of many seconds and is done within milliseconds. One reactor
+timer for each would leave hundreds of thousands of cancelled timers in the reactor's heap. Here,
+timeouts are kept by time slice, and a cancelled one is removed at once. Only the first slice has a
+timer, which skips slices that have become empty: each would wake the process for nothing. For
 deadlines that move, see `raftlog.deadlines`.
 """
 
@@ -15,11 +15,11 @@ from heapq import heappop, heappush
 from raftlog.seams import Reactor, Timer
 
 SLICE_US = 50_000
-"""A callback runs up to this much late, never early."""
+"""A timeout's callback runs up to this much late, and never early."""
 
 
 class Timeout:
-    """One scheduled callback; cancel it when the awaited event has occurred."""
+    """This is the handle of one pending timeout. Cancel it when the awaited event has occurred."""
 
     __slots__ = ("_callback", "_slice")
 
@@ -29,19 +29,19 @@ class Timeout:
         members[self] = None
 
     def cancel(self) -> None:
-        """Forget the callback; no effect if it already ran."""
+        """Cancel the timeout. This has no effect if it has already expired."""
         self._slice.pop(self, None)
         self._callback = None
 
     def expire(self) -> None:
-        """Run the callback."""
+        """Run the timeout's callback, unless it was cancelled or has already run."""
         callback, self._callback = self._callback, None
         if callback is not None:
             callback()
 
 
 class Timeouts:
-    """All time-outs of one process or component."""
+    """Holds the request timeouts of one process or component, all on one timer of the reactor."""
 
     __slots__ = ("_numbers", "_reactor", "_slices", "_timer", "_timer_number")
 

@@ -1,4 +1,5 @@
-"""The types that all of raftlog shares: replicas, configurations, entries, hard state.
+"""Defines the types that all of raftlog shares: replica ids, configurations, entries and hard
+state.
 
 All of them are immutable values, and independent of the meaning of an entry's payload.
 """
@@ -12,53 +13,58 @@ from typing import NamedTuple
 MAX_TERM = 2**31 - 1
 """Terms are handed to Kafka clients as leader epochs, which are int32: a larger term is refused."""
 TERM_JUMP = 1 << 22
-"""A forced recovery and a restore skip so many terms. The part of the history that they give up may
-have had further elections. Its entries and the new ones must not share index and term, and a leader
-epoch that its clients saw must not be reused. An election takes an election time-out and a working
-majority, so four million of them would take weeks. With 2**31 terms there is space for 510
-recoveries."""
+"""A forced recovery or a restore skips this many terms.
+
+The abandoned part of the log's history may have had further elections. Its entries and the new ones
+must not share index and term, and a leader epoch that its clients saw must not be reused. An
+election takes an election timeout and a working majority, so four million of them would take weeks.
+2**31 terms leave room for 510 recoveries.
+"""
 
 METADATA_GROUP = 0
-"""The group id of the metadata quorum, which assigns all other group ids and never reuses one."""
+"""The metadata quorum has this group id. It assigns all other group ids, and never reuses one."""
 
 Buffer = bytes | bytearray | memoryview
 
 
 def is_later_history(term: int, than: int) -> bool:
-    """Was the log rewound between these two terms, or leader epochs?
+    """Return whether a forced recovery or a restore has rewound the log between the term `than` and
+    the later `term`. Leader epochs work too.
 
     Half of TERM_JUMP is enough, because the lost replicas may have held elections of which the
-    survivor has never heard. Two million ordinary elections do no harm either: they cut off nothing
-    that was committed.
+    survivor has never heard. Two million ordinary elections do no harm either: they truncate
+    nothing that was committed.
     """
     return term - than >= TERM_JUMP // 2
 
 
 class ReplicaId(NamedTuple):
-    """One copy of a group: the node it runs on and the data directory that holds it.
+    """Identifies a replica by the node it runs on and the data directory that holds it.
 
-    A wiped or replaced directory is another replica, even on the same node: it must not vote under
-    the id of the old one, whose promises are lost.
+    A wiped or replaced directory is another replica, even on the same node. It must not vote under
+    the id of the old one, whose votes and acknowledged entries it has lost.
     """
 
     node: int
-    """Node id, >= 0, given by the operator."""
+    """The operator assigns the node id, which is not negative."""
     directory: bytes
-    """16 random bytes, written once by `quorate storage format`."""
+    """The directory id is 16 random bytes, which `quorate storage format` writes once."""
 
     def __str__(self) -> str:
-        """The text for errors and logs."""
+        """Format the replica id for error messages and logs."""
         return f"node {self.node} (directory {self.directory.hex()})"
 
 
 @lru_cache(maxsize=1024)
 def shared_replica_id(node: int, directory: bytes) -> ReplicaId:
-    """One object for the same replica: thousands of groups name the same few."""
+    """Return a cached ReplicaId, which saves memory because thousands of groups name the same few
+    replicas."""
     return ReplicaId(node, directory)
 
 
 class Configuration(NamedTuple):
-    """The members of a group. It is joint while `outgoing` is not empty (Raft paper, section 6)."""
+    """A configuration lists the members of a Raft group. It is joint while `outgoing`, the former
+    voters, is not empty (Raft paper, section 6)."""
 
     voters: tuple[ReplicaId, ...]
     outgoing: tuple[ReplicaId, ...] = ()
@@ -66,53 +72,58 @@ class Configuration(NamedTuple):
 
 
 class EntryKind(IntEnum):
-    """The kinds of entries. Only DATA entries span offsets."""
+    """The kind tells whether a log entry belongs to the application or to Raft. Only DATA entries
+    take offsets."""
 
     DATA = 0
-    """The application's entry: for a partition one Kafka record batch."""
+    """The entry holds the application's data. In a partition, that is one Kafka record batch."""
     NOOP = 1
-    """A new leader's first entry."""
+    """A new leader appends this empty entry first, in order to commit the entries of earlier
+    terms."""
     CONFIG = 2
-    """A configuration, active as soon as it is appended."""
+    """The entry holds the group's new membership, which is active as soon as it is appended."""
     CONTROL = 3
-    """The application's entry that spans no offsets (a partition's trim)."""
+    """The entry holds a command of the application that takes no offsets, such as the trim of a
+    partition."""
 
 
 class Entry(NamedTuple):
-    """One position of a group's log.
+    """An entry is one item of a Raft group's log.
 
-    Index and offset are two spaces: every entry takes one index, and `span` offsets from
-    `base` on. Offsets are dense: `base` equals the previous entry's `base + span`.
+    Indexes and offsets are counted separately: every entry takes one index, and `span` offsets from
+    `base` on. Offsets have no gaps: `base` equals the previous entry's `base + span`.
     """
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
     kind: EntryKind
     base: int
-    """First offset of the entry; for one without a span, the next offset."""
+    """This is the entry's first offset. An entry that takes no offsets has the log's next offset
+    here."""
     span: int
     payload: bytes
 
     @property
     def end(self) -> int:
-        """The offset that follows this entry."""
+        """Return the first offset after this entry."""
         return self.base + self.span
 
 
 class HardState(NamedTuple):
-    """The term and vote of a replica, which must survive restarts; made durable in one write."""
+    """The hard state is a replica's term and vote. Both must survive restarts, and are made durable
+    in one write."""
 
     term: int
     vote: ReplicaId | None
 
 
 class LogPosition(NamedTuple):
-    """A position between two entries, after entry `index`."""
+    """A position marks the point in a log just after entry `index`, whose term is `term`."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
     offset: int
-    """The next offset after `index`."""
+    """This is the first offset after entry `index`."""
 
 
 ZERO_POSITION = LogPosition(0, 0, 0)
@@ -120,14 +131,16 @@ NO_HARD_STATE = HardState(0, None)
 
 
 class SnapshotMeta(NamedTuple):
-    """The position that a snapshot covers the log up to, and the configuration there."""
+    """A snapshot covers the log up to `position`, where the group's members were
+    `configuration`."""
 
     position: LogPosition
     configuration: Configuration
 
 
 class Role(IntEnum):
-    """The roles of a replica (Raft paper, figure 4, plus pre-vote)."""
+    """A replica has one of these roles: those of the Raft paper's figure 4, or pre-candidate during
+    a pre-vote."""
 
     FOLLOWER = 0
     PRE_CANDIDATE = 1

@@ -1,13 +1,13 @@
-"""The one decoder of CBOR.
+"""Decodes CBOR within strict limits. No other module may decode it.
 
-`decode_plain` is for other nodes and clients. It allows whole numbers of 64 bits, text, byte
+`decode_plain` is for input from other nodes and clients. It allows 64-bit integers, text, byte
 strings, booleans, null, lists and maps with text keys. Tags (so bignums too), floats, other simple
 values and indefinite lengths are refused, as are lengths beyond the end, more than `items_max`
-values, and nesting deeper than `depth_max`. Invalid data is refused before any allocation, so the
-memory for a frame is limited by its size and the allowed number of items.
+values, and nesting deeper than `depth_max`. A scan refuses invalid data before any allocation, so
+the memory for a frame is limited by its size and the allowed number of items.
 
-`decode_stored` is its second half, without that scan, which takes longer than the decoding. It is
-for logs and snapshots, whose size was limited and whose checksum was verified.
+`decode_stored` skips that scan, which takes longer than the decoding. It is for logs and snapshots,
+whose size was limited and whose checksum was verified.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ import cbor2
 from raftlog.types import Buffer
 
 _NEGATIVE, _TEXT, _MAP = 1, 3, 5
-"""Major types. Their order is: numbers, strings, lists, maps."""
+"""These are CBOR major types. The scan relies on their order: numbers, strings, lists, maps."""
 _WHOLE: Final = frozenset([*range(24), *range(0x20, 0x38), 0xF4, 0xF5, 0xF6])
-"""Bytes that are a value: -24 to 23, false, true and null."""
+"""Each of these bytes is a complete CBOR value: -24 to 23, false, true or null."""
 _SHORT_NUMBERS: Final = {0x18: 2, 0x19: 3, 0x1A: 5}
-"""Sizes of numbers of up to 32 bits, by their first byte."""
+"""This maps the first byte of an unsigned integer of up to 32 bits to its encoded size."""
 _INT64_MAX = 2**63 - 1
 
 
@@ -33,7 +33,8 @@ class InvalidCbor(ValueError):
 
 
 def decode_plain(data: bytes, *, items_max: int, depth_max: int) -> Any:
-    """Decode the single value in `data`; InvalidCbor for anything else."""
+    """Decode the single plain value in untrusted `data`. Raises InvalidCbor for anything else, or
+    if a limit is exceeded."""
     CborScan(data, items_max, depth_max).run()
     return decode_stored(data, depth_max=depth_max)
 
@@ -62,14 +63,15 @@ class _NoTags(Mapping[int, Any]):
 
 _NO_TAGS: Final = _NoTags()
 ONLY_BIGNUMS: Final = _NoTags(2, 3)
-"""`tags` that allow whole numbers of any size."""
+"""Pass this as `tags` to `decode_stored` to allow integers of any size, and no other tags."""
 
 
 def decode_stored(data: Buffer, *, depth_max: int, tags: Mapping[int, Any] = _NO_TAGS) -> Any:
-    """Decode the first value in `data`; InvalidCbor if it is malformed or nested too deep.
+    """Decode the first value in checksummed `data`. Raises InvalidCbor if it is malformed or nested
+    too deep.
 
-    Lengths that the bytes cannot hold fail before they allocate. The caller checks the types.
-    Tags, and keys that are no strings, are refused unless there are decoders in `tags`, which are
+    A length that exceeds the data fails before it allocates. The caller must validate the types.
+    Tags, and keys that are not strings, are refused unless there are decoders in `tags`, which are
     added to those of cbor2.
     """
     try:
@@ -86,11 +88,13 @@ def decode_stored(data: Buffer, *, depth_max: int, tags: Mapping[int, Any] = _NO
 
 
 class CborScan:
-    """Checks the heads of all values in `data`. Subclasses may allow more types."""
+    """Validates the type and length of every CBOR value in `data`, without decoding it. Subclasses
+    may allow more types."""
 
     __slots__ = ("_at", "_data", "_depth_left", "_items_left")
     _text_keys_parity: ClassVar[int] = 0
-    """In a map, the items with this parity must be text (0: the keys); -1: none."""
+    """A map's items alternate between keys and values. 0 requires the keys to be text, and -1
+    allows any keys."""
 
     def __init__(self, data: bytes, items_max: int, depth_max: int) -> None:
         self._data = data
@@ -108,7 +112,8 @@ class CborScan:
             raise InvalidCbor(f"{len(self._data) - self._at} bytes follow the value")
 
     def _values(self, count: int, key_parity: int) -> None:
-        """Check `count` values; those whose number has `key_parity` must be text."""
+        """Validate the next `count` values. Those at positions with the parity `key_parity` are map
+        keys, and must be text."""
         data = self._data
         self._items_left -= count
         if self._items_left < 0:
@@ -147,11 +152,12 @@ class CborScan:
         self._depth_left += 1
 
     def _special(self, head: int) -> None:
-        """Check a tag, a float or another simple value."""
+        """Refuse a tag, a float or another simple value. Subclasses override this to allow some."""
         raise InvalidCbor("tags, floats and other simple values are not allowed here")
 
     def _argument(self, info: int) -> int:
-        """Read a head and return its argument."""
+        """Consume the head of a CBOR value, and return its argument: an integer's value, or a
+        length."""
         start = self._at + 1
         if info < 24:
             self._at = start

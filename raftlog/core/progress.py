@@ -48,7 +48,7 @@ class ProgressState(IntEnum):
 class Progress:
     """A leader keeps one Progress for each member of its Raft group, for the length of one term.
 
-    Invariants: `match` < `next`, and `match` never falls. Only `match` counts towards a commit;
+    For a follower, `match` < `next`, and `match` never falls. Only `match` counts towards a commit;
     `next` is a guess that a rejection corrects.
     """
 
