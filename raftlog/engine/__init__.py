@@ -1,23 +1,34 @@
-"""The engine: all Raft groups of one process on one write-ahead log and one link per peer.
+"""The engine runs all Raft groups of one process, on one write-ahead log and one link per peer.
 
 `raftlog.core` decides for one group; the engine carries the decisions out for many, so that their
-costs are shared: one group commit and one fdatasync per pass, one sendmsg per peer and pass, one
-heartbeat per peer and interval, one timer for all deadlines. It is as free of I/O as the core:
-time, disk and network are behind the protocols of `raftlog.seams` and `Transport`, so three engines
-can run in one simulated process or as three real ones.
+costs are shared. A *pass* is one iteration of the event loop that has work. There is one group
+commit and one fdatasync per pass, one sendmsg per peer and pass, one heartbeat per peer and
+interval, and one timer for all deadlines. The engine is as free of I/O as the core: time, disk and
+network are behind the protocols of `raftlog.seams` and `Transport`, so three engines can run in one
+simulated process or as three real ones.
 
-Rules:
+It keeps these rules:
+
 - Acks and votes are sent only once they are durable: the core withholds them until `Node.stored`,
-  which the engine calls only after the group commit's fdatasync succeeded.
-- Any disk error reaches `Engine.fail`, which stops everything for good.
-- A CorruptLog of one group takes that group offline (`offline`); the others go on.
+  which the engine calls only after the group commit's fdatasync has succeeded.
+- Any disk error stops the engine for good, and reaches its callback `fail`.
+- A CorruptLog of one group takes that group offline (`offline`); the others continue.
 - While entries in a group's files are being replaced, the group applies nothing (`pauses`).
 - A peer's message never creates a group. A message for an unknown group is dropped and counted.
 
-Start reading at `engine.Engine.flush`, then `network` (peers, and one heartbeat for all groups) and
-`wal_recycling`. An embedder implements `group.Application`, or gives `state_machine.MachineReplica`
-a state machine; `opening.open_groups` recovers a data directory and starts its groups, and
-`reconfiguration` changes a group's voters.
+Start reading at `engine.Engine.flush`. The modules and folders, by purpose:
+
+- The loop: `engine`, `group` (one group, and the `Application` that an embedder implements),
+  `callbacks` (their exceptions are fatal), `timers`, `campaigns` (a limit on simultaneous
+  elections) and `statistics`.
+- The disk: `wal_sync`, `checkpoints`, `wal_recycling`, `references` (large payloads are written
+  once), `pauses`, and the folder `pacing` (backpressure from a slow disk).
+- The peers: the folder `network` (connections, and one heartbeat for all groups), `reachability`,
+  `snapshot_transfer`, `reconfiguration` (changes of a group's voters) and `transfer_backoff`.
+- Startup and faults: `opening` (recovers a data directory and starts its groups), `offline` and
+  `returning`.
+- State machines in memory: `state_machine`, `applied`, `snapshots` and `stepwise`.
+- Deprecated functions: `former_names`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The applied index and the leader, as one node knows them, with callbacks for changes of both."""
+"""Tracks a replica's applied index and known leader, and runs callbacks when either changes."""
 
 from __future__ import annotations
 
@@ -9,25 +9,27 @@ from raftlog.ready import SoftState
 from raftlog.types import Role
 
 Wait = tuple[int, int, Callable[[], None]]
-"""An index, a unique number, and the callback."""
+"""A waiter is the index it waits for, a unique number that breaks ties, and its callback."""
 
 
 class AppliedLog:
-    """Base class of replicas; a subclass applies the entries and moves `applied`."""
+    """This base class lets callers wait for a replica's progress. A subclass applies the entries
+    and advances `applied`."""
 
     def __init__(self) -> None:
         self.applied = 0
-        """Index of the last entry that is applied here."""
+        """This replica has applied all entries up to this index."""
         self.state = SoftState(Role.FOLLOWER, 0, None, False)
-        """The leader that this node knows of, and this node's own `role`."""
+        """This holds the term and leader that this node knows of, and its own role."""
         self._waiting: list[Wait] = []
         self._waits = 0
         self._leadership_watchers: list[Callable[[SoftState], None]] = []
 
     def when_applied(self, index: int, callback: Callable[[], None]) -> Callable[[], None]:
-        """Call back once everything up to `index` is applied here; at once if it is.
+        """Call `callback` once this replica has applied all entries up to `index`, or at once if it
+        already has.
 
-        That may never happen, so the caller needs a time-out of its own, and calls the returned
+        That may never happen, so the caller needs a timeout of its own, and calls the returned
         function to stop waiting.
         """
         if self.applied >= index:
@@ -44,16 +46,16 @@ class AppliedLog:
             heapify(self._waiting)
 
     def watch_leadership(self, watcher: Callable[[SoftState], None]) -> None:
-        """Call `watcher` whenever `state` has changed."""
+        """Call `watcher` whenever this replica's role, term or known leader changes."""
         self._leadership_watchers.append(watcher)
 
     def leadership(self, state: SoftState) -> None:
-        """The role, term or leader changed: remember it and call the watchers."""
+        """Record a change of role, term or leader, and notify the watchers."""
         self.state = state
         for watcher in self._leadership_watchers:
             watcher(state)
 
     def _wake(self) -> None:
-        """`applied` has risen: run the callbacks that are due."""
+        """Run the callbacks that wait for an index which is now applied."""
         while self._waiting and self._waiting[0][0] <= self.applied:
             heappop(self._waiting)[2]()

@@ -17,7 +17,8 @@ from raftlog.seams import Reactor, Timer
 
 
 class GuardedReactor:
-    """The host's reactor for the engine's own callbacks; implements `seams.Reactor`."""
+    """Wraps the host's reactor, so that an exception in any of the engine's callbacks stops the
+    engine. It implements `seams.Reactor`."""
 
     def __init__(self, reactor: Reactor, broken: Callable[[Exception], None]) -> None:
         """`broken(error)` is called with any exception that a callback raises."""
@@ -28,16 +29,18 @@ class GuardedReactor:
         self.wall_ms = reactor.wall_ms
         is_real = getattr(reactor, "contains_faults", False)
         self.boundary = Boundary(reactor.now_us, broken, strict=not is_real)
-        """Strict unless the host says otherwise, so in every simulation."""
+        """The boundary treats every exception as fatal unless the host sets `contains_faults`,
+        which simulations do not."""
         self.background_jobs = 0
-        """Reads, and jobs of the background thread, that have not ended."""
+        """This counts the unfinished jobs of the background thread and of the threads for reads."""
 
     def call_at(self, when_us: int, callback: Callable[[], None]) -> Timer:
-        """Run `callback` under the guard once `now_us() >= when_us`."""
+        """Run `callback` once `now_us() >= when_us`. An exception in it stops the engine."""
         return self._reactor.call_at(when_us, partial(self.guard, callback))
 
     def call_soon(self, callback: Callable[[], None]) -> None:
-        """Run `callback` under the guard at the end of this pass."""
+        """Run `callback` at the end of this pass of the loop. An exception in it stops the
+        engine."""
         self._reactor.call_soon(partial(self.guard, callback))
 
     def offload(
@@ -47,7 +50,8 @@ class GuardedReactor:
         *,
         background: bool = False,
     ) -> None:
-        """Run `job` on a storage thread, then `done` on the loop, under the guard."""
+        """Run `job` on a storage thread, then `done` on the loop. An exception in `done` stops the
+        engine."""
         if background:
             self.background_jobs += 1
             done = partial(self._background_done, done)
@@ -56,7 +60,8 @@ class GuardedReactor:
     def offload_read(
         self, job: Callable[[], object], done: Callable[[BaseException | None], None]
     ) -> None:
-        """Run `job` on a thread for reads, then `done` on the loop, under the guard."""
+        """Run `job` on a thread for reads, then `done` on the loop. An exception in `done` stops
+        the engine."""
         self.background_jobs += 1
         self._reactor.offload_read(job, partial(self.guard, self._background_done, done))
 
@@ -67,7 +72,7 @@ class GuardedReactor:
         done(error)
 
     def guard(self, callback: Callable[..., object], *args: object) -> None:
-        """Call `callback`, and pass any exception to `broken`."""
+        """Call `callback(*args)`, and stop the engine if it raises an exception."""
         try:
             callback(*args)
         except Exception as error:

@@ -27,14 +27,15 @@ from raftlog.types import METADATA_GROUP, Role
 SLOTS_MIN = threshold(16, tiny=(1,))
 SLOTS = threshold(32, tiny=(2,))
 SLOTS_MAX = 512
-"""The limit's lowest, first and highest value."""
+"""The limit on simultaneous campaigns starts at `SLOTS`, and adapts between `SLOTS_MIN` and
+`SLOTS_MAX`."""
 HOPELESS_MAX = threshold(16, tiny=(1,))
-"""Groups that campaign although no majority answers."""
+"""At most this many groups campaign although a majority of their voters is unreachable."""
 _LAST = 1 - NEVER_US
 
 
 class Campaigns:
-    """The campaigns under way, and the queue of groups that are to campaign next."""
+    """Admits a limited number of groups to campaign at once, and queues the others."""
 
     def __init__(
         self,
@@ -50,20 +51,23 @@ class Campaigns:
         self._timeout_us = 2 * timing.election_max_us
         """After this time a campaign no longer counts towards the limit."""
         self.under_way: dict[int, int] = {}
-        """Group id -> when its campaign began."""
+        """This maps the id of each group that holds a slot to the time when its campaign began."""
         self._waiting: dict[int, tuple[int, Group]] = {}
-        """Group id -> (rank, group)."""
+        """This maps the id of each queued group to its rank and the group. Lower ranks campaign
+        first."""
         self._order: list[tuple[int, int, int]] = []
-        """A heap of (rank, arrival, group id). Groups that wait no more are skipped."""
+        """This heap of (rank, arrival, group id) orders the queue. Entries of groups that no longer
+        wait are skipped."""
         self._arrivals = 0
         self._hopeless: set[int] = set()
         self._cut_off: dict[int, Group] = {}
-        """Groups that wait for a connection."""
+        """These groups do not campaign until an unreachable voter is back."""
         self._slots = SLOTS
         self._shrunk_us = 0
 
     def admit(self, group: Group, now_us: int) -> bool:
-        """True if the group may campaign now; otherwise it waits for `begin` or `reconnected`."""
+        """Return whether the group may campaign now. If not, it waits for a free slot, or for an
+        unreachable voter to return."""
         if group.id == METADATA_GROUP:
             return True
         if not self._reaches_majority(group):
@@ -77,7 +81,8 @@ class Campaigns:
         return True
 
     def _enqueue(self, group: Group) -> None:
-        """A group that waits already can only move forward."""
+        """Queue a group for a campaign slot. A group that is already queued can only move
+        forward."""
         rank = -group.written_us if group.campaigns_first else _LAST
         waiting = self._waiting.get(group.id)
         if waiting is None or rank < waiting[0]:
@@ -94,13 +99,15 @@ class Campaigns:
         return False
 
     def reconnected(self) -> list[Group]:
-        """A voter is back. Returns the groups that waited for that: they have to ask again."""
+        """Return the groups that were waiting for an unreachable voter, now that one is back. They
+        must ask for admission again."""
         self._hopeless.clear()
         groups, self._cut_off = list(self._cut_off.values()), {}
         return groups
 
     def update(self, group: Group, now_us: int) -> None:
-        """A campaigning group's state changed: release its slot if the campaign has ended."""
+        """Release a campaigning group's slot if its campaign has ended or timed out, and adapt the
+        limit to how long it took."""
         node, took_us = group.node, now_us - self.under_way[group.id]
         if node.role is not Role.FOLLOWER and not node.confirmed:
             if took_us >= self._answer_us and not self._reaches_majority(group):
@@ -115,12 +122,13 @@ class Campaigns:
         self._release(group, now_us)
 
     def forget(self, group: Group, now_us: int) -> None:
-        """The group is gone."""
+        """Drop a group that was removed or went offline, and release its slot."""
         self._cut_off.pop(group.id, None)
         self._release(group, now_us)
 
     def _release(self, group: Group, now_us: int) -> None:
-        """The campaign has ended or is not needed: start the next ones in the queue."""
+        """Release the group's slot or its place in the queue, and start as many queued campaigns as
+        fit."""
         self._waiting.pop(group.id, None)
         self.under_way.pop(group.id, None)
         while self._order and len(self.under_way) < self._slots:

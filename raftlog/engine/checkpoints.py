@@ -1,7 +1,15 @@
 """Syncs the groups' own files, and records in the write-ahead log how far they are durable.
 
-A step is one job of the background thread, which syncs some logs at the same time. Whoever has more
-logs waits for a step before it adds another, so that all other work on that thread gets its turn.
+Recovery replays a group's entries only from its checkpoint, so a checkpoint must never claim more
+than its files hold. That fixes the order:
+
+1. On the loop, note the log's end and make its sync job, in the same moment.
+2. On the background thread, run the job.
+3. On the loop again, stage the checkpoint, unless the log was truncated meanwhile.
+
+A *step* is one job of the background thread, which syncs several logs concurrently. A caller with
+more logs waits for one step before it adds the next, so that other work on that thread gets its
+turn.
 """
 
 from __future__ import annotations
@@ -27,7 +35,8 @@ Job = Callable[[], None]
 
 
 class _Capture(NamedTuple):
-    """The end of a log at the time when its sync job was made."""
+    """This records where a log ended, and how often it had been truncated, when its sync job was
+    made."""
 
     group: Group
     checkpoint: Checkpoint
@@ -36,7 +45,8 @@ class _Capture(NamedTuple):
 
 
 class Checkpoints:
-    """The checkpoints of all groups of one engine."""
+    """Takes the checkpoints of all groups of one engine: it syncs their files, and then records
+    that in the write-ahead log."""
 
     def __init__(
         self,
@@ -45,9 +55,11 @@ class Checkpoints:
         runs: Callable[[Group], bool],
         counted: Callable[[Group, Job], Job],
     ) -> None:
-        """`counted` is `WriteBack.counted`. The reactor's failed callbacks end the engine."""
+        """`counted` wraps each sync job for `WriteBack`, which counts unsynced bytes. `reactor`
+        must stop the engine when a callback raises an exception."""
         self.run_all: RunAll = in_order
-        """A host with threads replaces it. These must not be the write-ahead log's."""
+        """This runs the sync jobs of a step. A host with threads replaces it to run them
+        concurrently, but not on the write-ahead log's threads."""
         self._wal = wal
         self._reactor = reactor
         self._runs = runs
@@ -56,7 +68,8 @@ class Checkpoints:
         self._is_serving = False
 
     def request(self, group: Group) -> None:
-        """Checkpoint a group soon. Requests that wait for the same group count as one."""
+        """Checkpoint a group soon. Several pending requests for one group are served by one
+        sync."""
         self._requested[group] = None
         if not self._is_serving:
             self._serve()
@@ -70,8 +83,10 @@ class Checkpoints:
             self.step(groups, self._serve)
 
     def step(self, groups: Iterable[Group], done: Callable[[], None]) -> None:
-        """Sync these different groups, stage their checkpoints, and call back. A group that is
-        gone, or whose files are being replaced, is left out."""
+        """Sync the files of these distinct groups, stage their checkpoints, and then call `done`.
+
+        A group is skipped if it is removed or offline, or if its files are being replaced.
+        """
         captures = [each for each in map(self._capture, groups) if each is not None]
         damaged: dict[Group, CorruptLog] = {}
 
@@ -95,7 +110,12 @@ class Checkpoints:
         self._reactor.offload(partial(self.run_all, jobs), synced, background=True)
 
     def _capture(self, group: Group) -> _Capture | None:
-        """Of all pauses, only the wait for a read can outlast the disk's writes."""
+        """Note the end of a group's log and make its sync job, or return None if the group cannot
+        be checkpointed now.
+
+        Most pauses end with a disk write, so their groups can wait. A pause for a read can last
+        much longer, so it allows a checkpoint.
+        """
         if not self._runs(group) or group.pause.state not in (
             PauseState.RUNNING,
             PauseState.READING,
@@ -110,20 +130,28 @@ class Checkpoints:
         return _Capture(group, checkpoint, group.truncations, self._counted(group, job))
 
     def _stage(self, capture: _Capture) -> None:
-        """Record a checkpoint unless its log was cut, or the group removed, in the meantime."""
+        """Stage the checkpoint of a finished sync, unless the log was truncated or the group
+        removed meanwhile."""
         group, checkpoint, truncations, _ = capture
         group.syncs_running -= 1
+        # After a truncation, other entries may have the checkpoint's indexes, and the sync has not
+        # covered those.
         if group.truncations != truncations or not self._runs(group):
             return
+        # A truncation is still queued, so the files have entries that the log has dropped. Record
+        # where they differ, and the entries that replace them.
         if group.pause.queues_writes:
             self._wal.stage_uncut_checkpoint(group.id, checkpoint, *queued_tail(group))
         else:
             self._wal.stage_checkpoint(group.id, checkpoint)
 
     def cover_references(self, groups: Iterable[Group]) -> None:
-        """Before a clean shutdown: checkpoint the logs with references, so that the next start need
-        not copy their payload. Blocks. A log whose earlier sync is not known to have succeeded is
-        left out, because its next job would not repeat that."""
+        """Before a clean shutdown, checkpoint the logs whose payloads the write-ahead log only
+        refers to, so that the next start need not copy them. The call blocks.
+
+        A log is skipped if an earlier sync is not known to have succeeded, because its next job
+        would not repeat that sync.
+        """
         for group in groups:
             is_settled = group.pause.is_running and not group.syncs_running
             if not is_settled or not self._wal.has_references(group.id):

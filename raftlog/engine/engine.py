@@ -1,4 +1,5 @@
-"""The engine's loop: events in, one flush per pass, completions of syncs."""
+"""Implements the engine's loop: it feeds events to the Raft groups, carries out their decisions
+once per pass, and reports finished syncs back to them."""
 
 from __future__ import annotations
 
@@ -41,14 +42,17 @@ Decided = tuple[Group, Ready]
 
 
 def _ignore_bad_message(group: int, sender: ReplicaId, fault: PeerFault) -> None:
-    """Compiled modules do not log: `raftlog.engine.network.identities` does it."""
+    """Ignore a peer's invalid message. Compiled modules do not log, so
+    `raftlog.engine.network.identities` installs a callback that does."""
 
 
 class Engine:
-    """All groups of one data directory. Every method runs on the reactor's loop thread."""
+    """Runs all Raft groups of one data directory. Every method must be called on the reactor's loop
+    thread."""
 
     node_type: ClassVar[type[Node]] = Node
-    """Simulations replace it by a subclass that reports to their checker."""
+    """Each group's Raft core is of this class. Simulations substitute a subclass that reports to
+    their checker."""
 
     def __init__(
         self,
@@ -75,30 +79,36 @@ class Engine:
         self.timing = timing
         self.on_app_frame: Callable[[ReplicaId, memoryview], None] = lambda peer, body: None
         self.on_leadership: Callable[[Group], None] = lambda group: None
-        """Called when a group's role, term or leader changes on this node."""
+        """This is called when a group's role, term or leader changes on this node."""
         self.on_peer_lost: Callable[[ReplicaId], None] = lambda peer: None
         self.on_bad_message: Callable[[int, ReplicaId, PeerFault], None] = _ignore_bad_message
-        """Gets the group and the sender of a message that breaks Raft's rules, and was dropped."""
+        """This is called with the group, the sender and the fault when a message is dropped for
+        breaking Raft's rules."""
         self.on_rewound: Callable[[int], None] = lambda group: None
-        """Gets a group that is durably offline with `OfflineCause.REWOUND`; see `restart_group`."""
+        """This is called with a group's id once it is durably offline with `OfflineCause.REWOUND`.
+        The callback may use `restart_group`."""
         self.before_group_commit: Callable[[bool], None] = lambda is_election: None
-        """May set control records of the write-ahead log. It is called before each group commit
-        that has more than records of partitions, and before the others once in a heartbeat
-        interval."""
+        """This hook may add control records to the write-ahead log. Its argument tells whether the
+        group commit belongs to an election.
+
+        It runs before each group commit that has more than partitions' records, and before the
+        others once per heartbeat interval.
+        """
         self.has_voted = False
-        """Whether this process has voted in a group that has other voters."""
+        """This is true once this process has voted in a group that has other voters."""
         self._noted_beat = -1
         self._is_election = self._is_catching_up = False
         self.has_space: Callable[[Group, Message, int], bool] | None = None
-        """Decides whether a leader's append or chunk of so many bytes may be written. If not, it
-        is dropped, and sent again. It is not asked for the metadata group."""
+        """This hook decides whether the disk has space for a leader's append or snapshot chunk of
+        the given size. If not, the message is dropped, and the leader sends it again. The metadata
+        group is exempt."""
         self._transport = transport
         self._fail = fail
         self._failed = self._refusing = False
         self._failure: BaseException | None = None
         self._dirty: list[Group] = []
         self._heard: list[Group] = []
-        """Groups whose `when_heard` callbacks are due at the end of this pass."""
+        """The `when_heard` callbacks of these groups are due at the end of this pass."""
         self._scheduled = False
         self._durable_callbacks: list[Callable[[], None]] = []
         self._turns = self._passes = self._in = self._unknown = 0
@@ -182,9 +192,11 @@ class Engine:
         timing: Timing | None = None,
         joined_after: int | None = None,
     ) -> Group:
-        """Run a group whose log is open. Its creation must be durable (see `after_durable`).
+        """Start running a group whose log is open. Its creation must already be durable in the
+        write-ahead log (see `after_durable`).
 
-        `joined_after`: see `Node.joined`; None for an initial voter.
+        For a replica that joins an existing group, `joined_after` is the term of the group's last
+        membership change (see `Node.joined`). It is None for an initial voter.
         """
         node = self.node_type(
             group_id,
@@ -206,21 +218,24 @@ class Engine:
         return group
 
     def catch_up_before_voting(self) -> None:
-        """Another process has acted in this node's name: see `Node.catch_up_before_voting`. That
-        also holds for the groups that are added before `has_caught_up`."""
+        """Make every group catch up before it votes again, because a clone has acted in this node's
+        name (see `Node.catch_up_before_voting`).
+
+        That also applies to groups that are added before `has_caught_up` returns True.
+        """
         self._is_catching_up = True
         for group in self.groups.values():
             group.node.catch_up_before_voting()
             group.mark_dirty()
 
     def has_caught_up(self) -> bool:
-        """Has `catch_up_before_voting` ended in all groups?"""
+        """Return whether every group may vote again after `catch_up_before_voting`."""
         if self._is_catching_up:
             self._is_catching_up = any(each.node.is_catching_up for each in self.groups.values())
         return not self._is_catching_up
 
     def awake_groups(self) -> list[Group]:
-        """The groups that do not hibernate."""
+        """Return the groups that have a timer, which are those that do not hibernate."""
         return self._schedule.groups()
 
     def remove_group(self, group_id: int) -> None:
@@ -239,14 +254,17 @@ class Engine:
         self.request_flush()
 
     def restart_group(self, group_id: int, creation: bytes) -> HardState:
-        """Give a durably offline group an empty log, and return its vote, which it keeps. The
-        caller has removed its files, and adds it again as a new group."""
+        """Give a durably offline group an empty log, and return its term and vote, which it keeps.
+
+        The caller must have removed the group's files, and then adds it again as a new group.
+        """
         hard_state = self.wal.stage_restart(group_id, creation)
         self._offline.forget(group_id)
         return hard_state
 
     def runs(self, group: Group) -> bool:
-        """False if the group was removed or is offline, or the engine has stopped or failed."""
+        """Return whether the group is in service: it is neither removed nor offline, and the engine
+        has not stopped."""
         return not self._failed and self.groups.get(group.id) is group
 
     def take_offline(self, group: Group, reason: str) -> None:
@@ -258,11 +276,12 @@ class Engine:
         self._offline.take(group, reason)
 
     def add_offline(self, group_id: int, reason: str) -> None:
-        """Record a group of the write-ahead log that was offline before, or cannot be opened."""
+        """Register a group of the write-ahead log as offline at startup, because it was offline
+        before or cannot be opened."""
         self._offline.note(group_id, reason)
 
     def after_durable(self, callback: Callable[[], None]) -> None:
-        """Call back once everything staged in the WAL so far is durable."""
+        """Call `callback` once everything staged in the write-ahead log so far is durable."""
         self._durable_callbacks.append(callback)
         self.request_flush()
 
@@ -276,19 +295,24 @@ class Engine:
     # --- events
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """A connection's handshake is complete."""
+        """Tell the engine that the handshake with the peer `replica` is complete."""
         self.reactor.guard(self.links.connected, replica)
         self.reactor.guard(self._schedule.peer_connected)
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """The connection to `replica` has ended."""
+        """Tell the engine that the connection to `replica` has closed. The groups that this peer
+        led start elections."""
         self.write_back.held.forget(replica)
         self.reactor.guard(self.links.disconnected, replica)
         self.reactor.guard(self.on_peer_lost, replica)
 
     def receive(self, replica: ReplicaId, frame: memoryview) -> None:
-        """One whole frame from a peer. Raises PeerFault if it cannot be read: the caller closes the
-        connection. A message that only its group refuses leaves the other groups connected."""
+        """Handle one whole frame from a peer.
+
+        Raises PeerFault if the frame cannot be decoded, and the caller must then close the
+        connection. A message that only breaks its own group's rules is dropped, so that the other
+        groups stay connected.
+        """
         if self._failed:
             return
         self._in += 1
@@ -301,6 +325,8 @@ class Engine:
                 group, back, size = self.groups.get(group_id), self.write_back, len(frame)
                 if group is None:
                     self._unknown += 1
+                # While the disk is behind, appends wait in a queue, and `_deliver_held` gets them
+                # later.
                 elif not (
                     back.refuses
                     and back.held.takes(group, replica, message, size, back.memory_bytes)
@@ -354,9 +380,12 @@ class Engine:
         self._refusing = refuse
 
     def coalesce_commits(self) -> None:
-        """From now on, the heartbeat between peers carries the commit indexes of all groups that it
-        covers (`network.commits`). Only call it when no peer can run a release without this
-        method: such a peer would close the connection."""
+        """Let the heartbeat between peers carry the commit indexes of all groups that it covers
+        (`network.commits`).
+
+        Call this only when no peer can run a release without this method: such a peer would close
+        the connection.
+        """
         self.links.tells_commits = True
 
     def send_app_frame(
@@ -398,16 +427,22 @@ class Engine:
 
     @property
     def turns(self) -> int:
-        """The last heartbeat interval in which the engine checked for work. It rises with every
-        interval while the loop is healthy."""
+        """Return the number of the last heartbeat interval in which the engine checked for work. It
+        rises with every interval while the loop is healthy, so a watchdog can detect a stall."""
         return self._turns
 
     def flush(self) -> None:
-        """Carry out what the dirty groups decided.
+        """Carry out the decisions of all groups that have had an event since the last flush.
 
-        Order: the group commit is written and its sync started, messages are handed to the
-        transport and the logs' own files written while the disk works, then applications are told
-        of commits. Acks and votes wait in the core for the sync.
+        1. Take each group's Ready, and queue its messages.
+        2. Write all new entries and votes to the write-ahead log, as one group commit, and start
+           its sync.
+        3. While the disk works, send the messages and write the groups' own files.
+        4. Tell the applications of commits and changes of leadership. This comes after step 3,
+           because they read the committed entries from those files.
+
+        Sending before the sync has finished is safe: acks and votes are not among the messages, but
+        wait in the core until `_durable` reports the sync.
         """
         if self._failed:
             return
@@ -435,7 +470,8 @@ class Engine:
             self.request_flush()
 
     def _take_readies(self) -> tuple[list[Decided], list[Decided]]:
-        """The Readies of the dirty groups, and those of them that must be stored."""
+        """Take the Readies of all changed groups, and queue their messages. Return all Readies, and
+        those of them that have something to write."""
         dirty, self._dirty = self._dirty, []
         decided: list[Decided] = []
         storing: list[Decided] = []
@@ -474,6 +510,8 @@ class Engine:
 
     def _store(self, storing: list[Decided]) -> None:
         self._write_group_commit(storing)
+        # Send before a sync on the loop (`finish`), so that the followers' disks work while ours
+        # does.
         if self.links.outgoing:
             self.links.flush()
         self._sync.finish()
@@ -505,6 +543,9 @@ class Engine:
             self._noted_beat = -1
         if ready.snapshot is not None:
             self._snapshot_transfer.take_chunk(group, ready.snapshot, ready.number)
+        # Recovery relies on the group's own files up to `trusted_index`. If they were truncated
+        # there before the write-ahead log had the truncation, a crash would leave a hole. So that
+        # truncation waits, and all later writes to the files queue behind it.
         must_wait = 0 < ready.truncate_from <= wal.trusted_index(group.id)
         if must_wait or group.pause.queues_writes:
             self._late.add(group, ready, must_wait=must_wait)
@@ -525,7 +566,8 @@ class Engine:
             self.has_voted = len(voters_of(group.node.configuration)) > 1
 
     def _sync_now(self) -> None:
-        """Block until everything staged is durable, before cutting data that recovery relies on."""
+        """Block until everything staged in the write-ahead log is durable. Call this before
+        deleting data that recovery relies on."""
         self.wal.write_round()
         self.wal.sync_job()()
 
@@ -535,16 +577,20 @@ class Engine:
             group.log.truncate(ready.truncate_from)
             group.app.truncated(ready.truncate_from)
         if ready.entries:
+            # `References.stage` may have appended these entries already.
             if group.appended != ready.number:
                 group.log.append(ready.entries)
             group.app.appended(ready.entries)
 
     def _durable(self, group_commits: list[PendingGroupCommit]) -> None:
-        """Group commits are durable: release the acks, votes and callbacks that waited for them."""
+        """Release the acks, votes and callbacks that waited for these group commits, which are now
+        durable."""
         if self._failed:
             return
         before, self._scheduled = self._scheduled, True
         self.links.durable_round = self.wal.durable_round
+        # Take groups offline first if the sync found their referenced files damaged. Their entries
+        # are not durable, so the loop below must not acknowledge them.
         while self.wal.references.damaged:
             group_id, reason = self.wal.references.damaged.pop()
             if group_id in self.groups:
@@ -561,7 +607,8 @@ class Engine:
         self.flush()
 
     def _durable_in_pause(self, group: Group, number: int) -> None:
-        """The core learns that Ready `number` is durable only when the group's files have it."""
+        """Handle a durable Ready of a paused group. The core is told only once the group's own
+        files have that Ready too, because it then drops the entries from memory."""
         pause = group.pause
         pause.durable = number
         if pause.state is PauseState.CUTTING:
@@ -572,7 +619,8 @@ class Engine:
             self._stored(group, number)
 
     def _stored(self, group: Group, number: int) -> None:
-        """Tell the core. That ends a pause which began with this Ready or an earlier one."""
+        """Tell the group's core that Ready `number` is durable. That ends a pause which began with
+        this Ready or an earlier one."""
         if self._guard(group, group.node.stored, number):
             pause = group.pause
             if not pause.is_running and pause.number <= number:
@@ -587,16 +635,19 @@ class Engine:
             self.links.membership(group)
         state = ready.soft_state
         if state is not None and state.role is not Role.LEADER:
-            # before the commit, which may cover entries that replaced the ones proposed here
+            # Fail pending proposals before applying the commit. It may cover another leader's
+            # entries at their indexes, and they would then be reported as committed.
             self._leadership(group, state)
         if ready.commit > group.commit and self.links.tells_commits:
             self.links.committed[group.id] = None
+        # The files of a paused group may still hold replaced entries, so it applies nothing yet.
         if ready.commit > group.commit and group.pause.is_running:
             group.commit = ready.commit
             group.app.committed(ready.commit, group.node.commit_offset)
             group.resolve_committed()
         if state is not None and state.role is Role.LEADER:
-            # after the commit: a leader's state must include its own no-op
+            # Announce a leadership after the commit, so that the leader's state includes everything
+            # up to its own no-op.
             self._leadership(group, state)
         for read in ready.reads:
             outcome = Outcome.DONE if read.index >= 0 else Outcome.UNKNOWN
@@ -616,14 +667,19 @@ class Engine:
     # --- end
 
     def stop(self) -> None:
-        """Stop deciding and sending. Promises already made stay valid, because they are durable."""
+        """Stop making decisions and sending messages. Votes and acks that were already sent stay
+        valid, because they are durable."""
         self._failed = True
         self._recycler.stop()
         self.links.stop()
 
     def close(self, *, clean: bool = True) -> None:
-        """Release the directory, once the loop has ended. Blocks. With `clean`, first make
-        everything durable and mark the log as cleanly shut down."""
+        """Close the write-ahead log and all groups' logs, after the loop has ended. The call
+        blocks.
+
+        With `clean`, first make everything durable and mark the write-ahead log as cleanly shut
+        down.
+        """
         self.stop()
         if clean and self._failure is None:
             self.checkpoints.cover_references(self.groups.values())
@@ -651,22 +707,24 @@ class Engine:
 
     @property
     def sync_us(self) -> HistogramCounts:
-        """Durations of the write-ahead log's syncs, in microseconds."""
+        """Return a histogram of how long the write-ahead log's syncs took, in microseconds."""
         return self._sync.took_us.statistics()
 
     @property
     def sync_waiting_us(self) -> int:
-        """The age of the write-ahead log's sync that has not returned; 0 if there is none."""
+        """Return for how long the current sync of the write-ahead log has been running, or 0 if
+        there is none."""
         return self._sync.waiting_us
 
     def probe_disk(self) -> None:
-        """Write and sync the write-ahead log off the loop, although nothing may need that."""
+        """Force a write and a sync of the write-ahead log, so that a hanging disk is noticed even
+        on an idle node. The sync runs on the storage thread."""
         self._sync.distrust()
         self.after_durable(lambda: None)
         self.wal.stage_empty_round()
 
     def statistics(self) -> EngineStatistics:
-        """Counters as of now."""
+        """Return the engine's current counters and sizes."""
         leading = sum(1 for g in self.groups.values() if g.node.role is Role.LEADER)
         return EngineStatistics(
             groups=len(self.groups),

@@ -1,4 +1,4 @@
-"""Functions that the engine had in earlier releases. They still work, and warn."""
+"""Keeps the engine's functions of earlier releases working, with a deprecation warning."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ def open_machines(
     founders: Configuration,
     machines: Mapping[int, MachineReplica[Any]],
 ) -> None:
-    """Open and start the groups of `machines`: `open_groups` with `StateMachines`."""
+    """Open and start the groups of `machines`. This is deprecated: call `open_groups` with
+    `StateMachines`."""
     warn("open_machines", "open_groups(engine, recovered, StateMachines(fs, machines, founders))")
     open_groups(engine, recovered, StateMachines(fs, machines, founders))

@@ -1,4 +1,5 @@
-"""One group in the engine: its core node, log, application and pending requests."""
+"""Defines `Group`, through which an application uses one Raft group of the engine, and the
+`Application` interface through which the engine calls back."""
 
 from __future__ import annotations
 
@@ -18,16 +19,20 @@ NEVER_US: Final = -(2**60)
 
 
 class Outcome(Enum):
-    """The result of a proposal or a read."""
+    """The outcome tells the caller of a proposal or a read whether it is known to have
+    succeeded."""
 
     DONE = "done"
-    """Committed and applied here (a read: the state is current)."""
+    """The proposal is committed and applied on this replica. For a read, the local state is
+    current."""
     UNKNOWN = "unknown"
-    """Leadership was lost first: the entry may still be committed by the next leader."""
+    """Leadership was lost first. The next leader may still commit a proposed entry; a read should
+    be retried."""
 
 
 class SnapshotSink(Protocol):
-    """A snapshot being received; see `Application.receive_snapshot`."""
+    """A sink stores the snapshot that a follower is receiving. `Application.receive_snapshot`
+    creates it."""
 
     def write(self, cursor: int, data: bytes) -> object:
         """Store `data` at byte `cursor` of the stream, which is where the last write ended."""
@@ -38,50 +43,58 @@ class SnapshotSink(Protocol):
 
 @runtime_checkable
 class BackgroundSink(SnapshotSink, Protocol):
-    """A SnapshotSink that never waits for the disk on the loop. The `sync_job` of the group's log
-    also syncs what it has written."""
+    """This kind of SnapshotSink never waits for the disk on the event loop. The `sync_job` of the
+    group's log also syncs what it has written."""
 
     def install_job(self) -> Callable[[], None]:
-        """A job that durably replaces the log's files. Then `install` only changes the memory."""
+        """Return a background job that durably replaces the log's files. After it has run,
+        `install` only updates the state in memory."""
 
 
 class Application(Protocol):
-    """The application of one group. All methods run on the loop thread and must not block."""
+    """The engine reports one Raft group's events to this interface. All methods run on the loop
+    thread and must not block."""
 
     def committed(self, index: int, offset: int) -> None:
-        """Everything up to `index` (log offsets below `offset`) is committed: apply it."""
+        """Apply the entries up to `index`, which are now committed. `offset` is the first offset
+        after them."""
 
     def leadership(self, state: SoftState) -> None:
-        """Role, term, leader or confirmation changed."""
+        """React to a change of this replica's role, term or leader, or to the leader's first commit
+        in its term."""
 
     def appended(self, entries: Sequence[Entry]) -> None:
-        """These entries were written to the log: neither durable nor committed yet."""
+        """React to entries that were just written to the log. They may be neither durable nor
+        committed yet."""
 
     def truncated(self, first: int) -> None:
-        """Log entries from `first` on are gone (they were never committed)."""
+        """React to the deletion of entry `first` and all later ones, which were never committed."""
 
     def offline(self, reason: str) -> None:
-        """The group is out of service until a restart (`raftlog.engine.offline`); nothing follows.
+        """React to this replica going offline until a restart (`raftlog.engine.offline`). No
+        further calls follow.
 
-        It may be called from within any other call of the group, so it must not call back into the
-        group. Pending requests are answered with UNKNOWN later in the pass.
+        This may be called from within any other call of the group, so it must not call back into
+        the group. Pending requests are answered with UNKNOWN later in the pass.
         """
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Part of the newest snapshot's stream from `cursor`, and whether it is the last.
+        """Return the newest snapshot's metadata, up to `max_bytes` of its data from byte `cursor`,
+        and whether that is the last chunk.
 
-        It may raise WouldBlock, and is then called again.
+        The method may raise WouldBlock, and is then called again.
         """
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:
-        """Begin to receive a snapshot; an unfinished earlier one is dropped."""
+        """Return a sink for a snapshot from the leader, and drop any unfinished earlier one."""
 
 
 class Group:
-    """Created by `Engine.add_group`; the application calls `propose` and `read`.
+    """An application proposes entries and requests reads of one Raft group through this handle,
+    which `Engine.add_group` creates.
 
-    A request that is refused changes nothing. Timers and callbacks, where an exception would end
-    the engine, use `try_change` and `try_transfer`, which return the refusal.
+    A request that is refused changes nothing. In timers and callbacks an exception would stop the
+    engine, so they use `try_change` and `try_transfer`, which return the refusal.
     """
 
     __slots__ = (
@@ -127,52 +140,60 @@ class Group:
         self.app = app
         self.commit = node.commit
         self.closed = False
-        """Nothing more comes of it here: it was removed, or is offline."""
+        """This is true once the replica is removed or offline, and has no more events."""
         self.dirty = False
         self.truncations = 0
         self.written_us = NEVER_US
-        """When it last took records. That decides the order of `campaigns`."""
+        """The group last appended records at this time. Recently written groups get to campaign
+        first."""
         self.campaigns_first = False
-        """`campaign` was called, and the campaign has not begun yet."""
+        """This is true from a call of `campaign` until that campaign begins."""
         self.appended = -1
-        """Number of the last Ready whose entries went to the log before they were staged."""
+        """This is the number of the last Ready whose entries were appended to the group's files
+        before they were staged in the write-ahead log."""
         self.backlog_bytes = 0
-        """Payload that a sync for a reference would have to write too; see `references`."""
+        """This estimates the unsynced payload that a sync of the group's file would also have to
+        write. See `raftlog.engine.references`."""
         self.before_write: Callable[[Sequence[Entry]], None] | None = None
-        """Gets new entries before any file has them."""
+        """This hook is called with new entries before any file has them."""
         self.checkpoint_requested = False
         self.syncs_running = 0
-        """Sync jobs of the log that have not reported their success."""
+        """This counts the log's sync jobs that have not reported success yet."""
         self.pause = GroupPause()
-        """Whether the group may write, apply and acknowledge; see `raftlog.engine.pauses`."""
+        """The pause state decides whether the group may write, apply and acknowledge. See
+        `raftlog.engine.pauses`."""
         self.waiters: list[tuple[int, Callable[[Outcome], None]]] = []
         self.new_reads: list[Callable[[Outcome], None]] = []
-        """Reads requested in this pass."""
+        """These reads were requested in this pass, and go to the Raft core together at its end."""
         self.reads: dict[int, list[Callable[[Outcome], None]]] = {}
-        """Reads of earlier passes that are not answered yet, by their context."""
+        """These reads are with the Raft core and await their answer. The key is the context that
+        the core returns."""
         self.listeners: list[Callable[[], None]] = []
-        """The callbacks given to `when_heard`."""
+        """These callbacks of `when_heard` run at the group's next event."""
         self.sink: tuple[SnapshotMeta, SnapshotSink] | None = None
         self.offline = ""
-        """Why the group is out of service; "" while it is not."""
+        """This is the reason why the replica is out of service, or empty while it is in service."""
         self._mark = mark
         self._take_offline = take_offline
         self._next_context = 1
 
     @property
     def due_us(self) -> int:
-        """When the group's timer is due; 0 if it has none."""
+        """Return when the group's timer is due, or 0 if it has none. This is deprecated: use
+        `node.deadline`."""
         former_names.warn("Group.due_us", "Group.node.deadline")
         return self.node.deadline or 0
 
     @property
     def installing(self) -> int:
-        """The number of the Ready for which the group pauses; 0 while it runs."""
+        """Return the number of the Ready whose truncation or snapshot has paused the group, or 0 if
+        it is not paused."""
         return self.pause.number
 
     @property
     def replacing(self) -> int:
-        """While a snapshot is installed in the background: the Ready that is stored afterwards."""
+        """While a snapshot is installed in the background, return the number of the Ready that is
+        reported as stored afterwards. Otherwise return 0."""
         pause = self.pause
         return max(pause.number, pause.durable) if pause.state is PauseState.REPLACING else 0
 
@@ -208,7 +229,8 @@ class Group:
     def try_change(
         self, voters: tuple[ReplicaId, ...], learners: tuple[ReplicaId, ...] = ()
     ) -> RaftError | None:
-        """Like `change`, but returns the refusal; None if the change has started."""
+        """Start a membership change, and return None. If the change is refused, return the error
+        instead of raising it."""
         try:
             self.change(voters, learners)
         except (NotLeader, GroupOffline, ChangeRefused, Misconfigured) as refusal:
@@ -223,7 +245,8 @@ class Group:
             raise refusal
 
     def try_transfer(self, target: ReplicaId) -> RaftError | None:
-        """Like `transfer`, but returns the refusal; None if the transfer has started."""
+        """Start a leadership transfer to `target`, and return None. If the transfer is refused,
+        return the error instead of raising it."""
         if self.offline or self.closed:
             return NotLeader(str(self._out_of_service()))
         refusal = self.node.transfer_refusal(target)
@@ -238,7 +261,8 @@ class Group:
         return NotLeader(f"group {self.id} was removed here")
 
     def renew_term(self, now_us: int) -> None:
-        """Begin a new term, as the only voter."""
+        """Start a new term if this replica is the leader and the only voter. Otherwise do
+        nothing."""
         self.node.renew_term(now_us)
         self.mark_dirty()
 
@@ -249,21 +273,22 @@ class Group:
         self.mark_dirty()
 
     def when_heard(self, callback: Callable[[], None]) -> None:
-        """Call back once at the group's next event: a follower's answer, a commit, a new leader. A
-        leader whose followers are silent still gets an event with each heartbeat that it sends.
+        """Call `callback` once, at the group's next event, such as a follower's reply, a commit or
+        a new leader.
 
-        A group that is `closed` has no events any more: check that first.
+        A leader whose followers are silent still has an event with each heartbeat that it sends. A
+        `closed` group has no more events, so check that first.
         """
         self.listeners.append(callback)
 
     def wake(self) -> None:
-        """The group had an event: run the callbacks of `when_heard`."""
+        """Run the callbacks that `when_heard` has registered for the group's next event."""
         listeners, self.listeners = self.listeners, []
         for callback in listeners:
             callback()
 
     def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:
-        """Confirm leadership by a round of heartbeats (ReadIndex), then call `on_done`.
+        """Confirm the leadership with a round of heartbeats (ReadIndex), then call `on_done`.
 
         If the timing allows lease reads, a valid lease replaces the round. All reads of one pass
         are one read for the core, which limits how many can wait. Raises GroupOffline. In a group
@@ -276,15 +301,18 @@ class Group:
         self.mark_dirty()
 
     def start_reads(self, now_us: int) -> None:
-        """Pass the reads of this pass to the core, at its end. Not earlier: a lease must still be
-        valid when the last of them was requested."""
+        """Hand all reads of this pass to the Raft core as one read.
+
+        This must wait for the end of the pass, because a lease has to be valid when the last of the
+        reads was requested.
+        """
         context = self._next_context
         self._next_context += 1
         self.reads[context], self.new_reads = self.new_reads, []
         self.node.read(context, now_us)
 
     def resolve_reads(self, context: int, outcome: Outcome) -> None:
-        """The core has answered the reads of `context`."""
+        """Report `outcome` to all reads that the Raft core knows under `context`."""
         for on_done in self.reads.pop(context, ()):
             on_done(outcome)
 
@@ -298,7 +326,7 @@ class Group:
         self._take_offline(self, reason)
 
     def resolve_committed(self) -> None:
-        """Answer the proposals that are committed now."""
+        """Report DONE to the pending proposals whose entries are now committed."""
         count = 0
         for index, _ in self.waiters:
             if index > self.commit:
@@ -311,13 +339,14 @@ class Group:
                 on_done(Outcome.DONE)
 
     def abandon_waiters(self) -> None:
-        """Leadership was lost: answer pending proposals and reads with UNKNOWN."""
+        """Report UNKNOWN to all pending proposals, because this replica no longer leads."""
         waiters, self.waiters = self.waiters, []
         for _, on_done in waiters:
             on_done(Outcome.UNKNOWN)
 
     def abandon(self) -> None:
-        """The group was removed or is offline: answer all pending requests with UNKNOWN."""
+        """Close a group that was removed or went offline, and report UNKNOWN to all its pending
+        proposals and reads."""
         self.closed = True
         self.abandon_waiters()
         new_reads, self.new_reads = self.new_reads, []

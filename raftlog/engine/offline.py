@@ -1,10 +1,10 @@
-"""Taking one group out of service while the process and its other groups go on.
+"""Takes one group's replica out of service, while the process and its other groups continue.
 
 The cause is a CorruptLog: the leader's entries do not continue this log, bytes on the disk have
-changed or are out of reach, or an entry cannot be applied. Such a replica may have acknowledged
+changed or are inaccessible, or an entry cannot be applied. Such a replica may have acknowledged
 entries that it no longer has, so it must not take part any more: it is removed from the engine's
 groups, and messages for it are dropped. The write-ahead log records the reason, and a start brings
-it back only if it has all these entries (`returning`).
+the replica back only if it has all these entries (`returning`).
 
 Its files stay as they are, and are synced once. Its records (creation, vote, checkpoint) are
 carried forward like any other group's, and its entries are kept (`raftlog.wal.kept_entries`).
@@ -27,7 +27,7 @@ from raftlog.wal.wal import Wal
 
 
 class OfflineGroups:
-    """The groups of one engine that are out of service, and the reasons."""
+    """Takes damaged groups of one engine out of service, and records the reasons."""
 
     def __init__(
         self,
@@ -70,6 +70,8 @@ class OfflineGroups:
         """Take the group out of service. Its pending requests are answered later in this pass."""
         if self._groups.get(group.id) is not group:
             return  # offline already
+        # Remove the group first. From here on it gets no messages or ticks, and `guard` keeps a
+        # sync that is in flight from releasing its acks.
         del self._groups[group.id]
         group.offline = reason
         self._schedule.forget(group)
@@ -79,17 +81,21 @@ class OfflineGroups:
         self.note(group.id, reason)
         self._keep(group)
         group.app.offline(reason)
+        # Later, because the caller may be in the middle of an operation that these callbacks would
+        # re-enter.
         self._reactor.call_soon(group.abandon)
 
     def note(self, group_id: int, reason: str) -> None:
-        """Record the reason and tell the peers. Also for a group that could not be opened."""
+        """Record in the write-ahead log why a group is offline, and tell the peers. The group may
+        be one that could not be opened."""
         self._reach.offline[group_id] = reason
         self._links.tell_offline()
         self._wal.stage_offline(group_id, reason)
         self._after_durable(_nothing)
 
     def forget(self, group_id: int) -> None:
-        """The group was removed: drop its record."""
+        """Forget an offline group that was removed, and delete its saved entries once the removal
+        is durable."""
         if self._reach.offline.pop(group_id, None) is not None:
             self._links.tell_offline()
             self._after_durable(partial(self._remove_entries, group_id))
@@ -103,13 +109,14 @@ class OfflineGroups:
             self._failed(error)
 
     def _hand_over(self, group: Group) -> None:
-        """Have another voter campaign at once. Any winner has all committed entries."""
+        """Ask another voter to campaign at once. Whoever wins has all committed entries."""
         successor = self._reach.best_successor(group)
         if successor is not None:
             self._links.send_message(group.id, successor, TimeoutNow(group.node.term))
 
     def _keep(self, group: Group) -> None:
-        """Sync its files as they are. The background thread does this before any recycling."""
+        """Sync an offline group's files as they are, and close them. The background thread does
+        this before any later recycling of the write-ahead log."""
         try:
             job = group.log.sync_job()
         except CorruptLog:
@@ -126,4 +133,4 @@ class OfflineGroups:
 
 
 def _nothing() -> None:
-    """An empty callback for `after_durable`, which makes the engine write the staged records."""
+    """Do nothing. Passing this to `after_durable` makes the engine write the staged records."""

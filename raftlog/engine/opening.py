@@ -1,10 +1,10 @@
-"""Opening a data directory: recover the write-ahead log and start all groups in it.
+"""Opens a data directory: it replays the write-ahead log, and starts all groups in it.
 
     wal, recovered = Wal.open(fs, "wal", ...)
     engine = Engine(me, reactor, wal, ...)
-    open_groups(engine, recovered, StateMachines(fs, machines, initial voters))
+    open_groups(engine, recovered, StateMachines(fs, machines, initial_voters))
 
-`Engine.close` shuts it down cleanly, once the loop has ended.
+`Engine.close` shuts the directory down cleanly, once the loop has ended.
 """
 
 from __future__ import annotations
@@ -34,45 +34,51 @@ Known = Mapping[int, RecoveredGroup]
 
 
 class GroupKeeper(Protocol):
-    """An owner of groups in a data directory. Its methods are called once each, in this order."""
+    """A keeper owns some of the groups in a data directory, and opens and starts them for
+    `open_groups`, which calls its methods in this order."""
 
     def keeps(self, group: int) -> bool:
-        """True if this group of the write-ahead log belongs to this keeper."""
+        """Return whether this group of the write-ahead log belongs to this keeper."""
 
     def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:
-        """Open its logs at their checkpoints. `known` are its groups in the write-ahead log.
+        """Open the keeper's logs at their checkpoints, and return them by group id. `known` has its
+        groups in the write-ahead log.
 
-        Groups that are damaged, or are still offline, are left out and reported to
-        `Engine.add_offline`. The creation of a new group is staged.
+        Leave out groups that are damaged or still offline, and report them to `Engine.add_offline`.
+        Stage the creation of any new group.
         """
 
     def replay(self, group: int, entries: list[Entry]) -> None:
         """Append entries that the write-ahead log holds beyond the checkpoint of an opened log."""
 
     def start(self, engine: Engine, known: Known) -> None:
-        """Start the groups that were opened; their creation and state are durable now."""
+        """Start the groups that were opened. Their creation and recovered state are durable by
+        now."""
 
 
 @runtime_checkable
 class ReferringKeeper(GroupKeeper, Protocol):
-    """A keeper of `ReferableLog`s."""
+    """This kind of keeper has `ReferableLog`s, for whose payloads the write-ahead log may hold only
+    references."""
 
     def lost(self, group: int, reason: str) -> None:
-        """Durable entries of an opened log cannot be replayed: take the group offline."""
+        """Take `group` offline, because durable entries of its opened log cannot be replayed."""
 
 
 @runtime_checkable
 class ReturningKeeper(GroupKeeper, Protocol):
-    """A keeper whose offline groups may return: see `raftlog.engine.returning`."""
+    """The offline groups of this kind of keeper may return to service at a start: see
+    `raftlog.engine.returning`."""
 
     def reopener(self, known: Known) -> Reopener:
-        """Called before `open`."""
+        """Return the object that reopens this keeper's logs to check them. It is called before
+        `open`."""
 
 
 def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> None:
-    """Open and run all groups of a directory. Blocks.
+    """Recover and start all groups of a data directory. The call blocks.
 
-    `engine` is new, and its `wal` was opened together with `recovered`. Raises Misconfigured for a
+    `engine` must be new, and its `wal` opened together with `recovered`. Raises Misconfigured for a
     group that belongs to no keeper, and CorruptLog, DiskFailed and OSError.
     """
     refuse_strangers(recovered.groups, *keepers)
@@ -83,6 +89,8 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
     logs: dict[int, GroupLog] = {}
     owners: dict[int, GroupKeeper] = {}
     for keeper, known in owned:
+        # Decide which groups are offline before any log is opened. Opening truncates a log to its
+        # checkpoint, which is safe only if the replay can restore the rest.
         if isinstance(keeper, ReturningKeeper) and any(each.offline for each in known.values()):
             known.update(bring_back(engine.wal, keeper.reopener(known), known))
         if isinstance(keeper, ReturningKeeper) and not recovered.incomplete.isdisjoint(known):
@@ -96,6 +104,8 @@ def open_groups(engine: Engine, recovered: Recovered, *keepers: GroupKeeper) -> 
         if group not in engine.reachability.offline:
             engine.wal.stage_reset(group, logs[group].snapshot())
     engine.wal.sync_now()  # a group may send messages only when its creation is durable
+    # Delete the saved entries of the groups that are not offline any more. This comes after the
+    # sync, so that a crash cannot leave a group offline without them.
     engine.wal.kept.remove(engine.reachability.offline, others=True)
     engine.wal.kept.forget_listing()
     for keeper, known in owned:
@@ -125,7 +135,8 @@ def _replay(
 
 
 class MachineReopener:
-    """A `Reopener` for the logs of state machines."""
+    """Reopens the logs of state machines, to check whether their offline replicas may return. It
+    implements `Reopener`."""
 
     def __init__(
         self,
@@ -140,11 +151,11 @@ class MachineReopener:
         self._segment_bytes = segment_bytes
 
     def path(self, group: int, known: RecoveredGroup) -> str:
-        """See `Reopener`."""
+        """Return the directory of the group's log."""
         return self._directory(group)
 
     def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
-        """See `Reopener`."""
+        """Open the group's log at its checkpoint, or with `whole` up to its last intact entry."""
         path, size = self._directory(group), self._segment_bytes
         if whole:
             known = known._replace(trusted=max(known.trusted, last_in_files(fs, path)))
@@ -152,11 +163,13 @@ class MachineReopener:
         return open_log(fs, path, known, self._initial_voters, segment_bytes=size)
 
     def verify(self, log: GroupLog, reason: str) -> None:
-        """Opening such a log has read its snapshot and all its entries."""
+        """Do nothing, because opening a state machine's log has already read its snapshot and all
+        its entries."""
 
 
 class StateMachines:
-    """A `GroupKeeper` of state machines by group id, each with a directory of its own."""
+    """Opens and starts one Raft group for each state machine, with a directory for each log. It
+    implements `GroupKeeper`."""
 
     def __init__(
         self,
@@ -167,8 +180,8 @@ class StateMachines:
         directory: Callable[[int], str] = "group-{}".format,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> None:
-        """`founders` are the initial voters of a new group: the same on every node, which need not
-        be one of them. `directory(group)` is the path of its log."""
+        """`founders` are the initial voters of a new group. They must be the same on every node,
+        which need not be one of them. `directory(group)` is the path of the group's log."""
         self._fs = fs
         self._machines = machines
         self._initial_voters = founders
@@ -178,14 +191,16 @@ class StateMachines:
         self._damaged: dict[int, CorruptLog] = {}
 
     def check(self, known: Known, last_round: int) -> None:
-        """For `Wal.open`, if this is the only keeper: raise what would end the start."""
+        """Raise an error if the directory has an unknown group or unreadable files, which would
+        abort the start. Pass this to `Wal.open` if there is no other keeper."""
         refuse_strangers(known, self)
         for group in known:
             if not known[group].offline:
                 check_readable(self._fs, self._directory(group))
 
     def open_logs(self, known: Known) -> None:
-        """Do the blocking part of `open` ahead, on any thread."""
+        """Open the existing logs ahead of `open`. This is the blocking part, and may run on any
+        thread."""
         for group in self._machines:
             if group in known and not known[group].offline:
                 try:
@@ -194,7 +209,8 @@ class StateMachines:
                     self._damaged[group] = error
 
     def load(self) -> Iterator[None]:
-        """After `open_logs`: restore the snapshots ahead, in steps."""
+        """Restore the snapshots of the logs that `open_logs` has opened, ahead of `open`. The
+        generator yields between steps, so that other work can run."""
         for group, log in list(self._logs.items()):
             try:
                 yield from self._machines[group].adopt_in_steps(log)
@@ -208,11 +224,12 @@ class StateMachines:
             log.close()
 
     def keeps(self, group: int) -> bool:
-        """True if there is a state machine for the group."""
+        """Return whether there is a state machine for the group."""
         return group in self._machines
 
     def reopener(self, known: Known) -> Reopener:
-        """See `ReturningKeeper`."""
+        """Return the object that reopens the state machines' logs, to check whether offline
+        replicas may return."""
         return MachineReopener(self._fs, self._directory, self._initial_voters, self._segment_bytes)
 
     def open(self, engine: Engine, known: Known) -> Mapping[int, GroupLog]:

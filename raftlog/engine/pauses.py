@@ -1,12 +1,14 @@
-"""The pauses of a group: the times in which its own files are not what its core believes.
+"""Tracks a group's pauses: the times in which its own files differ from what its Raft core
+believes.
 
 Two things replace entries in a group's files, and both wait for the disk: a truncation that the
 write-ahead log must have first (`pacing.late_cuts`), and a leader's snapshot (`snapshot_transfer`).
-In every state but RUNNING, the commit index may not refer to the files. So nothing is applied or
-trimmed, and the write-ahead log gets no reference to them. Only READING allows a checkpoint.
+In every state but RUNNING, the files may hold other entries than the commit index refers to. So
+nothing is applied or trimmed, and the write-ahead log gets no reference to the files. Of these
+states, only READING allows a checkpoint.
 
-TRANSITIONS has all changes of the state, and `diagram` draws the picture in
-docs/internals/storage.md from it. Every other pair of state and event is in IMPOSSIBLE, with the
+`TRANSITIONS` has all changes of the state, and `diagram` draws the picture in
+docs/internals/storage.md from it. Every other pair of state and event is in `IMPOSSIBLE`, with the
 reason why it cannot happen. A group that is removed or goes offline may stay in any state.
 """
 
@@ -19,7 +21,8 @@ from raftlog.ready import Ready
 
 
 class PauseState(Enum):
-    """What a group waits for."""
+    """A group is in one of these states while its files are, or are not, being changed. Each value
+    says what the group waits for."""
 
     RUNNING = "nothing: a Ready is written in its pass, and stored when its group commit is durable"
     CUTTING = "the group commit with a truncation; writes to the files queue behind it"
@@ -29,7 +32,7 @@ class PauseState(Enum):
 
 
 class PauseEvent(Enum):
-    """The events that change the state."""
+    """These events start, advance and end the pause of a group. Each value describes its event."""
 
     CUT_STAGED = "a Ready truncates entries that recovery relies on"
     READ_BEGUN = "the truncation needs data that is not in memory"
@@ -74,7 +77,7 @@ IMPOSSIBLE: Final[dict[tuple[PauseState, PauseEvent], str]] = {
 
 
 def diagram() -> str:
-    """The table as a Mermaid state diagram."""
+    """Return the table of pause states as a Mermaid state diagram."""
     lines = ["stateDiagram-v2", "    [*] --> RUNNING"]
     for (state, event), after in TRANSITIONS.items():
         lines.append(f"    {state.name} --> {after.name}: {event.name}")
@@ -82,7 +85,8 @@ def diagram() -> str:
 
 
 class GroupPause:
-    """The state of one group. Only `change` and `begin` change it."""
+    """Holds one group's pause state and its queued writes. Only `change` and `begin` may set the
+    state."""
 
     __slots__ = ("durable", "is_running", "number", "queue", "queues_writes", "state")
 
@@ -90,21 +94,25 @@ class GroupPause:
         self.state = PauseState.RUNNING
         self.is_running = True
         self.queues_writes = False
-        """True in CUTTING and READING."""
+        """This is true in CUTTING and READING, when writes to the group's files wait behind a
+        truncation."""
         self.number = 0
-        """The newest Ready that replaces entries. The pause lasts until that is stored."""
+        """This is the number of the newest Ready that replaces entries. The pause lasts until that
+        Ready is stored."""
         self.durable = 0
-        """The newest Ready that has become durable in this pause."""
+        """This is the number of the newest Ready that has become durable during the pause."""
         self.queue: list[tuple[Ready, bool]] = []
-        """The Readies that the files lack, each with whether it must be durable before."""
+        """These Readies are not yet written to the group's files. Each has a flag that tells
+        whether it must be durable first."""
 
     def begin(self, event: PauseEvent, number: int) -> None:
-        """Ready `number` replaces entries. It begins a pause, or prolongs one."""
+        """Begin or prolong a pause, because Ready `number` replaces entries."""
         self.change(event)
         self.number = number
 
     def change(self, event: PauseEvent) -> None:
-        """Raises AssertionError if the table does not allow `event` now."""
+        """Move to the state that follows `event`. Raises AssertionError if `TRANSITIONS` does not
+        allow the event now."""
         state = TRANSITIONS.get((self.state, event))
         if state is None:
             why = IMPOSSIBLE[self.state, event]

@@ -1,4 +1,4 @@
-"""Which replicas are reachable: connected, heard from lately, and in service."""
+"""Tells which replicas are reachable: connected, recently heard from, and in service."""
 
 from __future__ import annotations
 
@@ -12,43 +12,48 @@ from raftlog.engine.network.peer import Peer
 from raftlog.types import Configuration, ReplicaId
 
 SILENCE_ELECTIONS = 2.5
-"""A connection is closed after a silence of this many (longest) election time-outs."""
+"""A connection is closed after the peer has been silent for this many times the longest election
+timeout."""
 
 
 class NodeStatus(NamedTuple):
-    """What a node's application has announced about it. The engine does not act on it."""
+    """A node's application announces this status to its peers. The engine does not act on it."""
 
     is_stopping: bool
     disk_hangs: bool
     refuses_clients: bool
-    """Its disk is too full for the writes of clients."""
+    """The node's disk is too full for clients' writes."""
     refuses_leaders: bool
-    """Its disk is too full even for the entries of other leaders."""
+    """The node's disk is too full even for entries from other leaders."""
 
 
 WELL: Final = NodeStatus(False, False, False, False)
 
 
 class PeerReachability:
-    """The state of all peers. `PeerLinks` updates it; other code only reads it, or sets a
-    status."""
+    """Answers questions about the liveness of all peers. `PeerLinks` updates it; other code only
+    reads it, or sets a node's status."""
 
     def __init__(self, me: ReplicaId, timing: Timing) -> None:
         self.peers: dict[int, Peer] = {}
-        """By node id; includes peers that are disconnected now."""
+        """This maps node ids to peers, including those that are disconnected now."""
         self.offline: dict[int, str] = {}
-        """The groups that are out of service on this node -> the reason."""
+        """This maps each group that is out of service on this node to the reason."""
         self.version = 0
-        """Changes with every result of `serves`, `hears` and `status`, and every configuration."""
+        """This counter rises whenever a group's membership or a result of `serves`, `hears` or
+        `status` changes, so callers can cache by it."""
         self.drains: Callable[[int], bool] = lambda node: False
-        """True for a node that is draining, which means that it must not become leader."""
+        """This hook tells whether a node is draining, which means that it must not become a
+        leader."""
         self.heard_until_us = 0
         """Until this time no other replica can lead a group that is led here; see `hears_all`."""
         self.called: set[int] = set()
-        """Groups led here that sent TimeoutNow to another replica; see `hears_majority`."""
+        """These groups are led here, but have sent TimeoutNow, so another replica may take over at
+        any moment."""
         self.unheard_max = int(SILENCE_ELECTIONS * timing.election_max_us / timing.heartbeat_us)
-        """Own heartbeats without an answer after which a peer counts as silent. All input is read
-        between two heartbeats, so a process that was late or stopped does not blame its peers."""
+        """A peer counts as silent after more than this many heartbeats without a frame from it. All
+        input is read between two heartbeats, so a process that was itself late or stopped does not
+        blame its peers."""
         self.alone_after_us = timing.election_min_us - timing.heartbeat_us
         """After this time without an answer, a peer may follow another leader. A voter votes for no
         other replica for `election_min_us` after it heard its leader, which may have been up to a
@@ -59,7 +64,7 @@ class PeerReachability:
         self._statuses: dict[int, NodeStatus] = {}
 
     def status(self, node: int) -> NodeStatus:
-        """The last announcement of this node or of a connected one."""
+        """Return the status that `node` has last announced, or `WELL` if it has announced none."""
         return self._statuses.get(node, WELL)
 
     def set_status(self, node: int, status: NodeStatus) -> None:
@@ -68,68 +73,78 @@ class PeerReachability:
         self._statuses[node] = status
 
     def is_up(self, replica: ReplicaId) -> bool:
-        """`replica` is connected (this one always is)."""
+        """Return whether `replica` is connected. This node's own replica always is."""
         peer = self.peers.get(replica.node)
         return replica == self._me or (peer is not None and peer.up and peer.replica == replica)
 
     def is_up_node(self, node: int) -> bool:
-        """`node` is connected, whichever directory it has."""
+        """Return whether `node` is connected, with whichever data directory. This node always
+        is."""
         peer = self.peers.get(node)
         return node == self._me.node or (peer is not None and peer.up)
 
     def hears(self, replica: ReplicaId) -> bool:
-        """`replica` is connected and was heard from lately (this one always is)."""
+        """Return whether `replica` is connected and has not fallen silent. This node's own replica
+        always counts."""
         peer = self.peers.get(replica.node)
         return self.is_up(replica) and (peer is None or peer.unheard <= self.unheard_max)
 
     def answers(self, replica: ReplicaId) -> bool:
-        """The peer `replica` is connected, and was heard from within an election time-out."""
+        """Return whether the peer `replica` is connected, and was heard from within an election
+        timeout."""
         peer = self.peers.get(replica.node)
         return peer is not None and self.is_up(replica) and peer.unheard <= self._election_beats
 
     def keeps_up(self, replica: ReplicaId) -> bool:
-        """`replica` has answered a heartbeat of the last half election time-out."""
+        """Return whether the peer `replica` has answered a heartbeat that was sent within the last
+        half election timeout."""
         peer = self.peers.get(replica.node)
         if peer is None or not self.is_up(replica):
             return False
         return peer.sequence - peer.answered_last <= self._unanswered_max
 
     def fell_silent(self, replica: ReplicaId) -> bool:
-        """`replica` has long been silent on its connection, or was when that ended."""
+        """Return whether `replica` has long been silent on its connection, or had been when that
+        closed."""
         peer = self.peers.get(replica.node)
         return peer is not None and peer.replica == replica and peer.unheard > self.unheard_max
 
     def back_us(self, replica: ReplicaId) -> int | None:
-        """When the peer `replica` last reconnected; None if it never did."""
+        """Return when the peer `replica` last reconnected, or None if it never did."""
         peer = self.peers.get(replica.node)
         return None if peer is None or peer.replica != replica else peer.back_us
 
     def connected_nodes(self) -> list[int]:
-        """The node ids of all connected peers, in order."""
+        """Return the node ids of all connected peers, sorted."""
         return sorted([node for node, peer in self.peers.items() if peer.up])
 
     def is_offline(self, replica: ReplicaId, group_id: int) -> bool:
-        """True if `replica`'s copy of the group is known to be out of service."""
+        """Return whether `replica` is known to have this group out of service."""
         if replica == self._me:
             return group_id in self.offline
         peer = self.peers.get(replica.node)
         return peer is not None and peer.replica == replica and group_id in peer.offline
 
     def serves(self, replica: ReplicaId, group_id: int) -> bool:
-        """True if `replica` is heard from and its copy of the group is in service."""
+        """Return whether `replica` is connected, is not silent, and has this group in service."""
         return self.hears(replica) and not self.is_offline(replica, group_id)
 
     def may_lead(self, replica: ReplicaId, group_id: int) -> bool:
-        """True if `replica` serves the group and its node is not draining."""
+        """Return whether `replica` could lead the group: it is reachable, has the group in service,
+        and its node is not draining."""
         return self.serves(replica, group_id) and not self.drains(replica.node)
 
     def hears_all(self, now_us: int) -> bool:
-        """True if every peer heard this process so lately that it cannot have elected another
-        leader. This relies on clocks; use `Group.read` to be certain."""
+        """Return whether every peer has heard this process so recently that none can have elected
+        another leader.
+
+        The result relies on clocks. Use `Group.read` to be certain.
+        """
         return now_us < self.heard_until_us and not self.called
 
     def hears_majority(self, group: Group, now_us: int) -> bool:
-        """Like `hears_all`, for a majority of one group's voters."""
+        """Return whether a majority of the group's voters has heard this process so recently that
+        it cannot have elected another leader. The result relies on clocks."""
         if group.id in self.called:
             return False  # after TimeoutNow the target may lead at once
         configuration = group.node.configuration
@@ -141,8 +156,11 @@ class PeerReachability:
         )
 
     def unheard(self, groups: list[Group], now_us: int) -> set[int]:
-        """The ids of the groups for which `hears_majority` is false. While a peer is down, every
-        read asks this, so groups with the same members share the work."""
+        """Return the ids of the groups that may have another leader by now, because
+        `hears_majority` is false.
+
+        While a peer is down, every read asks this, so groups with the same members share the work.
+        """
         heard: dict[Configuration, bool] = {}
         found: set[int] = set()
         for group in groups:
@@ -160,7 +178,8 @@ class PeerReachability:
         return 0 if peer is None or peer.replica != replica else peer.proven_us
 
     def reaches_majority(self, group: Group) -> bool:
-        """True if enough of the group's voters answer, and are in service, to elect a leader."""
+        """Return whether enough of the group's voters respond, and are in service, to elect a
+        leader."""
         configuration = group.node.configuration
         for voters in (configuration.voters, configuration.outgoing):
             votes = 0
@@ -174,7 +193,8 @@ class PeerReachability:
         return True
 
     def best_successor(self, group: Group) -> ReplicaId | None:
-        """The connected voter that matches most of the group's log; None if there is none."""
+        """Return the other voter that has most of this leader's log and could lead the group, or
+        None if there is none."""
         progress = group.node.progress
         voters = [
             replica

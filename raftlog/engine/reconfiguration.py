@@ -37,11 +37,20 @@ def next_step(
     *,
     is_move: bool = True,
 ) -> Configuration | None:
-    """The next configuration to propose to the leader `node`; None if it must wait or is done.
+    """Return the next configuration that the leader `node` should propose, or None if it must wait
+    or is done.
 
-    `wanted` are the voters, `observers` the members that do not get a vote. Without `is_move`,
+    `wanted` are the voters, and `observers` the members that do not get a vote. Without `is_move`,
     members are added and removed one by one, as in etcd: a removal does not wait for a newcomer
     that is silent, if the others are a majority of `wanted`.
+
+    For example, a move from the voters A B C to A B D takes these steps:
+
+        Voters   Learners   Next step
+        ------   --------   ---------------------------------------------------
+        A B C               add D as a learner
+        A B C    D          none while D is behind; then exchange C for D
+        A B D               none: the move is complete
     """
     active = node.configuration
     if active.outgoing or node.configuration_index > node.commit:
@@ -53,6 +62,8 @@ def next_step(
         awaited = [member for member in arriving if node.hears(member)]
     voters = active.voters
     if all(member in active.learners for member in _learners(arriving, voters)):
+        # Prefer to exchange voters. If the result would lack an in-sync majority, only add the new
+        # ones, and if that would too, keep the voters as they are.
         for target in (_exchanged(node, wanted, awaited, ready), [*active.voters, *ready]):
             if 2 * sum(_is_in_sync(node, member) for member in target) > len(target):
                 voters = tuple(target)
@@ -66,8 +77,8 @@ def next_step(
 def _learners(
     arriving: Collection[ReplicaId], voters: Collection[ReplicaId]
 ) -> tuple[ReplicaId, ...]:
-    """The new members that are not voters yet. A node holds one replica of a group, so a member
-    waits until an older replica on its node has left."""
+    """Return the arriving members that can be learners now. A node holds only one replica of a
+    group, so a member waits until an older replica on its node has left the voters."""
     taken = {voter.node for voter in voters}
     return tuple([member for member in arriving if member.node not in taken])
 
@@ -78,8 +89,8 @@ def _exchanged(
     arriving: Collection[ReplicaId],
     ready: list[ReplicaId],
 ) -> list[ReplicaId]:
-    """The voters after this step: those that stay, the learners that are ready, and the unwanted
-    voters that are still needed."""
+    """Return the voters after this step: those that stay, the learners that are ready, and the
+    unwanted voters that are still needed."""
     voters = node.configuration.voters
     staying = [*[voter for voter in voters if voter in wanted], *ready]
     missing = len(arriving) - len(ready)
@@ -107,9 +118,12 @@ class Reconfiguration:
         is_current: Callable[[], bool] = lambda: True,
         is_move: bool = True,
     ) -> None:
-        """`group()` may raise GroupOffline. `on_done` is called when the voters are the wanted
-        ones. No step is made unless `is_current()`: a node that replays a log wants, one after the
-        other, all members that the group ever had. For `is_move`, see `next_step`."""
+        """`group()` may raise GroupOffline. `on_done` is called when the members are the wanted
+        ones.
+
+        No step is made unless `is_current()` is true, because a node that replays a log wants, one
+        after the other, all members that the group ever had. For `is_move`, see `next_step`.
+        """
         self._is_move = is_move
         self._is_current = is_current
         self._reactor = reactor
@@ -120,7 +134,8 @@ class Reconfiguration:
         self._backoff = Backoff(PAUSE_MIN_US, PAUSE_MAX_US)
         self._timer: Timer | None = None
         self._impossible: Configuration | None = None
-        """The last step that can never be made. It is logged once."""
+        """This is the last step that was refused as invalid. It is remembered so that it is logged
+        only once."""
 
     def want(self, voters: Collection[ReplicaId], observers: Collection[ReplicaId] = ()) -> None:
         """Set the wanted voters, and the members without a vote."""
@@ -128,7 +143,7 @@ class Reconfiguration:
         self.resume()
 
     def resume(self) -> None:
-        """Continue at once. To be called when this replica becomes leader."""
+        """Attempt the next membership change at once. Call this when the replica becomes leader."""
         self._backoff.reset()
         self._step()
 

@@ -22,27 +22,34 @@ from raftlog.types import Entry, EntryKind, Role
 from raftlog.wal.wal import WAL_SEGMENT_BYTES, Wal
 
 PARALLEL_SYNCS = threshold(8, tiny=(1, 2))
-"""Files that hosts sync at the same time, besides the write-ahead log."""
+"""A host syncs this many groups' files concurrently, in addition to the write-ahead log."""
 ENTRY_BYTES_MIN = 1024
-"""A smaller payload is hardly longer than a reference."""
+"""A smaller payload is copied into the write-ahead log, because it is hardly longer than a
+reference."""
 BACKLOG_PER_BYTE = 8
-"""Earlier unsynced bytes of a file that one byte of a large append makes up for."""
+"""Each byte of a large append justifies syncing this many earlier unsynced bytes of the same
+file."""
 
 
 class References:
-    """Stages the entries of Readies, as references where that pays."""
+    """Stages new entries in the write-ahead log: as copies, or, where that is cheaper, as
+    references to the group's own file."""
 
     def __init__(self, wal: Wal, checkpoint: Callable[[Group], None]) -> None:
         self.min_bytes = 0
-        """The least payload of a group in one pass that is worth a sync; 0: no references."""
+        """A group must append at least this much payload in one pass to be worth a sync of its own
+        file. 0 turns references off."""
         self._wal = wal
         self._checkpoint = checkpoint
         self._referable: dict[type, bool] = {}
         self._direct: dict[type, bool] = {}
 
     def stage(self, group: Group, ready: Ready) -> None:
-        """Stage the entries. For references they are first appended to the group's log, and
-        `group.appended` says so."""
+        """Stage a Ready's entries in the write-ahead log.
+
+        To be staged as references, they are first appended to the group's log. `group.appended`
+        then keeps the engine from appending them again.
+        """
         entries, end = ready.entries, None
         if self.min_bytes and self._pays(group, ready):
             log = group.log
@@ -60,7 +67,8 @@ class References:
             self._wal.stage_references(group.id, entries, end.file, self._positions(entries, end))
 
     def _is_referable(self, log: GroupLog) -> TypeGuard[ReferableLog]:
-        """Once for each class: Python 3.11 takes as long for this check as for an append."""
+        """Return whether `log` is a ReferableLog. The result is cached by class, because on Python
+        3.11 the check takes as long as an append."""
         if type(log) not in self._referable:
             self._referable[type(log)] = isinstance(log, ReferableLog)
         return self._referable[type(log)]
@@ -87,8 +95,11 @@ class References:
         return not group.backlog_bytes
 
     def _has_checkpoint(self, group: Group) -> bool:
-        """Without one, a start creates the log anew and needs all its entries, also those whose
-        files a trim has removed. If there is none, it is requested."""
+        """Return whether the group has a checkpoint, and request one if not.
+
+        References need one. Without it, a start creates the log anew and needs all its entries,
+        even those whose files a trim has removed.
+        """
         if self._wal.has_checkpoint(group.id):
             return True
         if not group.checkpoint_requested:

@@ -52,40 +52,45 @@ _PROBE: Final = "probe"
 
 @runtime_checkable
 class Reopener(Protocol):
-    """Opens the logs of offline groups. `fs` is the data directory, or an overlay of it."""
+    """A reopener opens the logs of offline groups, either in the data directory or in an overlay of
+    it that absorbs all writes."""
 
     @property
     def fs(self) -> FileSystem:
-        """The data directory."""
+        """Return the file system of the real data directory."""
 
     def path(self, group: int, known: RecoveredGroup) -> str:
-        """The directory of the group's log. Raises CorruptLog if it must not be opened."""
+        """Return the directory of the group's log. Raises CorruptLog if the log must not be
+        opened."""
 
     def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
         """Open the log at its checkpoint, or with `whole` up to its last intact entry."""
 
     def verify(self, log: GroupLog, reason: str) -> None:
-        """Read all that opening the log has not; raises CorruptLog. `reason` may tell where to
-        look first."""
+        """Read everything in `log` that opening it did not, and raise CorruptLog if any of it is
+        damaged. `reason`, why the group went offline, may tell where to look first."""
 
 
 def is_final(reason: str) -> bool:
-    """Has a replica that went offline for this reason diverged, or was it retired?"""
+    """Return whether a replica that went offline for `reason` can never return, because it has
+    diverged, was rewound or was retired."""
     return cause_of(reason) in (OfflineCause.DIVERGED, OfflineCause.RETIRED, OfflineCause.REWOUND)
 
 
 def retired_by(who: str) -> OfflineReason:
-    """The reason for a replica that `who` has continued without."""
+    """Return the offline reason for a replica that `who` has continued without, after a forced
+    recovery."""
     return OfflineReason(f"{who} {RETIRED}", OfflineCause.RETIRED)
 
 
 def hold_back(
     recovered: Recovered, reopener: Reopener, known: Mapping[int, RecoveredGroup]
 ) -> dict[int, RecoveredGroup]:
-    """The groups among `known` that the replay could not complete, as offline. It only reads.
+    """Find the groups among `known` that a replay could not complete, and return their states
+    marked as offline. Nothing is written.
 
-    Their logs must not be opened, which cuts them at their checkpoints: a payload that cannot be
-    read now may be intact.
+    Their logs must not be opened, because that truncates them to their checkpoints, and a payload
+    that cannot be read now may still be intact.
     """
     held = {}
     for group, each in known.items():
@@ -106,7 +111,7 @@ def hold_back(
 
 @contextmanager
 def _reading() -> Iterator[None]:
-    """An error of the file system keeps only this group offline."""
+    """Turn an OSError into CorruptLog or Inaccessible, so that it keeps only this group offline."""
     try:
         yield
     except OSError as error:
@@ -116,9 +121,10 @@ def _reading() -> Iterator[None]:
 def bring_back(
     wal: Wal, reopener: Reopener, known: Mapping[int, RecoveredGroup]
 ) -> dict[int, RecoveredGroup]:
-    """The new states of the offline groups among `known`. Blocks.
+    """Try to return each offline group among `known` to service, and return their new states. The
+    call blocks.
 
-    One that has returned is durably complete in its own files, and is not to be replayed. The
+    A group that has returned is durably complete in its own files, and must not be replayed. The
     others have the reason that holds now. Raises DiskFailed, and OSError for a failed write.
     """
     after = {group: each for group, each in known.items() if each.offline}
@@ -149,10 +155,14 @@ def bring_back(
 def _restore(wal: Wal, reopener: Reopener, group: int, known: RecoveredGroup) -> Checkpoint:
     fs, path = reopener.fs, reopener.path(group, known)
     tail = wal.preview_tail(group, known)
+    # First prove, on an overlay, that the log can be completed. A replica that fails the proof
+    # keeps its files untouched.
     with _reading():
         check_readable(fs, path)
         _prove(reopener, group, known, tail)
         check_access(fs, path)
+    # Unlike the preview, `wal.tail` saves the entries. Only then are the real files opened, which
+    # may truncate them.
     if wal.tail(group, known) != tail:
         raise _unproven("its last entries have changed while they were read")
     whole = not tail.continues(known.trusted)
@@ -202,7 +212,11 @@ def _complete(log: GroupLog, known: RecoveredGroup, tail: WalTail) -> None:
 
 
 def _check_uncut(fs: FileSystem, opened: FileSystem, path: str, reason: str) -> None:
-    """Rule 3. `opened` has the files as they are after the log was opened."""
+    """Raise CorruptLog if a replica that an earlier release took offline may have lost entries at
+    the end of its files (rule 3 above).
+
+    `opened` shows the files as they are after the log was opened.
+    """
     if cause_of(reason) is OfflineCause.CUT_BY_REPLAY:
         raise _unproven(f"an earlier release may have cut its files, and has said: {reason}")
     for name in fs.listdir(path):
@@ -243,7 +257,8 @@ def check_access(fs: FileSystem, path: str) -> None:
 
 
 def _sync(fs: FileSystem, path: str) -> None:
-    """An earlier process may have left any of the files unsynced."""
+    """Sync every file in `path`, the directory and its parent, since an earlier process may have
+    left any of them unsynced."""
     for name in _files(fs, path):
         with closing(fs.open(name)) as file:
             file.sync()

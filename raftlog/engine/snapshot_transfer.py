@@ -19,13 +19,15 @@ from raftlog.wal.wal import Wal
 
 SNAPSHOT_CHUNK_BYTES = threshold(256 * 1024, tiny=(300,))
 SPOOLED_BYTES = threshold(1024 * 1024, tiny=(600,))
-"""Received chunks are written when they have this size..."""
+"""Received snapshot chunks are collected until they reach this size, and then written in one
+job."""
 WAITING_BYTES_MAX = 8 * 1024 * 1024
-"""...and no more are accepted while this much waits for the disk."""
+"""No further snapshot chunks are accepted while this many bytes wait for the disk."""
 
 
 class SnapshotTransfer:
-    """The engine's part of sending and receiving snapshots."""
+    """Reads snapshot chunks for the leaders on this node, and stores and installs those that its
+    followers receive."""
 
     def __init__(
         self,
@@ -38,8 +40,8 @@ class SnapshotTransfer:
         resume: Callable[[Group, ReplicaId], None],
         stored: Callable[[Group, int], None],
     ) -> None:
-        """`sync_now` blocks until all that is staged is durable. `resume` and `stored` call these
-        methods of a group's core."""
+        """`sync_now` blocks until everything staged in the write-ahead log is durable. `resume` and
+        `stored` call `Node.resume` and `Node.stored` of a group."""
         self._wal = wal
         self._reactor = reactor
         self._reads = reads
@@ -48,7 +50,8 @@ class SnapshotTransfer:
         self._resume = resume
         self._stored = stored
         self._paused: set[tuple[Group, ReplicaId]] = set()
-        """The followers whose chunk is being read."""
+        """For each of these (group, follower) pairs, a snapshot chunk is being read from the
+        disk."""
 
     def send_chunk(self, group: Group, wanted: SnapshotWanted) -> None:
         """Read the chunk of the newest snapshot that a follower needs, for the core to send."""
@@ -76,7 +79,8 @@ class SnapshotTransfer:
 
     @staticmethod
     def must_wait(group: Group, chunk: SnapshotChunk) -> bool:
-        """Whether the disk is not ready for this chunk. The leader sends it again."""
+        """Return whether the disk is not ready for this snapshot chunk. The caller then drops it,
+        and the leader sends it again."""
         sink = group.sink and group.sink[1]
         return type(sink) is SpooledSnapshot and sink.must_wait(chunk)
 
@@ -108,12 +112,16 @@ class SnapshotTransfer:
             sink.spool()
 
     def _install(self, group: Group, sink: SnapshotSink, meta: SnapshotMeta) -> None:
-        """Replace the log by a snapshot, so that a crash at any point leaves one or the other.
+        """Replace the group's log by a snapshot, so that a crash at any point leaves one or the
+        other.
 
-        The WAL's entries from the snapshot's index on differ from the committed ones (otherwise the
-        core would have kept them). They are cut durably first: once the files are replaced,
-        recovery must not look for them there. The term has to be durable first too: a snapshot of a
-        later term than the recorded one could not be opened again.
+        1. The write-ahead log's entries from the snapshot's index on are truncated, durably. They
+           differ from the committed ones, or the core would have kept them, and once the files are
+           replaced, recovery must not look for them there. The same sync makes the term durable: a
+           snapshot of a later term than the recorded one could not be opened again.
+        2. The files are replaced, atomically.
+        3. The write-ahead log records that the group's log now starts at the snapshot. Only when
+           that is durable is the core told, and the leader gets its reply.
         """
         index = meta.position.index
         if self._wal.last_index(group.id) >= index:
@@ -131,7 +139,7 @@ class SnapshotTransfer:
     def _replaced(
         self, group: Group, sink: SnapshotSink, meta: SnapshotMeta, error: BaseException | None
     ) -> None:
-        """The job of a BackgroundSink has ended."""
+        """Finish installing a snapshot after the background job has replaced the group's files."""
         try:
             if error is not None:
                 raise error
@@ -150,8 +158,10 @@ class SnapshotTransfer:
 
 
 class SpooledSnapshot:
-    """A `SnapshotSink` that writes to a file on the background thread. Only the end of the snapshot
-    is written on the loop, when no job is running."""
+    """Writes a received snapshot to a file on the background thread. It implements `SnapshotSink`.
+
+    Only the end of the snapshot is written on the loop, when no job is running.
+    """
 
     def __init__(
         self,
@@ -161,8 +171,8 @@ class SpooledSnapshot:
         on_corrupt: Callable[[str], None],
         before_write: Callable[[bytes], None],
     ) -> None:
-        """`install` replaces log and state by the finished file. `before_write` gets the first
-        chunk."""
+        """`install` replaces the log and the state by the finished file. `before_write` is called
+        with the first chunk before it is written."""
         self._before_write = before_write
         self.received_bytes = 0
         self._reactor = reactor
@@ -174,13 +184,17 @@ class SpooledSnapshot:
         self._writing = False
 
     def must_wait(self, chunk: SnapshotChunk) -> bool:
-        """See `SnapshotTransfer.must_wait`. The first chunk of another snapshot waits too: one sink
-        at a time has jobs."""
+        """Return whether `chunk` must be refused for now, because a write is running and too much
+        is buffered, or the chunk ends or starts a snapshot.
+
+        The first chunk of another snapshot waits because only one sink at a time may have jobs.
+        """
         last_or_first = chunk.done or not chunk.cursor or chunk.meta != self._writer.meta
         return self._writing and (last_or_first or self._waiting_bytes >= WAITING_BYTES_MAX)
 
     def write(self, cursor: int, data: bytes) -> None:
-        """Append `data`; ValueError unless it follows the last."""
+        """Buffer the chunk `data`. Raises ValueError unless `cursor` is where the previous chunk
+        ended."""
         if cursor != self.received_bytes:
             raise ValueError(f"snapshot chunk at {cursor} does not follow {self.received_bytes}")
         if not cursor:
@@ -190,7 +204,8 @@ class SpooledSnapshot:
         self.received_bytes += len(data)
 
     def spool(self) -> None:
-        """Start a job, if there is enough for one."""
+        """Start writing the buffered chunks in the background, if they are large enough and no
+        write is running."""
         if self._waiting_bytes >= SPOOLED_BYTES and not self._writing:
             job = partial(self._writer.write, self._chunks, last=False)
             self._chunks, self._waiting_bytes, self._writing = [], 0, True

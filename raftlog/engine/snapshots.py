@@ -36,38 +36,44 @@ from raftlog.types import SnapshotMeta
 log = get_logger()
 
 SNAPSHOT_BYTES_MAX = 1024 * 1024 * 1024
-"""The largest snapshot from a peer that is kept in memory."""
+"""A snapshot that is received into memory may have at most this size."""
 PAUSE_US = 1_000
-"""Pause between two parts, in which the loop does other work."""
+"""After collecting one part of a snapshot, the scheduler leaves the loop this long for other
+work."""
 BATCH_BYTES = 1024 * 1024
-"""Parts are written when they have this size. One batch is collected while one is written."""
+"""A snapshot's parts are written in batches of this size. One batch is collected while another is
+written."""
 LEAD = 4
-"""A snapshot is collected this many times as fast as commands are applied, because it keeps what
-they replace in memory..."""
+"""A large snapshot is collected this many times as fast as commands are applied, because it keeps
+the values that they replace in memory."""
 HURRY_US = 8_000
-"""...with turns of up to this length. Where that is not enough, a `stepwise` machine waits."""
+"""A snapshot that falls behind the commands is collected for up to this long at a time. Where that
+is not enough, a `stepwise` machine delays its commands."""
 LARGE_BYTES = 16 * 1024 * 1024
 GROWTH = 0.5
-"""After a snapshot of LARGE_BYTES or more, the log grows by this part of its size..."""
+"""After a snapshot of `LARGE_BYTES` or more, the log must grow by this fraction of the snapshot's
+size before the next one is due."""
 GROWTH_WHILE_SENT = 2.0
 SENT_US = 30_000_000
-"""...or by that, within this time after a follower got a chunk: with a newer snapshot, its transfer
-would begin again."""
+"""For this long after a follower got a chunk, `GROWTH_WHILE_SENT` replaces `GROWTH`, because a
+newer snapshot would restart the follower's transfer."""
 AHEAD_BYTES = 4 * 1024 * 1024
 """A large snapshot is read this far ahead of a follower, on the background thread."""
 ENTRY_BYTES = 1024
-"""What an entry counts beside its payload, for the time of its replay."""
+"""Each entry counts as this many bytes in addition to its payload, for the time it takes to replay
+it."""
 
 
 class _PendingSnapshot:
-    """A snapshot that is being collected or written."""
+    """Holds a snapshot that is still being collected from the state machine or written to disk."""
 
     __slots__ = ("batch", "batch_bytes", "collected_bytes", "parts", "stalled", "writer", "writing")
 
     def __init__(self, writer: SnapshotWriter) -> None:
         self.writer = writer
         self.parts: Iterator[bytes] | None = None
-        """What is still to be collected."""
+        """This iterator yields the parts that remain to be collected. It is None once all are
+        collected."""
         self.batch: list[bytes] = []
         self.batch_bytes = self.collected_bytes = 0
         self.writing = False
@@ -76,7 +82,8 @@ class _PendingSnapshot:
 
 
 class SnapshotScheduler:
-    """Decides when to take a snapshot and when to compact the log, and reads it for followers."""
+    """Decides when to take a snapshot and when to compact the log, and reads the snapshot for
+    followers."""
 
     def __init__(
         self,
@@ -93,20 +100,20 @@ class SnapshotScheduler:
         self._max_entries = max_entries
         self._max_bytes = max_bytes
         self._last = 0
-        """Index of the newest snapshot, or of the last attempt."""
+        """The newest snapshot, or the last attempt to take one, was at this index."""
         self._unsaved_bytes = 0
         self._size = 0
-        """Bytes of the newest snapshot."""
+        """This is the size of the newest snapshot in bytes."""
         self._sent_until_us = 0
         self._pending: _PendingSnapshot | None = None
         self._written: SnapshotMeta | None = None
-        """A durable snapshot for which the log has not been compacted yet."""
+        """This snapshot is durable, but the log has not been compacted up to it yet."""
         self._log: SegmentLog
         self._engine: Engine
         self._group: Group
         self.free_bytes_min: Callable[[], int] = lambda: 0
         self.failed = ""
-        """Why the last one could not be written; "" when it could."""
+        """This is the reason why the last snapshot failed, or empty if it succeeded."""
 
     def adopt(self, log: SegmentLog) -> None:
         """Start from the snapshot of `log`, which the state was restored from."""
@@ -114,7 +121,7 @@ class SnapshotScheduler:
         self._size = log.snapshot_size()
 
     def start(self, engine: Engine, group: Group) -> None:
-        """The group runs in `engine` from now on."""
+        """Attach the scheduler to the engine and the group, which is now running."""
         self._engine, self._group = engine, group
 
     def applied(self, payload_bytes: int) -> None:
@@ -122,7 +129,8 @@ class SnapshotScheduler:
         self._unsaved_bytes += payload_bytes
 
     def update(self, index: int) -> None:
-        """The state holds everything up to `index`: begin a snapshot or compact the log, if due."""
+        """Take a snapshot or compact the log if either is due, now that the state includes all
+        entries up to `index`."""
         due = self._is_due(index)
         if self._written is not None and (due or self._all_passed(self._written)):
             self._cut(self._written)
@@ -130,8 +138,11 @@ class SnapshotScheduler:
             self._take(index)
 
     def hasten(self, wanted: int, index: int) -> bool:
-        """Take the next step to a log that starts at `wanted` or later, although no snapshot is
-        due; `index` is as in `update`. True when there is none left."""
+        """Take the next step towards a log that starts at index `wanted` or later, even if no
+        snapshot is due. Return True when no step is left.
+
+        `index` is the last applied entry.
+        """
         if not self._engine.runs(self._group):
             return True
         if self._written is not None:
@@ -191,7 +202,8 @@ class SnapshotScheduler:
             self._write(pending)
 
     def _fill(self, pending: _PendingSnapshot) -> None:
-        """Add a part to the batch, or several if the snapshot has lost its lead."""
+        """Add one part of the snapshot to the batch, or several if the collection is falling behind
+        the applied commands."""
         assert pending.parts is not None
         until_us = self._now_us() + HURRY_US
         for part in pending.parts:
@@ -243,6 +255,7 @@ class SnapshotScheduler:
 
     def _cut(self, meta: SnapshotMeta) -> None:
         self._written = None
+        # Entries are deleted only here, when the snapshot that replaces them is durable.
         self._log.compact(meta)
         self._release()
         self._group.node.snapshot_taken(meta)
@@ -251,10 +264,11 @@ class SnapshotScheduler:
         self._engine.reactor.offload(self._log.release_job(), _released, background=True)
 
     def read(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Part of the newest snapshot; see `Application.read_snapshot`. Raises CorruptLog.
+        """Return a chunk of the newest snapshot, as `Application.read_snapshot` does. Raises
+        CorruptLog.
 
-        The last chunk is only sent if all before it were right. So a follower never installs a
-        snapshot that changed on the disk.
+        The last chunk is returned only if all before it were intact. So a follower never installs a
+        snapshot that has changed on the disk.
         """
         self._sent_until_us = self._now_us() + SENT_US
         if self._size >= LARGE_BYTES and not cursor % AHEAD_BYTES:
@@ -264,12 +278,13 @@ class SnapshotScheduler:
 
     @property
     def under_way(self) -> bool:
-        """True while a snapshot is being collected or written."""
+        """Return whether a snapshot is being collected or written."""
         return self._pending is not None
 
     @property
     def lags(self) -> bool:
-        """True while commands should wait for a large snapshot, which has lost its lead."""
+        """Return whether commands should wait, because a large snapshot is being collected too
+        slowly to stay ahead of them."""
         pending = self._pending
         if pending is None or pending.parts is None or self._size < LARGE_BYTES:
             return False
@@ -280,7 +295,7 @@ class SnapshotScheduler:
         self._pending = self._written = None
 
     def install(self, meta: SnapshotMeta, data: bytes | SnapshotWriter) -> None:
-        """Durably replace the log by a snapshot that replaces the state."""
+        """Durably replace the log by a snapshot from the leader. The caller replaces the state."""
         self._log.install(meta, data)
         self._release()
         self._last, self._unsaved_bytes = meta.position.index, 0
@@ -293,10 +308,11 @@ def _released(error: BaseException | None) -> None:
 
 
 class BufferedSnapshot:
-    """A `SnapshotSink` that buffers a snapshot in memory until it is complete."""
+    """Buffers a received snapshot in memory until it is complete. It implements `SnapshotSink`."""
 
     def __init__(self, meta: SnapshotMeta, install: Callable[[SnapshotMeta, bytes], None]) -> None:
-        """`install` replaces state and log, durably; ValueError for bytes that it cannot read."""
+        """`install` must durably replace the state and the log, and raise ValueError for bytes that
+        it cannot read."""
         self._meta = meta
         self._install = install
         self._data = bytearray()

@@ -1,9 +1,9 @@
-"""Replicated state machines: the runtime for state that fits in memory.
+"""Runs replicated state machines whose state fits in memory.
 
 A service implements how a command changes its state, and how the state is saved as bytes.
 `MachineReplica` does the rest on a `SegmentLog`: it applies committed commands, takes and installs
-snapshots, returns each result to the local proposer, and reports its progress. A state that is
-too large for one turn of the loop is a `stepwise.StepwiseMachine`. A service that needs
+snapshots, returns each result to the local proposer, and reports its progress. A state that is too
+large to handle in one iteration of the loop is a `stepwise.StepwiseMachine`. A service that needs
 more (its own files, streamed snapshots, access to uncommitted entries) implements `Application`.
 """
 
@@ -27,9 +27,9 @@ from raftlog.ready import SoftState
 from raftlog.types import Entry, EntryKind, HardState, LogPosition, Role, SnapshotMeta
 
 SNAPSHOT_ENTRIES = 10_000
-"""Entries since the last snapshot that make a new one worth its write."""
+"""By default, a new snapshot is due after this many entries."""
 SNAPSHOT_BYTES = 16 * 1024 * 1024
-"""Bytes of commands since the last snapshot that make a new one worth its write."""
+"""By default, a new snapshot is due after this many bytes of commands."""
 COMMAND_BYTES_MAX = 1024 * 1024
 _READ_BYTES = 1024 * 1024
 
@@ -38,7 +38,8 @@ R_co = TypeVar("R_co", covariant=True)
 
 
 class StateMachine(Protocol[R_co]):
-    """The replicated state of a service. Methods run on the loop thread and must not block."""
+    """A service implements this interface for its replicated state. The methods run on the loop
+    thread and must not block."""
 
     def apply(self, command: bytes, position: LogPosition) -> R_co:
         """Apply one committed command. The result is returned to the proposer, on its node only.
@@ -52,7 +53,7 @@ class StateMachine(Protocol[R_co]):
         """
 
     def snapshot(self) -> bytes | Iterator[bytes]:
-        """The whole state at the time of this call, as bytes or as an iterator of parts.
+        """Return the whole state at the time of this call, as bytes or as an iterator of parts.
 
         The first part is read at once, the others one at a time, and `apply` runs between them. So
         capture the state first, then yield it in slices that take a few milliseconds at most. Parts
@@ -76,7 +77,8 @@ def _show_commands(callback: Callable[[bytes], None], entries: Sequence[Entry]) 
 
 
 class MachineReplica(AppliedLog, Generic[R]):
-    """This node's copy of one state machine; an `Application`. `opening.open_groups` starts it."""
+    """Runs this node's replica of one state machine, as the `Application` of its Raft group.
+    `opening.open_groups` starts it."""
 
     def __init__(
         self,
@@ -94,19 +96,22 @@ class MachineReplica(AppliedLog, Generic[R]):
         super().__init__()
         self.machine = machine
         self.on_applied: Callable[[], None] = lambda: None
-        """Called once after each batch of entries, and after a snapshot replaced the state."""
+        """This is called once after each batch of applied entries, and after a snapshot has
+        replaced the state."""
         self.before_proposal: Callable[[], None] = lambda: None
-        """May refuse it, by raising Overloaded."""
+        """This hook runs before each proposal, and may refuse it by raising Overloaded."""
         self.has_space: Callable[[int], bool] | None = None
-        """May a command of so many bytes be proposed? If not, Overloaded is raised."""
+        """This hook tells whether the disk has space for a command of the given size. If not,
+        `propose` raises Overloaded."""
         self.before_command: Callable[[bytes], None] | None = None
-        """Gets each command before it is written to this node's log. Set it before the start."""
+        """This hook is called with each command before it is written to this node's log. Set it
+        before the replica starts."""
         self.before_snapshot: Callable[[bytes], None] = lambda beginning: None
-        """For a `StepwiseMachine`: gets the beginning of the leader's snapshot before it is
-        written. Other machines restore a snapshot first."""
+        """For a `StepwiseMachine`, this hook is called with the beginning of the leader's snapshot
+        before that is written. Other machines restore a snapshot before it is written."""
         self.offline_reason = ""
         self.log: SegmentLog
-        """Set by `adopt`."""
+        """The replica's log is available once `adopt` has been called."""
         self._takes_position = former_names.takes_position(machine, machine.apply)
         self._group: Group | None = None
         self._command_bytes_max = command_bytes_max
@@ -115,13 +120,15 @@ class MachineReplica(AppliedLog, Generic[R]):
         )
         self._eager_commit = eager_commit
         self._results: dict[int, R | None] = {}
-        """Results by index, for commands that were proposed here and are not answered yet."""
+        """This maps the index of each unanswered local proposal to its result, once it is
+        applied."""
         self._engine: Engine
         self._stepper: Stepper | None = None
         if isinstance(machine, StepwiseMachine):
             self._stepper = Stepper(machine, self._snapshots, self._execute, self._reached)
         self._reported = self.state
-        """The engine's last word on the leadership, which `state` follows."""
+        """This is the leadership that the engine reported last. `state` lags behind it until a new
+        leader has applied all committed entries."""
         self._adopted = False
 
     def adopt(self, log: SegmentLog) -> None:
@@ -131,7 +138,8 @@ class MachineReplica(AppliedLog, Generic[R]):
                 pass
 
     def adopt_in_steps(self, log: SegmentLog) -> Iterator[None]:
-        """Like `adopt`, which has nothing to do afterwards."""
+        """Restore the snapshot of `log` like `adopt`, but yield between steps. A later `adopt` of
+        the same log does nothing."""
         self.log = log
         self._snapshots.adopt(log)
         self.applied = log.snapshot().position.index
@@ -155,26 +163,29 @@ class MachineReplica(AppliedLog, Generic[R]):
             self._stepper.start(engine, self._group)
 
     def save(self) -> bytes | Iterator[bytes]:
-        """The state machine's snapshot of everything up to `applied`."""
+        """Return the state machine's snapshot, which includes all entries up to `applied`."""
         return self.machine.snapshot()
 
     # --- requests of the service
 
     @property
     def group(self) -> Group:
-        """The engine's group; GroupOffline if this copy is out of service or not started."""
+        """Return the replica's Raft group. Raises GroupOffline if the replica is out of service or
+        not started."""
         if self._group is None or self.offline_reason:
             raise GroupOffline(self.offline_reason or "this replica has not been started")
         return self._group
 
     @property
     def engine(self) -> Engine | None:
-        """The engine that runs the group; None if this copy is out of service or not started."""
+        """Return the engine that runs the group, or None if the replica is out of service or not
+        started."""
         return None if self._group is None or self.offline_reason else self._engine
 
     @property
     def snapshot_failed(self) -> str:
-        """Why the last snapshot failed, so that the log was not compacted; "" if it succeeded."""
+        """Return why the last snapshot failed and left the log uncompacted, or an empty string if
+        it succeeded."""
         return self._snapshots.failed
 
     def propose(self, command: bytes, on_done: Callable[[Outcome, R | None], None]) -> None:
@@ -206,7 +217,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._results[index] = None
 
     def read(self, on_done: Callable[[Outcome], None], now_us: int = 0) -> None:
-        """Call back when `machine` holds all commands acknowledged before; see `Group.read`."""
+        """Call `on_done` with DONE once `machine` includes every command that was acknowledged
+        before this call, or with UNKNOWN if this replica cannot confirm that it leads."""
         former_names.ignore_clock("MachineReplica.read", now_us)
         group = self.group
 
@@ -220,16 +232,18 @@ class MachineReplica(AppliedLog, Generic[R]):
 
     @property
     def busy(self) -> bool:
-        """Whether a `StepwiseMachine` has unfinished work. `when_applied` waits for its end."""
+        """Return whether a `StepwiseMachine` is in the middle of an entry or a snapshot.
+        `when_applied` waits until that work is finished."""
         return self._stepper is not None and self._stepper.working > 0
 
     def when_applied(self, index: int, callback: Callable[[], None]) -> Callable[[], None]:
-        """See `AppliedLog.when_applied`."""
+        """Call `callback` once all entries up to `index`, and any unfinished one, are applied.
+        Return a function that cancels the wait."""
         working = 0 if self._stepper is None else self._stepper.working
         return super().when_applied(max(index, working), callback)
 
     def in_service(self) -> Group:
-        """The same as `group`."""
+        """Return the replica's Raft group. This is deprecated: use the property `group`."""
         former_names.warn("MachineReplica.in_service()", "MachineReplica.group")
         return self.group
 
@@ -269,13 +283,15 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._snapshots.applied(len(entry.payload))
 
     def _reached(self, index: int) -> None:
-        """A `StepwiseMachine` has the state as of `index`."""
+        """Record that a `StepwiseMachine` has applied all entries up to `index`, and wake those who
+        wait for that."""
         self.applied = index
         self._has_applied()
         self._snapshots.update(index)
 
     def leadership(self, state: SoftState) -> None:
-        """A new leader is not `confirmed` here before it has applied what is committed."""
+        """Record a change of role, term or leader. A new leader is not reported as `confirmed`
+        before it has applied all committed entries."""
         self._reported = state
         leads = self._stepper is not None and state.role is Role.LEADER and state.confirmed
         if leads and self.applied < self.group.commit:
@@ -292,37 +308,41 @@ class MachineReplica(AppliedLog, Generic[R]):
         self._wake()
 
     def appended(self, entries: Sequence[Entry]) -> None:
-        """Does nothing: state machines only see committed entries."""
+        """Do nothing, because state machines see only committed entries."""
 
     def truncated(self, first: int) -> None:
-        """Does nothing: state machines only see committed entries."""
+        """Do nothing, because state machines see only committed entries."""
 
     def offline(self, reason: str) -> None:
-        """The group is offline for good: proposals and reads raise GroupOffline from now on."""
+        """Mark this replica as out of service: proposals and reads raise GroupOffline from now
+        on."""
         self.offline_reason = reason
         self.leadership(SoftState(Role.FOLLOWER, self.state.term, None, False))
 
     def end(self, reason: str) -> None:
-        """The engine has stopped: answer pending requests with UNKNOWN."""
+        """Take this replica out of service after the engine has stopped, and answer its pending
+        requests with UNKNOWN."""
         self.offline(self.offline_reason or reason)
         if self._group is not None:
             self._group.abandon()
 
     def keep_free(self, size: Callable[[], int]) -> None:
-        """Give up a snapshot that would leave less than `size()` bytes of the disk."""
+        """Make snapshots give up if they would leave fewer than `size()` bytes free on the disk."""
         self._snapshots.free_bytes_min = size
 
     def hasten_snapshot(self, index: int) -> bool:
-        """Work towards a snapshot with this applied entry, which a restart then finds even without
-        a majority. Call it again later, until it returns True."""
+        """Work towards a snapshot that includes the applied entry `index`, so that a restart finds
+        its effect even without a majority. Call this repeatedly until it returns True."""
         return not self.busy and self._snapshots.hasten(min(index, self.applied), self.applied)
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Part of the newest snapshot, for a follower."""
+        """Return a chunk of the newest snapshot for a follower, with the snapshot's metadata and
+        whether the chunk is the last."""
         return self._snapshots.read(cursor, max_bytes)
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:
-        """A buffer or a file for a snapshot from the leader."""
+        """Return a sink for a snapshot from the leader: a file for a `StepwiseMachine`, and
+        otherwise a buffer in memory."""
         if self._stepper is None:
             return BufferedSnapshot(meta, self.install)
         writer, offline = self.log.snapshot_writer(meta, received=True), self.group.take_offline
@@ -330,7 +350,8 @@ class MachineReplica(AppliedLog, Generic[R]):
         return SpooledSnapshot(reactor, writer, self._install_file, offline, self.before_snapshot)
 
     def _install_file(self, writer: SnapshotWriter) -> None:
-        """Replace the log, then load the state from it: there is no space for two states."""
+        """Replace the log by the received snapshot, and then load the state from it. Two states
+        would not fit in memory."""
         assert self._stepper is not None
         self._snapshots.forget()
         self._snapshots.install(writer.meta, writer)

@@ -1,4 +1,4 @@
-"""The metrics of an engine."""
+"""Defines the metrics that an engine reports."""
 
 from __future__ import annotations
 
@@ -9,26 +9,30 @@ from raftlog.histogram import HistogramCounts
 
 @dataclass(frozen=True, slots=True)
 class EngineStatistics:
-    """Counters since the start, and current sizes."""
+    """This is a sample of an engine's counters, which run from its start, and of its current
+    sizes."""
 
     groups: int
     offline: int
-    """Groups out of service; see `Engine.take_offline`."""
+    """This many groups are out of service on this node; see `Engine.take_offline`."""
     leading: int
     sleeping: int
-    """Hibernating groups: idle, without a timer, and covered by their peers' heartbeats."""
+    """This many groups hibernate: they are idle, have no timer, and rely on the shared heartbeats
+    between peers."""
     passes: int
     rounds: int
     rounds_in_place: int
-    """Group commits that were synced on the loop; see `raftlog.engine.wal_sync`."""
+    """This many group commits were synced on the event loop instead of the storage thread; see
+    `raftlog.engine.wal_sync`."""
     sync_us: HistogramCounts
-    """Durations of the write-ahead log's syncs, in microseconds."""
+    """This histogram has the durations of the write-ahead log's syncs, in microseconds."""
     elections: int
-    """Elections started on this node, across all groups. Pre-votes do not count."""
+    """This counts the elections started on this node, across all groups. Pre-votes do not count."""
     leaderships: int
-    """Elections won on this node, with the new leader's first entry committed."""
+    """This counts the elections won on this node, once the new leader's first entry is
+    committed."""
     frames_in: int
     frames_out: int
     unknown_group: int
     scheduled: int = 0
-    """Groups that have a timer."""
+    """This many groups have a timer."""

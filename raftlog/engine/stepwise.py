@@ -1,7 +1,8 @@
-"""Applies entries and loads snapshots in slices of time, for states of gigabytes.
+"""Applies entries and loads snapshots in time slices, so that a state of gigabytes does not block
+the event loop.
 
-The group goes on meanwhile: it stores entries, votes, and may be elected. `MachineReplica` holds
-back what needs the state until that is there.
+The Raft group continues meanwhile: it stores entries, votes, and this replica may be elected.
+`MachineReplica` holds back whatever needs the state until it is complete.
 """
 
 from __future__ import annotations
@@ -21,29 +22,33 @@ from raftlog.types import Entry
 
 SLICE_US: Final = 8_000
 SLICE_STEPS = threshold(16, tiny=(1,))
-"""A slice also ends after so many steps, so that simulations have slices too."""
+"""A time slice also ends after this many steps, so that simulations, whose clock stands still, have
+slices too."""
 READ_BYTES = threshold(256 * 1024, tiny=(512,))
 CHUNKS_AHEAD = threshold(8, tiny=(1,))
-"""A step takes the chunks of a snapshot that it needs, and cannot wait. So they are read before."""
+"""This many chunks of a snapshot are read ahead, because a step takes the chunks that it needs and
+cannot wait for the disk."""
 
 
 @runtime_checkable
 class StepwiseMachine(Protocol):
-    """A `StateMachine` whose work may take long. Its snapshots are never in memory as a whole."""
+    """A `StateMachine` also implements this interface if its work may take long. Its snapshots are
+    never in memory as a whole."""
 
     in_steps: bool
-    """Set by the replica: from now on `apply` may leave work unfinished."""
+    """The replica sets this to true, and from then on `apply` may leave work unfinished."""
 
     def step(self) -> bool:
         """Continue, for a millisecond or two, what `apply` or `begin_restore` has left unfinished.
         Returns False if nothing was left. ValueError if a snapshot cannot be read."""
 
     def begin_restore(self, chunks: Iterator[bytes]) -> None:
-        """Drop the state and its unfinished work; `step` then reads a snapshot."""
+        """Drop the state and any unfinished work, and begin to load the snapshot in `chunks`. Calls
+        of `step` do the loading."""
 
 
 class Stepper:
-    """Drives one machine."""
+    """Feeds committed entries and snapshots to one `StepwiseMachine`, a time slice at a time."""
 
     def __init__(
         self,
@@ -55,7 +60,8 @@ class Stepper:
         """`execute` gives an entry to the machine. `on_reached` gets the applied index, at moments
         when no work is unfinished."""
         self.working = 0
-        """The index of the unfinished entry or snapshot, or 0."""
+        """This is the index of the entry or snapshot that the machine has not finished, or 0 if
+        there is none."""
         self._machine = machine
         machine.in_steps = True
         self._snapshots = snapshots
@@ -63,17 +69,18 @@ class Stepper:
         self._on_reached = on_reached
         self._applied = self._commit = self._installed = 0
         self._entries: deque[Entry] = deque()
-        """Committed entries that were read from the log."""
+        """These committed entries were read from the log, and wait to be applied."""
         self._ahead: deque[bytes] = deque()
         self._cursor: int | None = None
-        """The snapshot that is being loaded: chunks that were read, and where the next one is."""
+        """The next chunk of the snapshot being loaded starts at this byte. It is None if nothing is
+        left to read."""
         self._scheduled = False
         self._log: SegmentLog
         self._engine: Engine
         self._group: Group
 
     def adopt(self, log: SegmentLog) -> Iterator[None]:
-        """The steps that restore the snapshot of `log`."""
+        """Restore the snapshot of `log`, and yield after each step."""
         self._log = log
         self._applied = self._commit = log.snapshot().position.index
         if self._applied:
@@ -82,17 +89,18 @@ class Stepper:
                 yield
 
     def start(self, engine: Engine, group: Group) -> None:
-        """The group runs in `engine` from now on."""
+        """Attach the stepper to the engine and the group, which is now running."""
         self._engine, self._group = engine, group
 
     def committed(self, index: int) -> None:
-        """Apply everything up to `index`: now, as far as a slice allows."""
+        """Apply the entries up to `index`: as many now as one time slice allows, and the rest
+        later."""
         self._commit = max(self._commit, index)
         if not self._scheduled:
             self._slice()
 
     def installed(self) -> None:
-        """The log was replaced by a snapshot: load it."""
+        """Start loading the leader's snapshot, which has just replaced the log."""
         self._entries.clear()
         self.working = self._log.snapshot().position.index
         self._installed = self.working
@@ -115,7 +123,8 @@ class Stepper:
             self._ahead.append(chunk)
 
     def _has_input(self) -> bool:
-        """Read what the next step needs. If that takes the disk, `_continue` follows."""
+        """Read what the next step needs, and return True. If that has to wait for the disk, return
+        False; `_continue` then runs after the read."""
         try:
             with self._log.nowait():
                 if self.working:

@@ -1,4 +1,5 @@
-"""The deadlines of all groups. A hibernating group has none."""
+"""Schedules the Raft timers of all groups on one timer of the reactor. A hibernating group has
+none."""
 
 from __future__ import annotations
 
@@ -13,7 +14,8 @@ from raftlog.types import Role
 
 
 class TickSchedule:
-    """Calls `tick` when a group's deadline has passed."""
+    """Calls `tick` for each group whose Raft deadline has passed, within the limit on simultaneous
+    campaigns."""
 
     def __init__(
         self,
@@ -29,15 +31,16 @@ class TickSchedule:
         self._deadlines = Deadlines(reactor, self._look, timing.heartbeat_us)
 
     def __len__(self) -> int:
-        """The number of groups with a deadline."""
+        """Return the number of groups that have a deadline."""
         return len(self._deadlines)
 
     def groups(self) -> list[Group]:
-        """The groups with a deadline."""
+        """Return the groups that have a deadline."""
         return list(self._deadlines.due)
 
     def update(self, group: Group) -> None:
-        """Schedule the group's deadline after an event of the group, perhaps its last one."""
+        """Reschedule a group's timer after an event. The event may have removed the group or taken
+        it offline."""
         if group.closed or group.offline:
             return
         if group.id in self._campaigns.under_way:
@@ -49,13 +52,16 @@ class TickSchedule:
             self._deadlines.forget(group)  # or the loop would wake for it in vain
 
     def forget(self, group: Group) -> None:
-        """Remove a group that is gone."""
+        """Cancel the timer and any queued campaign of a group that was removed or went offline."""
         self._deadlines.forget(group)
         self._campaigns.forget(group, self._reactor.now_us())
 
     def peer_connected(self) -> None:
-        """Groups that waited for a connection draw a new election time-out: on the other side, the
-        same groups are overdue too, and would split the votes."""
+        """Resume the groups that waited for a voter to return, each with a new election timeout.
+
+        The same groups are overdue on the other side too, and would split the votes if all
+        campaigned at once.
+        """
         now_us = self._reactor.now_us()
         for group in self._campaigns.reconnected():
             deadline = group.node.deadline

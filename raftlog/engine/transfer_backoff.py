@@ -1,8 +1,8 @@
-"""Spaces the leader transfers to a node that has failed to take over.
+"""Backs off from leadership transfers to a node that has failed to take over.
 
-A group takes no writes during a transfer, and one that fails lasts an election time-out. The
-cause is seldom the group: a node can respond and be up to date although its disk has just
-stopped. So after one failure, all transfers to that node wait.
+A group takes no writes during a transfer, and one that fails lasts an election timeout. The cause
+is seldom the group: a node can respond and be up to date although its disk has just stopped. So
+after one failure, all transfers to that node wait.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from raftlog.seams import Reactor
 from raftlog.types import ReplicaId, Role
 
 PAUSE_US: Final = 15_000_000
-"""The first pause is longer than it takes to notice a disk that hangs. The next ones double."""
+"""Transfers to a node wait this long after its first failure, which is longer than it takes to
+notice a hanging disk. Further failures double the pause."""
 PAUSE_MAX_US: Final = 240_000_000
 
 
@@ -30,23 +31,25 @@ class _Failure(NamedTuple):
 
 
 class TransferBackoff:
-    """Starts transfers, and remembers those that have failed."""
+    """Starts leadership transfers, and remembers the nodes that have failed to take over."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self._attempts: dict[Group, _Attempt] = {}
         self._failures: dict[int, _Failure] = {}
-        """The last one of each node."""
+        """This maps each node id to its last failed transfer."""
 
     def start(self, group: Group, target: ReplicaId) -> bool:
-        """Begin a transfer; False if the group refuses that."""
+        """Begin to transfer the group's leadership to `target`, and return False if the group
+        refuses."""
         if group.try_transfer(target) is not None:
             return False
         self._attempts[group] = _Attempt(target, group.node.term, self._reactor.now_us())
         return True
 
     def review(self) -> None:
-        """Note the transfers that have ended. One has failed if its leader is still there."""
+        """Record the results of finished transfers. A transfer has failed if this replica still
+        leads in the same term."""
         for group, attempt in list(self._attempts.items()):
             if is_moving(group):
                 continue
@@ -63,20 +66,22 @@ class TransferBackoff:
         self._failures[node] = _Failure(began_us, pause_us)
 
     def allows(self, target: ReplicaId) -> bool:
-        """Is the pause after the last failure of this node over?"""
+        """Return whether a transfer to `target` may be tried, because the pause after its node's
+        last failure is over."""
         last = self._failures.get(target.node)
         return last is None or self._reactor.now_us() >= last.began_us + last.pause_us
 
     def failed_us(self, target: ReplicaId) -> int:
-        """When the last transfer began that this node has failed; -1 if there was none."""
+        """Return when the last failed transfer to the node of `target` began, or -1 if there was
+        none."""
         last = self._failures.get(target.node)
         return -1 if last is None else last.began_us
 
     def forget(self, node: int) -> None:
-        """The node has reconnected, so the cause may be gone."""
+        """Clear the failures of a node that has reconnected, since their cause may be fixed."""
         self._failures.pop(node, None)
 
 
 def is_moving(group: Group) -> bool:
-    """Is a transfer of its leadership under way?"""
+    """Return whether the group is in service, and this replica is transferring its leadership."""
     return group.node.transferring and not group.closed and not group.offline

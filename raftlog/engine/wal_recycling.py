@@ -1,11 +1,21 @@
-"""Recycles segments of the write-ahead log: sync the logs, carry records forward, reuse the files.
+"""Frees old segments of the write-ahead log, once recovery no longer needs anything in them.
 
-A sweep does that for all segments that are complete when it begins, with one checkpoint for each
-log. So the further the disk is behind, the more a sync frees.
+A *sweep* handles all segments that are complete when it begins, in this order:
 
-While the log is short and the disk has space, a sweep is put off: a little, so that the replicas of
-a group do not sync at the same moment, and longer if it has many logs. After a start, their syncs
-would also compete with the elections for the disk and the interpreter.
+1. It syncs the own files of each group with entries in these segments, and stages a checkpoint.
+   Recovery then needs those entries no more.
+2. It *carries forward* the other records that only these segments hold, such as votes and
+   checkpoints, by writing them again.
+3. It waits until all that is durable, and saves the entries of offline groups elsewhere.
+4. It recycles the segments, oldest first, and reuses or removes their files after one more durable
+   group commit.
+
+So after a crash at any point, every record is still in an old segment or durable in its new place.
+Each log gets one checkpoint per sweep, so the further the disk is behind, the more a sync frees.
+
+While the write-ahead log is short and the disk has space, a sweep is postponed: a little, so that
+the replicas of a group do not sync at the same moment, and longer if it has many logs. After a
+start, their syncs would also compete with the elections for the disk and the interpreter.
 """
 
 from __future__ import annotations
@@ -24,38 +34,44 @@ from raftlog.wal.wal import Wal
 
 MANY_LOGS = threshold(256, tiny=(2,))
 WAIT_US_EACH = 3_000
-"""A sweep of many logs is put off by this time for each."""
+"""A sweep that has to sync `MANY_LOGS` or more is postponed by this time for each log."""
 START_SEGMENTS_MAX = 2
-"""A start does not wait with more old segments: a process that always ends early would pile them
-up."""
+"""After a start, the first sweep is not postponed if there are more old segments than this. A
+process that always exits early would pile them up."""
 TURNS = 5
 TURN_US = 100_000
-"""Nodes take turns by their ids. All turns end within a quarter of a segment's lifetime."""
+"""Nodes stagger their sweeps by node id, at most this far apart. All turns end within a quarter of
+a segment's lifetime."""
 GROUPS_PER_STEP = threshold(256, tiny=(1, 3))
-"""Groups are carried forward so many at a time. Tens of thousands at once would block the event
-loop for longer than an election time-out."""
+"""The records of this many groups are carried forward at a time. Tens of thousands at once would
+block the event loop for longer than an election timeout."""
 STEPS_AHEAD = 2
-"""The disk works on one step while a busy event loop learns that the other has ended."""
+"""A sweep keeps this many steps in flight, so that the disk works on one while a busy event loop
+learns that the other has ended."""
 SEGMENTS_PER_STEP = threshold(4, tiny=(1,))
 SPARES_MAX = 8
 SPARES_US = 10_000_000
-"""The files of a sweep stay as spares, until the log has had nothing to recycle for this time, or
-for as long as SPARES_MAX segments used to last."""
+"""Recycled files stay as spares until the log has had nothing to recycle for this time, or for as
+long as `SPARES_MAX` segments used to last."""
 FIRST_SWEEP_US = 1_000_000
-"""Assumed until one has ended."""
+"""A sweep is assumed to take this long, until the first one has been measured."""
 PAUSED_US = 10_000
 NO_SPACE_US = 1_000_000
-"""The times after which a sweep is repeated that a paused group, or a full disk, has stopped."""
+"""A sweep is retried after `PAUSED_US` if a paused group has stopped it, and after `NO_SPACE_US` if
+a full disk has."""
 
 
 @dataclass(slots=True)
 class _Sweep:
-    """What remains to do for some segments."""
+    """This tracks the work that remains before some segments of the write-ahead log can be
+    recycled."""
 
     segments: deque[int]
     dirty: list[tuple[int, int]]
-    """Groups, each with the index that its checkpoint has to reach."""
+    """These groups have entries in the segments. Each is listed with the index that its checkpoint
+    has to reach."""
     held: list[int]
+    """These groups have other records in the segments, which must be written again."""
     began_us: int
     steps: int
     begun: int = 0
@@ -74,7 +90,8 @@ class WalRecycler:
         checkpoint: Callable[[list[Group], Callable[[], None]], None],
         node: int,
     ) -> None:
-        """`checkpoint` is `Checkpoints.step`. The reactor's failed callbacks end the engine."""
+        """`checkpoint` syncs some groups (`Checkpoints.step`). `reactor` must stop the engine when
+        a callback raises an exception."""
         self._wal = wal
         self._reactor = reactor
         self._groups = groups
@@ -86,14 +103,15 @@ class WalRecycler:
         self._active = -1
         self._rolled_us = self._tending_us = reactor.now_us()
         self._segment_us, self._sweep_us = 0, FIRST_SWEEP_US
-        """How long the last segment, and the last sweep, have lasted."""
+        """These are how long the last segment took to fill, and how long the last sweep took."""
         self._due_us: int | None = None
         self._timer: Timer | None = None
         self._sweep: _Sweep | None = None
         self._spares = 0
 
     def check(self) -> None:
-        """Called in every pass: start work if the WAL was just opened, or has a new segment."""
+        """Start recycling if the write-ahead log was just opened, or has moved to a new segment.
+        The engine calls this in every pass that writes."""
         active = self._wal.active_sequence
         if active != self._active:
             now_us = self._reactor.now_us()
@@ -105,12 +123,12 @@ class WalRecycler:
             self._after_durable(self._work)
 
     def stop(self) -> None:
-        """Begin nothing more."""
+        """Start no further recycling, because the engine has stopped."""
         self._is_stopped = True
 
     def horizon_us(self) -> int:
-        """The time for which the log's space has to last: the rest of this sweep at its speed so
-        far, and a margin that grows with its age."""
+        """Estimate for how long the write-ahead log's free space has to last: the rest of the
+        current sweep at its speed so far, plus a margin that grows with its age."""
         sweep = self._sweep
         if sweep is None:
             waited_us = self._reactor.now_us() - self._tending_us if self._busy else 0
@@ -126,7 +144,8 @@ class WalRecycler:
         self._timer = self._reactor.call_at(due_us, partial(self._after_durable, then))
 
     def _work(self, *, allocate: bool = True) -> None:
-        """Sweep the segments that are complete; if there are none, allocate missing spares."""
+        """Sweep the segments that are complete. If there are none, allocate any missing spare
+        files."""
         if self._busy or self._is_stopped:
             return
         wal, now_us = self._wal, self._reactor.now_us()
@@ -157,7 +176,11 @@ class WalRecycler:
             self._work()
 
     def _tend_files(self, then: Callable[[], None], *, allocate: bool) -> None:
-        """After a failed allocation, the next is tried when the log moves to another segment."""
+        """Reuse or remove recycled files in the background, allocate a spare if `allocate` is set,
+        and call `then`.
+
+        After a failed allocation, the next is tried when the log moves to another segment.
+        """
         job = self._wal.prepare_spare_job(keep=self._spares, allocate=allocate)
         was_busy, self._busy = self._busy, True
         self._tending_us = self._reactor.now_us()
@@ -202,12 +225,15 @@ class WalRecycler:
         self._wal.carry_forward(sweep.segments[-1], sweep.held[sweep.ended :: sweep.steps])
         sweep.ended += 1
         is_last = sweep.ended == sweep.steps
+        # Segments may be recycled only when the checkpoints and copied records of all steps are
+        # durable. After the other steps, the empty callback just gets those records written.
         self._after_durable(partial(self._recycle, sweep) if is_last else lambda: None)
         if sweep.begun < sweep.steps:
             self._step(sweep)
 
     def _recycle(self, sweep: _Sweep) -> None:
-        """Recycle some segments, and release their files before anything else is begun."""
+        """Recycle the next few segments of a sweep, and release their files before anything else
+        begins."""
         count = 0
         while sweep.segments and count < SEGMENTS_PER_STEP:
             keep = self._wal.keep_job(sweep.segments[0])

@@ -21,23 +21,27 @@ from raftlog.histogram import Histogram
 from raftlog.wal.wal import Wal
 
 INLINE_BYTES_MAX = 4096
-"""A larger group commit is always synced by the thread."""
+"""A group commit above this size is always synced on the storage thread, never on the event
+loop."""
 INLINE_BELOW_US = 500
-"""A disk that syncs faster than this blocks the loop for less than a thread would cost."""
+"""If syncs take less than this on average, running one on the event loop costs less than handing it
+to a thread."""
 _NUMBER = attrgetter("number")
 
 
 class PendingGroupCommit(NamedTuple):
-    """A group commit that was written and is not known to be durable yet."""
+    """This group commit is written to the write-ahead log, but not yet known to be durable."""
 
     number: int
     readies: list[tuple[Group, int]]
-    """Ready numbers to report as stored."""
+    """Each (group, Ready number) pair is reported to its Raft core as stored once the sync has
+    finished."""
     callbacks: list[Callable[[], None]]
 
 
 class WalSync:
-    """Owns the syncs of one write-ahead log."""
+    """Syncs one write-ahead log, one sync at a time, and reports which group commits have become
+    durable."""
 
     def __init__(
         self,
@@ -48,7 +52,8 @@ class WalSync:
         *,
         inline_below_us: int,
     ) -> None:
-        """Syncs may run on the loop while their average is below `inline_below_us`; 0: never."""
+        """Syncs may run on the event loop while their average duration is below `inline_below_us`.
+        0 forbids that."""
         self._wal = wal
         self._reactor = reactor
         self._durable = durable
@@ -62,20 +67,23 @@ class WalSync:
         self.rounds = 0
         self.inline = 0
         self.took_us = Histogram()
-        """Durations of successful syncs. One sync runs at a time, so there is one writer."""
+        """This histogram has the durations of successful syncs. One sync runs at a time, so it has
+        one writer."""
 
     @property
     def waiting_us(self) -> int:
-        """The age of the sync that has not returned; 0 if there is none."""
+        """Return for how long the current sync on the storage thread has been running, or 0 if
+        there is none."""
         began_us = self._began_us
         return 0 if began_us is None else self._reactor.now_us() - began_us
 
     def distrust(self) -> None:
-        """Leave syncs to the thread, until some have been quick again."""
+        """Run syncs on the storage thread from now on, until several have been fast again."""
         self._average_us = max(self._average_us, 2 * self._inline_below_us)
 
     def write(self, readies: list[tuple[Group, int]], callbacks: list[Callable[[], None]]) -> None:
-        """Write what is staged. `begin` or `finish` must follow in the same pass."""
+        """Write everything staged as one group commit. `begin` and `finish` must follow in the same
+        pass, to sync it."""
         is_fast = self._average_us < self._inline_below_us
         used = self._wal.part_used_bytes if is_fast else 0
         number = self._wal.write_round()
@@ -92,14 +100,18 @@ class WalSync:
         )
 
     def begin(self) -> None:
-        """Start the thread's sync of what was written, unless one is running."""
+        """Start a sync of the written group commits on the storage thread, unless one is running or
+        this one is to run on the loop."""
         if self._written and not self._syncing and not self._inline:
+            # A sync confirms only what was written before it began. Later group commits collect in
+            # `_written` for the next one.
             self._syncing, self._written = self._written, []
             self._began_us = self._reactor.now_us()
             self._reactor.offload(partial(self._timed, self._wal.sync_job()), self._done)
 
     def finish(self) -> None:
-        """Sync on the loop, if `begin` left that, now that the messages of the pass are sent."""
+        """Run the sync on the event loop, if `write` has chosen that. Call this after the messages
+        of the pass are sent."""
         if not self._inline:
             return
         self._inline = False
@@ -126,6 +138,7 @@ class WalSync:
             return
         group_commits, self._syncing = self._syncing, []
         self._wal.synced(max(map(_NUMBER, group_commits)))
+        # Start the next sync before running the callbacks, so that the disk is not idle meanwhile.
         if self._written:
             self.begin()
         self._durable(group_commits)

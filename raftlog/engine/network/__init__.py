@@ -1,7 +1,16 @@
-"""The engine's side of the network: one link per peer, which all groups share.
+"""Connects the engine to its peers, with one link per peer that all Raft groups share.
 
-`links` handles all peers and `peer` the liveness of one. `heartbeats` is the frame that covers
-every steady group, `handshake` the first frame in each direction. `identities` keeps out stale
-directories and second processes of a node, by the `timelines` of their directories, which
-`known_timelines` stores and exchanges. `transport` is the protocol that a host implements.
+links            the output queues and heartbeats of all peers
+peer             one peer's liveness, and the groups that its heartbeats stand in for
+heartbeats       the format of that shared heartbeat
+commits          the commit indexes that travel with it
+frames           the types of frames that belong to no single group
+handshake        the hello that opens a connection, and its checks
+dialing          which of two nodes opens the connection
+certificates     the subject and expiry of a TLS certificate
+identities       keeps out stale copies of a directory, and second processes of a node
+refusals         the rules of `identities`, as pure functions
+timelines        the record of the processes that have run on a directory
+known_timelines  stores those records, and exchanges them with the peers
+transport        the interface to the network, which a host implements
 """

@@ -1,7 +1,7 @@
-"""The subject and the end of a certificate, which OpenSSL has verified before.
+"""Reads the subject and the expiry date of a certificate that OpenSSL has already verified.
 
 The subject has the form of RFC 2253, most specific part first: `CN=alice,OU=Team A,C=CH`. Of the
-many spellings that RFC 2253 allows this is Java's.
+many spellings that RFC 2253 allows, this is Java's.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
 EXPIRES_SOON: Final = timedelta(days=14)
-"""A certificate should be renewed this long before its end."""
+"""A certificate should be renewed this long before it expires."""
 
 _KEYWORDS: Final = {
     "2.5.4.3": "CN",
@@ -25,7 +25,8 @@ _KEYWORDS: Final = {
     "0.9.2342.19200300.100.1.1": "UID",
     "0.9.2342.19200300.100.1.25": "DC",
 }
-"""Other attributes are written with their number and their encoding."""
+"""These attributes of a subject are written by name. Others are written as their object identifier
+and their encoding in hex."""
 _ENCODINGS: Final = {
     0x0C: "utf-8",
     0x13: "ascii",
@@ -34,7 +35,7 @@ _ENCODINGS: Final = {
     0x1B: "ascii",
     0x1E: "utf-16-be",
 }
-"""The types of ASN.1 that Java writes as text. Java 17 takes all of them for UTF-8, which garbles
+"""Java writes these ASN.1 string types as text. Java 17 decodes all of them as UTF-8, which garbles
 0x14 and 0x1E."""
 _SPECIAL: Final = re.compile(r'([,=+<>#;"\\])')
 _SPACES: Final = re.compile(r"^[ \r]+|[ \r]+\Z")
@@ -42,16 +43,17 @@ _CONTEXT_0, _UTC_TIME = 0xA0, 0x17
 
 
 class Certificate(NamedTuple):
-    """What quorate reads of a certificate."""
+    """This holds the fields of an X.509 certificate that quorate uses."""
 
     subject: str
     expires: datetime
     self_signed: bool
-    """Whether it names no other issuer than itself."""
+    """This is true if the certificate's issuer equals its subject."""
 
 
 def parse_certificate(der: bytes) -> Certificate:
-    """Read a certificate that OpenSSL accepts; ValueError if it is none."""
+    """Parse a DER certificate that OpenSSL accepts. Raises ValueError if the bytes are no
+    certificate."""
     try:
         ((_, _, certificate),) = _elements(der)
         _, _, body = next(_elements(certificate))
@@ -65,7 +67,7 @@ def parse_certificate(der: bytes) -> Certificate:
 
 
 def _elements(data: bytes) -> Iterator[tuple[int, bytes, bytes]]:
-    """The ASN.1 elements in `data`: type, whole encoding, and content."""
+    """Yield the type, the whole encoding and the content of each ASN.1 element in `data`."""
     at = 0
     while at < len(data):
         begin, kind, size = at, data[at], data[at + 1]
@@ -86,7 +88,7 @@ def _time(kind: int, text: str) -> datetime:
 
 
 def _name(subject: bytes) -> str:
-    """An X.501 name as Java's X500Principal writes it."""
+    """Format an X.501 name as Java's X500Principal does."""
     parts = ["+".join(map(_attribute, _elements(part))) for _, _, part in _elements(subject)]
     return ",".join(reversed(parts))
 
@@ -102,7 +104,7 @@ def _attribute(element: tuple[int, bytes, bytes]) -> str:
 
 
 def _dotted(encoded: bytes) -> str:
-    """An object identifier, such as 2.5.4.3."""
+    """Decode an ASN.1 object identifier to its dotted form, such as 2.5.4.3."""
     numbers, number = [], 0
     for byte in encoded:
         number = number << 7 | byte & 0x7F

@@ -1,12 +1,12 @@
-"""Commit indexes that travel with the heartbeat between two peers, for all covered groups at once.
+"""Sends the commit indexes of many groups with the one heartbeat between two peers.
 
-Otherwise a group that was written to once tells each follower its commit index with a heartbeat of
-its own, which doubles the messages of that write.
+Otherwise a group that was written to once would tell each follower its commit index with a
+heartbeat of its own, which doubles the messages of that write.
 
 The group's leader does not wait for the outcome, and hibernates. So a follower must get every
-index, or be uncovered: a list that is lost is made again, a follower that is behind stays on the
-list, and one that cannot take an index refuses the group. One list is unanswered at a time, so a
-peer that is late gets no more work.
+index, or the shared heartbeat must stop covering its group. A list that is lost is made again, a
+follower that is behind stays on the list, and one that cannot take an index refuses the group. Only
+one list is unanswered at a time, so a peer that is late gets no more work.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from raftlog.types import ReplicaId
 
 
 class CommitNotices:
-    """What one peer has to be told about the groups that are led here."""
+    """Tracks which commit indexes of the groups led here still have to reach one peer."""
 
     __slots__ = ("_due", "_leads", "_replica", "_sent", "_sequence")
 
@@ -28,20 +28,22 @@ class CommitNotices:
         self._replica = replica
         self._leads = leads
         self._due: dict[int, None] = {}
-        """Ids of groups, the one that has waited longest first."""
+        """These groups have a commit index to send. The one that has waited longest comes first."""
         self._sent: list[tuple[int, int, int]] = []
         self._sequence = 0
-        """The heartbeat that has `_sent`."""
+        """The heartbeat with this sequence number carried the unanswered list `_sent`."""
 
     def add(self, group_ids: Iterable[int]) -> None:
-        """The commit indexes of these groups have risen."""
+        """Queue the commit indexes of these groups, which have risen. Groups that the heartbeat to
+        this peer does not cover are ignored."""
         covered = self._leads.terms
         for group_id in group_ids:
             if group_id in covered:
                 self._due[group_id] = None
 
     def take(self, sequence: int, groups: dict[int, Group]) -> list[tuple[int, int, int]]:
-        """The list of (group, term, commit index) for heartbeat `sequence`."""
+        """Return the (group, term, commit index) triples for heartbeat `sequence`, or none while an
+        earlier list is unanswered."""
         if self._sent:
             return []
         self._sequence = sequence
@@ -62,7 +64,11 @@ class CommitNotices:
         return self._sent
 
     def answered(self, sequence: int, groups: dict[int, Group]) -> None:
-        """The peer has answered a heartbeat, and the groups that it refused are uncovered."""
+        """Handle the peer's reply to heartbeat `sequence`: record that its commit indexes have
+        arrived, or queue them again if they were lost.
+
+        The caller must already have uncovered the groups that the peer refused.
+        """
         if sequence < self._sequence:
             return
         sent, self._sent = self._sent, []
@@ -75,6 +81,7 @@ class CommitNotices:
                 group.node.commit_arrived(self._replica, commit)
 
     def clear(self) -> None:
-        """No group is covered any more."""
+        """Drop all pending commit indexes, because the heartbeat to this peer no longer covers any
+        group."""
         self._due.clear()
         self._sent = []

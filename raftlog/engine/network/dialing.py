@@ -1,4 +1,4 @@
-"""Which of two nodes dials the other, so that a pair has one connection and not two."""
+"""Decides which of two nodes dials the other, so that they do not both open a connection."""
 
 from __future__ import annotations
 

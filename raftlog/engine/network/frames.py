@@ -1,7 +1,7 @@
-"""The frames between engines that are not one group's messages.
+"""Defines the frames between engines that are not one group's Raft messages.
 
-All frames share the head of `raftlog.codec`: u32 length, version byte, type byte. Types below
-64 are Raft messages and belong to the codec; the ones here concern the connection as a whole.
+All frames share the head of `raftlog.codec`: u32 length, version byte, type byte. Types below 64
+are Raft messages and belong to the codec; the ones here concern the connection as a whole.
 """
 
 from __future__ import annotations
@@ -14,20 +14,24 @@ from raftlog.messages import AppendRequest, Message, SnapshotChunk
 from raftlog.types import Buffer, EntryKind
 
 RAFT = 0
-"""The result of `kind` for every Raft message."""
+"""`kind` returns this value for every Raft message, whatever its type byte."""
 HEARTBEAT = 64
 HEARTBEAT_REPLY = 65
 APP = 66
-"""Opaque to raftlog: the embedding application's own traffic."""
+"""A frame of this type carries the embedding application's own traffic, which raftlog does not
+interpret."""
 OFFLINE = 67
-"""The sender's offline groups; see `heartbeats.encode_offline`."""
+"""A frame of this type lists the groups that are offline on its sender. See
+`heartbeats.encode_offline`."""
 ROUND = 68
-"""The last durable group commit of the sender's write-ahead log; see `identities`."""
+"""A frame of this type has the number of the last durable group commit in its sender's write-ahead
+log. See `identities`."""
 DUPLICATE_NODE = 69
-"""The address of a second process with the receiver's node id, which the sender has refused."""
+"""A frame of this type warns its receiver of a second process with the same node id, and gives that
+process's address."""
 TIMELINES = 70
-"""What the sender knows of the nodes' `timelines`. Only sent to peers whose hello has that
-field."""
+"""A frame of this type has the sender's view of the nodes' `timelines`. It is sent only to peers
+whose hello has that field."""
 
 _HEAD = Struct(">IBB")
 _ROUND = Struct(">IBBQ")
@@ -36,17 +40,18 @@ _FIRST_OWN_TYPE = 64
 
 
 def header(kind: int, body: list[Buffer]) -> bytes:
-    """The header of a frame with this body."""
+    """Return the length, version and type bytes that precede `body` in a frame."""
     return _HEAD.pack(2 + sum(map(len, body)), VERSION, kind)
 
 
 def encode_round(number: int) -> bytes:
-    """A whole frame of the type ROUND."""
+    """Encode a whole ROUND frame, which reports group commit `number` as durable."""
     return _ROUND.pack(2 + _ROUND_BODY.size, VERSION, ROUND, number)
 
 
 def decode_round(frame: memoryview) -> int:
-    """The number in such a frame (without its length); PeerFault if it has another size."""
+    """Return the group commit number in a ROUND frame, given without its length prefix. Raises
+    PeerFault if the size is wrong."""
     if len(frame) != 2 + _ROUND_BODY.size:
         raise PeerFault("the number of a group commit does not fill its frame")
     number: int = _ROUND_BODY.unpack_from(frame, 2)[0]
@@ -54,15 +59,18 @@ def decode_round(frame: memoryview) -> int:
 
 
 def is_bulk(message: Message) -> bool:
-    """True for appends and snapshots: control must not queue behind them.
+    """Return whether `message` takes the connection for bulk data, so that votes and heartbeats
+    need not queue behind it.
 
-    An empty append asks for the earlier ones. If it overtook them, they would all be sent again.
+    That holds for snapshot chunks and all appends. An empty append checks that the earlier ones
+    have arrived: if it overtook them, they would all be sent again.
     """
     return type(message) is SnapshotChunk or type(message) is AppendRequest
 
 
 def has_data(message: Message) -> bool:
-    """True for a message that adds more than a few bytes to the receiver's log."""
+    """Return whether `message` is a snapshot chunk or has DATA entries, and so may add much to the
+    receiver's log."""
     return type(message) is SnapshotChunk or (
         type(message) is AppendRequest
         and any(entry.kind is EntryKind.DATA for entry in message.entries)
@@ -70,7 +78,8 @@ def has_data(message: Message) -> bool:
 
 
 def kind(frame: memoryview) -> int:
-    """The type of a received frame (without its length); PeerFault if it is unknown."""
+    """Return the type of a received frame, given without its length prefix. Raises PeerFault if the
+    type is unknown."""
     if len(frame) < 2:
         raise PeerFault(f"frame of {len(frame)} bytes is shorter than its header")
     type_ = frame[1]
@@ -82,5 +91,5 @@ def kind(frame: memoryview) -> int:
 
 
 def body(frame: memoryview) -> memoryview:
-    """The frame without its version and type bytes."""
+    """Return the frame without its version and type bytes."""
     return frame[2:]

@@ -1,9 +1,10 @@
-"""The first frame in each direction of a peer connection: identity and protocol versions.
+"""Encodes and checks the *hello*, the first frame that each side of a peer connection sends.
 
-A hello is a u32 length and a CBOR map, at most 4 KiB. Either side closes the connection if the
-clusters differ, if there is no common protocol version, or if the node is not the one that was
-dialled. It also does if the two are separated by a forced recovery (`IncompatibleDirectory`): the
-recovered side continued without data that the other still holds, and must not be overruled by it.
+A hello is a u32 length and a CBOR map, at most 4 KiB, with the sender's identity and protocol
+versions. Either side closes the connection if the clusters differ, if there is no common protocol
+version, or if the node is not the one that was dialled. It also does if a forced recovery separates
+the two (`IncompatibleDirectory`): the recovered side continued without data that the other still
+holds, and must not be overruled by it.
 
 Nodes with a shared secret prove to each other that they know it; see `proof`.
 """
@@ -31,7 +32,8 @@ PROTOCOL_MIN = 1
 PROTOCOL_MAX = 1
 HELLO_BYTES_MAX = 4096
 CONTROL, BULK = 0, 1
-"""A pair of brokers has one connection of each of these kinds."""
+"""Each pair of brokers has two connections: CONTROL for small, urgent messages, and BULK for
+appends and snapshots."""
 
 NONCE_BYTES = 32
 PROOF_BYTES = 32
@@ -42,7 +44,8 @@ _ROUND = Struct(">Q")
 _PROCESS = Struct(">16sqQ?")
 RECOVERY_CHARACTERS_MAX = 64
 _ITEMS_MAX = 64
-"""A later release may add fields to the map; unknown ones are ignored."""
+"""A hello may have this many CBOR values. That leaves room for fields of later releases, which are
+ignored."""
 _DEPTH_MAX = 4
 _VERSION = Int(0, 2**31 - 1)
 _REPLICAS = Bytes(HELLO_BYTES_MAX)
@@ -85,50 +88,58 @@ class IncompatibleDirectory(PeerFault):
 
 
 class PeerProcess(NamedTuple):
-    """The last process of a node that a peer was connected to."""
+    """This describes the last process of a node that a peer was connected to."""
 
     directory: bytes
     incarnation: int
     round: int
-    """The last group commit of the write-ahead log that the directory has reported as durable."""
+    """This is the last group commit of its write-ahead log that the process has reported as
+    durable."""
     answers: bool
-    """It is still connected, and was heard from lately."""
+    """This is true if the process is still connected, and was heard from recently."""
 
 
 class Hello(NamedTuple):
-    """A broker's introduction at the start of a peer connection."""
+    """A broker introduces itself with this message at the start of a peer connection."""
 
     cluster_id: str
     replica: ReplicaId
     incarnation: int
-    """Differs after each start of the process."""
+    """The incarnation identifies the process, and differs after each start."""
     connection_kind: int
     features: int = 0
     versions: tuple[int, int] = (PROTOCOL_MIN, PROTOCOL_MAX)
     voters: tuple[ReplicaId, ...] = ()
-    """The first quorum, as the directory was formatted; empty if unknown."""
+    """The sender's directory was formatted with these initial voters. The tuple is empty if they
+    are unknown."""
     recovery: str = ""
-    """Id of the forced recovery of the metadata quorum; "" if there was none."""
+    """This identifies the forced recovery of the metadata quorum, and is empty if there was
+    none."""
     abandoned: tuple[ReplicaId, ...] = ()
-    """Replicas that a forced recovery of the directory gave up."""
+    """A forced recovery of the sender's directory gave up these replicas, which may never connect
+    again."""
     formatting: bytes = b""
-    """Random id drawn when the directory was formatted; empty if unknown."""
+    """This random id was drawn when the directory was formatted, and reveals a second formatting
+    under the same directory id. It is empty if unknown."""
     met: tuple[bytes, bytes] = (b"", b"")
-    """The other node's last known directory id, and its `formatting` at that time."""
+    """The sender last knew the receiving node with this directory id and this `formatting`."""
     nonce: bytes = b""
-    """Drawn for this connection if the node has a secret; see `proof`."""
+    """A node with a shared secret draws this for each connection, so that a `proof` cannot be
+    replayed. It is empty without a secret."""
     first_round: int | None = None
-    """The last group commit of the write-ahead log when this process opened it; see `identities`.
-    None in earlier releases, which also do not know the frames ROUND and DUPLICATE_NODE."""
+    """The write-ahead log ended at this group commit when the sender's process opened it; see
+    `identities`. Earlier releases send None, and do not know the frames ROUND and
+    DUPLICATE_NODE."""
     knows: PeerProcess | None = None
-    """What this node knows about the other one."""
+    """This is the last process of the receiving node that the sender knows of, if any."""
     timelines: Mapping[ReplicaId, Timeline] | None = None
-    """This node's own timeline, and the latest run of each other node. Empty if it keeps none; None
-    in earlier releases, which also do not know the frame TIMELINES."""
+    """This has the sender's own timeline, and the latest run of each other node. It is empty if the
+    sender keeps none. Earlier releases send None, and do not know the frame TIMELINES."""
 
 
 def hello_of(properties: Properties, incarnation: int) -> Hello:
-    """The hello of the process that uses this directory; `incarnation` was drawn at its start."""
+    """Build the hello for the process that uses the directory with these `properties`.
+    `incarnation` was drawn when the process started."""
     return Hello(
         properties.cluster_id,
         properties.replica,
@@ -142,7 +153,7 @@ def hello_of(properties: Properties, incarnation: int) -> Hello:
 
 
 def encode_hello(hello: Hello) -> bytes:
-    """The frame, length included."""
+    """Encode a hello as a frame, including its length prefix."""
     fields = {
         "cluster": hello.cluster_id,
         "node": hello.replica.node,
@@ -179,7 +190,8 @@ def _unpack(packed: bytes) -> tuple[ReplicaId, ...]:
 
 
 def hello_bytes(prefix: bytes | memoryview) -> int:
-    """Length of the hello after the 4-byte `prefix`; PeerFault if it is not a hello."""
+    """Return the length of the hello that follows the 4-byte `prefix`. Raises PeerFault if the
+    prefix cannot start a hello."""
     if bytes(prefix[:2]) == b"\x16\x03":
         raise PeerFault("it uses TLS, and this port does not: see security.inter.broker.protocol")
     (length,) = _LENGTH.unpack(prefix)
@@ -218,8 +230,11 @@ def decode_hello(body: bytes) -> Hello:
 
 
 def _check_initial_voters(mine: Hello, theirs: Hello) -> None:
-    """Two voters of different first quorums could elect two leaders. A node that joins later is not
-    among the voters that it was formatted with."""
+    """Refuse a peer if both nodes were formatted as initial voters, but of different quorums, which
+    could elect two leaders.
+
+    A node that joins later is not among the voters that it was formatted with, so it passes.
+    """
     both = mine.replica in mine.voters and theirs.replica in theirs.voters
     if both and set(mine.voters) != set(theirs.voters):
         raise IncompatibleDirectory(
@@ -235,7 +250,8 @@ def _listed(voters: tuple[ReplicaId, ...]) -> str:
 
 
 def other_secret(mine: bytes, theirs: bytes) -> str | None:
-    """An error text if only one of the two sides has a nonce in its hello."""
+    """Return an error message if only one side has a shared secret, as the nonces `mine` and
+    `theirs` of the two hellos show. Otherwise return None."""
     if bool(mine) == bool(theirs):
         return None
     if mine:
@@ -244,8 +260,11 @@ def other_secret(mine: bytes, theirs: bytes) -> str | None:
 
 
 def proof(secret: bytes, dialled: bool, first: bytes, second: bytes) -> bytes:
-    """A MAC over both hellos, keyed with the shared secret. It differs for the side that dialled,
-    which sent the first hello, and the side that accepted."""
+    """Return a MAC over both hellos, which proves that its sender knows the shared secret.
+
+    The MAC differs for the side that dialled, which sent the first hello, and the side that
+    accepted, so neither can just echo the other's.
+    """
     said = _LENGTH.pack(len(first)) + first + second
     return hmac.digest(secret, bytes([dialled]) + said, "sha256")
 
@@ -308,7 +327,8 @@ def _check_sides(mine: Hello, theirs: Hello) -> None:
 
 
 def _check_memory(mine: Hello, theirs: Hello) -> None:
-    """Refuse a directory that was formatted again under its old id and has lost its promises."""
+    """Refuse a directory that was formatted again under its old id, and so has lost its votes and
+    acknowledged entries."""
     directory, formatting = mine.met
     if directory == theirs.replica.directory and theirs.formatting not in (b"", formatting):
         raise IncompatibleDirectory(

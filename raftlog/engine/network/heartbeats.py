@@ -26,13 +26,13 @@ from raftlog.errors import PeerFault
 from raftlog.types import Buffer
 
 ADDITIONS_MAX = 65_535
-"""Groups added by one heartbeat; the others are added by the next ones. A group that waits for that
-costs more than one that is added."""
+"""One heartbeat adds at most this many groups to the covered list, and later ones add the rest. The
+limit is high, because a group that waits costs more than one that is added."""
 COMMITS_MAX = 1_000
-"""The same for commit indexes."""
+"""One heartbeat carries at most this many commit indexes, and later ones carry the rest."""
 REMOVALS_MAX = 65_535
-"""Groups that one heartbeat removes, or one answer refuses: as many as the frames can count. With
-more, the list starts over, and all its groups have to wake."""
+"""One heartbeat removes, or one reply refuses, at most this many groups, which is all that the
+frame can count. With more, the list starts over, and all its groups have to wake."""
 
 _FRESH, _HAS_COMMITS = 1, 2
 _HEAD = struct.Struct("<QBIQHH")
@@ -43,11 +43,12 @@ _GROUP = struct.Struct("<Q")
 _REPLY = struct.Struct("<QBH")
 _MASK = 2**64 - 1
 OFFLINE_MAX = 8_192
-"""Groups that one frame names as offline; more take several frames."""
+"""One frame lists at most this many offline groups. More take several frames."""
 
 
 def _mix(group: int, term: int) -> int:
-    """A 64-bit fingerprint of (group, term); digests are xors of these (splitmix64's finisher)."""
+    """Return a 64-bit fingerprint of (group, term), by splitmix64's finalizer. A digest is the xor
+    of such fingerprints."""
     x = (group * 0x9E3779B97F4A7C15 + term * 0xC2B2AE3D27D4EB4F) & _MASK
     x = ((x ^ (x >> 30)) * 0xBF58476D1CE4E5B9) & _MASK
     x = ((x ^ (x >> 27)) * 0x94D049BB133111EB) & _MASK
@@ -55,7 +56,8 @@ def _mix(group: int, term: int) -> int:
 
 
 class CoveredSet:
-    """(group -> term) with its digest kept up to date."""
+    """Holds the groups that a shared heartbeat covers, each with its term, and a digest by which
+    two peers compare their sets."""
 
     __slots__ = ("digest", "terms")
 
@@ -64,13 +66,13 @@ class CoveredSet:
         self.digest = 0
 
     def add(self, group: int, term: int) -> None:
-        """Put `group` in at `term`, replacing an earlier term."""
+        """Add `group` with `term`, replacing any earlier term."""
         self.discard(group)
         self.terms[group] = term
         self.digest ^= _mix(group, term)
 
     def discard(self, group: int) -> bool:
-        """Take `group` out; False if it was not in."""
+        """Remove `group`, and return whether it was in the set."""
         term = self.terms.pop(group, None)
         if term is None:
             return False
@@ -86,18 +88,20 @@ class CoveredSet:
 
 
 class PeerHeartbeat(NamedTuple):
-    """Covers a set of groups: the previous set with `added` and `removed` applied."""
+    """This one heartbeat between two peers stands in for those of many groups. It carries the
+    changes to the set of these groups, and the size and digest of the result."""
 
     sequence: int
     fresh: bool
-    """The follower clears its set before applying `added`."""
+    """If this is true, the follower clears its set before it applies `added`."""
     count: int  # type: ignore[assignment]  # takes the name of tuple.count
     digest: int
     added: list[tuple[int, int]]
-    """(group, term)"""
+    """These (group, term) pairs are covered from this heartbeat on."""
     removed: list[int]
     commits: Sequence[tuple[int, int, int]] = ()
-    """(group, term, commit index)"""
+    """Each (group, term, commit index) triple gives the follower a covered group's new commit
+    index."""
 
 
 def encode_heartbeat(beat: PeerHeartbeat) -> bytes:

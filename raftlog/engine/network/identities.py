@@ -52,28 +52,32 @@ from raftlog.types import ReplicaId
 log = get_logger()
 
 DUPLICATE_SHOWN_US: Final = 60_000_000
-"""A second process is reported for this long after its last attempt to connect."""
+"""A duplicate process of a node is reported for this long after its last attempt to connect."""
 LAST_HELLO_US: Final = 100_000
-"""A stale node stops its engine at once, and ends this much later: the peer needs its hello."""
+"""A node that finds its directory stale stops its engine at once, but exits this much later,
+because the peer still needs its hello."""
 SAVE_US: Final = 1_000_000
 _ADDRESS_BYTES_MAX: Final = 300
 ALONE_US: Final = 2_000_000
-"""A process that meets only the other side of a fork ends this much later."""
+"""A process that the other side of a fork has left behind exits after this time, unless it has
+reached some peer."""
 BAD_MESSAGES_US: Final = 10_000_000
-"""Of the messages that groups refuse, one is logged in this time."""
+"""At most one invalid Raft message is logged in this time."""
 _FIELD_BYTES: Final = 32
 """A hello needs at most this much for the name and the length of one more field."""
 
 
 class Identities:
-    """What a node knows about the last process of each peer. Its mesh asks at each handshake."""
+    """Remembers the last process of each peer, and checks every handshake for stale directories and
+    duplicate nodes."""
 
     def __init__(self, me: Hello, is_connected: Callable[[int], bool]) -> None:
         self._me = me
         self._is_connected = is_connected
         self._accepted: dict[int, Hello] = {}
         self._saved: dict[int, PeerRound] = {}
-        """By node, what this process or an earlier one has written to the disk."""
+        """This holds each peer's last group commit as this process, or an earlier one, has saved it
+        to disk."""
         self._remembers = False
         self._engine: Engine | None = None
         self._first_round: int | None = None
@@ -82,31 +86,40 @@ class Identities:
         self._bad_message_us: int | None = None
         self._stale_nodes: set[int] = set()
         self._forked: dict[int, tuple[int, int]] = {}
-        """Like `_duplicates`, for the nodes on the other side of a fork."""
+        """For each node on the other side of a fork, this has its incarnation and the time of its
+        last attempt to connect."""
         self._duplicates: dict[int, tuple[int, int]] = {}
-        """By node: the incarnation of its second process, and the time of its last attempt."""
+        """For each node with a duplicate process, this has that process's incarnation and the time
+        of its last attempt to connect."""
         self._accusers: dict[int, tuple[int, int]] = {}
-        """The same for a refused process that has called this directory stale."""
+        """For each refused process that has called this directory stale, this has its incarnation
+        and the time of its last attempt to connect."""
 
     def attach(
         self, engine: Engine, fs: FileSystem, *, cure: str, end: Callable[[str], None]
     ) -> None:
-        """Call it before the first connection. If this directory turns out to be stale, `end`
-        gets the reason, which closes with the sentence `cure`."""
+        """Attach the engine whose directory is checked. Call this before the first connection.
+
+        If the directory turns out to be stale, `end` is called with the reason, which closes with
+        the advice `cure`.
+        """
         self._engine, self._fs, self._cure, self._end = engine, fs, cure, end
         self._first_round = engine.wal.first_round
         engine.links.on_duplicate = _log_duplicate
         engine.on_bad_message = self._log_bad_message
 
     def remember(self) -> None:
-        """Keep the peers' latest numbers across restarts; call it after `attach`. Nodes that never
-        sync must not: after a power loss, each would take the others for stale."""
+        """Save the peers' latest group commit numbers across restarts. Call this after `attach`.
+
+        Nodes that never sync must not call it: after a power loss, each would take the others for
+        stale.
+        """
         self._saved, self._remembers = read_rounds(self._fs), True
         self._save_later()
 
     def keep_timelines(self) -> None:
-        """Use `timelines` from now on, if `remember` was called. Earlier releases cannot read a
-        write-ahead log that has them."""
+        """Start recording and exchanging `timelines`, if `remember` was called. Earlier releases
+        cannot read a write-ahead log that has them."""
         if self._engine is None or not self._remembers or self._timelines is not None:
             return
         recovery = recovery_number(self._me.recovery)
@@ -118,7 +131,8 @@ class Identities:
             _introduce(known, hello)
 
     def close(self) -> None:
-        """Save what the peers have reported last. It blocks, so call it after the loop."""
+        """Save the group commit numbers that the peers have reported last. The call blocks, so make
+        it after the loop has ended."""
         if self._timelines is not None:
             self._timelines.refresh()
         if self._remembers and (rounds := self._rounds()) != self._saved:
@@ -153,7 +167,8 @@ class Identities:
         self._engine.reactor.call_at(self._engine.reactor.now_us() + SAVE_US, self._save)
 
     def complete(self, hello: Hello, node: int | None) -> Hello:
-        """This node's hello, with what it knows about `node`."""
+        """Return this node's `hello`, completed with its first group commit, its timelines and what
+        it knows about the peer `node`."""
         hello = hello._replace(first_round=self._first_round, knows=self._known(node))
         if self._timelines is None:
             return hello._replace(timelines={})
@@ -161,10 +176,16 @@ class Identities:
         return hello._replace(timelines=self._timelines.for_hello(bytes_left, node))
 
     def check(self, mine: Hello, theirs: Hello, address: str) -> None:
-        """Raise PeerFault unless both processes may speak for their nodes."""
+        """Raise PeerFault if either side of a handshake is a stale copy, a duplicate node, or on
+        another side of a fork.
+
+        If this node's own directory proves stale, the engine is stopped and the process ends.
+        """
         if self._given_up:
             raise PeerFault(self._given_up)
         own = judge(mine, theirs)
+        # Check the peer first. A process that is itself stale or a duplicate must not be able to
+        # make this node mark its directory as stale.
         self._check_peer(mine, theirs, address, accuses=own is not None)
         self._check_own(mine, theirs, own)
         for replica, news in (theirs.timelines or {}).items():
@@ -206,7 +227,8 @@ class Identities:
             )
 
     def _check_third(self, theirs: Hello, replica: ReplicaId, news: Timeline) -> None:
-        """Two intact directories are on different sides if one has followed a copy of a third."""
+        """Refuse a peer whose view of a third node's timeline reveals a fork. Two intact
+        directories are on different sides if one of them has followed a copy of that third node."""
         known = () if self._timelines is None else self._timelines.all.get(replica, ())
         if copies := [run for run in timelines.revealed(known, news) if run.has_voted]:
             self._refuse_fork(
@@ -214,8 +236,12 @@ class Identities:
             )
 
     def _refuse_fork(self, theirs: Hello, copied: int, *, is_left_behind: bool) -> NoReturn:
-        """`copied` is the node that has run on a copy; `is_left_behind`, that it did so on the side
-        of `theirs`."""
+        """Refuse a peer on the other side of a fork, and schedule this process's exit if its side
+        was left behind.
+
+        `copied` is the node that has run on a copy. `is_left_behind` means that it did so on the
+        side of `theirs`.
+        """
         assert self._engine is not None
         reactor, node = self._engine.reactor, theirs.replica.node
         self._forked[node] = theirs.incarnation, reactor.now_us()
@@ -236,7 +262,8 @@ class Identities:
         raise PeerFault(reason)
 
     def _end_if_alone(self, reason: str) -> None:
-        """No marker is left, since the other side may be the wrong one."""
+        """End this process if it has reached no peer. The directory is not marked as stale, since
+        the other side of the fork may be the wrong one."""
         assert self._engine is not None
         if self._is_alone() and not self._given_up:
             self._given_up = reason
@@ -244,7 +271,8 @@ class Identities:
             self._end(reason)
 
     def accepted(self, theirs: Hello) -> None:
-        """A connection to this process is up. Call it before any of its frames is handled."""
+        """Record that a connection to the peer of `theirs` is established. Call this before any of
+        its frames is handled."""
         node = theirs.replica.node
         before, self._accepted[node] = self._accepted.get(node), theirs
         self._stale_nodes.discard(node)
@@ -263,7 +291,7 @@ class Identities:
             _introduce(self._timelines, theirs)
 
     def refusals(self) -> list[tuple[int, PeerRefusal]]:
-        """The nodes of which a process is kept out."""
+        """Return the nodes for which a process is currently being refused, each with the reason."""
         found = [(node, PeerRefusal.STALE_DIRECTORY) for node in sorted(self._stale_nodes)]
         if self._engine is not None:
             since_us = self._engine.reactor.now_us() - DUPLICATE_SHOWN_US
@@ -296,7 +324,8 @@ class Identities:
         )
 
     def _unless_clone(self, node: int, process: PeerProcess) -> PeerProcess:
-        """What a process has written on a copy proves nothing against the original."""
+        """Return `process` with its group commit number reset to 0 if it ran on a copy. What it
+        wrote there proves nothing against the original."""
         known = {} if self._timelines is None else self._timelines.all
         copies = timelines.on_copies(known.get(ReplicaId(node, process.directory), ()))
         is_clone = any(run.incarnation == process.incarnation for run in copies)
@@ -319,10 +348,11 @@ class Identities:
     def _meet_duplicate(
         self, mine: Hello, theirs: Hello, text: str, against: PeerRefusal | None
     ) -> NoReturn:
-        """The peer is connected to another process of this node.
+        """Refuse a peer that is already connected to another process of this node, and decide
+        whether this process must end.
 
-        If this one has started first, it only gives way when it has reached nobody. It might
-        otherwise go on to find a majority of its own, with a peer that has met neither of them.
+        If this process started first, it gives way only when it has reached nobody. It might
+        otherwise go on to find a majority of its own, with a peer that has met neither process.
         """
         assert self._engine is not None
         reason = (

@@ -21,23 +21,28 @@ from raftlog.types import ReplicaId
 from raftlog.wal.wal import Wal
 
 SEND_US: Final = 10_000_000
-"""Apart from elections and new connections, changes are passed on so often."""
+"""Changes of the timelines are sent to the peers at this interval. Elections and new connections
+send them at once."""
 _NO_RECORD: Final = b""
 _HEARD_KEY: Final = 1 << 32
-"""The keys of the other control records are node ids."""
+"""The peers' latest group commits are stored in the control record with this key. The other keys
+are node ids."""
 _HEARD: Final = Struct(">iqQ")
-"""A node id, the incarnation of its process, and the last group commit that it has reported."""
+"""Each row holds a node id, the incarnation of its process, and the last group commit that it has
+reported."""
 
 
 def forget_timelines(wal: Wal, me: ReplicaId) -> None:
-    """Accept the peers' directories as they are, from the next group commit on."""
+    """Delete the stored timelines of all other nodes, so that their directories are accepted as
+    they are. This takes effect with the next group commit."""
     for node in list(wal.control_records):
         if node != me.node:
             wal.set_control_record(node, _NO_RECORD)
 
 
 class KnownTimelines:
-    """The timeline of each node's latest directory, this node's own among them."""
+    """Keeps the timeline of each node's latest directory, including this node's own. A timeline
+    lists the processes that have run on a directory."""
 
     def __init__(
         self,
@@ -55,10 +60,12 @@ class KnownTimelines:
         run = TimelineRun(max(0, engine.reactor.wall_ms()), incarnation, recovery, first, first)
         self.all[self._me] = timelines.continued(self.all.get(self._me, ()), run)
         self._peers: dict[int, tuple[ReplicaId, int]] = {}
-        """By node id, the directory and the incarnation of each peer that knows timelines."""
+        """This maps the node id of each peer that supports timelines to its directory and
+        incarnation."""
         self._unsent: dict[ReplicaId, Timeline] = {}
         self._has_event = False
-        """A start or a first vote is among the unsent changes, and must not wait."""
+        """This is true if the unsent changes include a process's start or first vote, which must be
+        passed on at once."""
         self._sent_us = engine.reactor.now_us()
         self._run = self.all[self._me][-1]
         self._store(self._me)
@@ -88,12 +95,15 @@ class KnownTimelines:
 
     @property
     def own(self) -> Timeline:
-        """This directory's timeline."""
+        """Return the timeline of this node's own data directory."""
         return self.all[self._me]
 
     def for_hello(self, size_max: int, first: int | None) -> dict[ReplicaId, Timeline]:
-        """This node's whole timeline, and the latest run of as many others as fit into `size_max`
-        bytes. The node `first`, which gets the hello, is the first of these."""
+        """Return the timelines for a hello, within `size_max` bytes: this node's whole timeline,
+        and the latest run of as many others as fit.
+
+        The node `first`, which receives the hello, is the first of those others.
+        """
         self.refresh()
         chosen = {self._me: self.own}
         size = timelines.encoded_bytes(self.own)
@@ -107,8 +117,11 @@ class KnownTimelines:
         return chosen
 
     def accepted(self, replica: ReplicaId, incarnation: int, timeline: Timeline | None) -> None:
-        """A peer has connected with its own timeline. That is empty while it keeps none, and None
-        if its release does not know the frame TIMELINES."""
+        """Merge the timeline of a peer that has just connected, and send it this node's view.
+
+        `timeline` is empty while the peer keeps none, and None if its release does not know the
+        frame TIMELINES.
+        """
         self._peers.pop(replica.node, None)
         if timeline is not None:
             self._peers[replica.node] = replica, incarnation
@@ -117,8 +130,8 @@ class KnownTimelines:
             self._send_all(replica.node)
 
     def _before_group_commit(self, is_election: bool) -> None:
-        """In an election, the peers get the changes at once: ahead of this node's vote, and of its
-        requests for votes."""
+        """Update the control records before a group commit. In an election, also send the changes
+        to the peers at once, ahead of this node's vote and of its requests for votes."""
         if is_election:
             self.refresh()
             self.send()
@@ -130,7 +143,8 @@ class KnownTimelines:
             self._engine.wal.set_control_record(_HEARD_KEY, b"".join(rows))
 
     def refresh(self) -> None:
-        """Take in the group commits that were reported since the last call."""
+        """Update the timelines with the group commits that this node and its peers have made
+        durable since the last call."""
         engine = self._engine
         for node, (replica, _) in self._peers.items():
             heard, run = engine.links.heard_rounds.get(node, 0), self._run_of(node)
@@ -156,8 +170,8 @@ class KnownTimelines:
         return next((run for run in runs if run.incarnation == incarnation), None)
 
     def tick(self) -> None:
-        """Pass on changes if that is due. Record when all groups may vote again, so that the next
-        run need not catch up."""
+        """Send the peers any changes if that is due. Also record when all groups may vote again, so
+        that the next process need not catch up."""
         if (now_us := self._engine.reactor.now_us()) - self._sent_us >= SEND_US:
             self._sent_us = now_us
             self.refresh()
@@ -166,7 +180,8 @@ class KnownTimelines:
             self._set_catching_up(False)
 
     def _receive(self, sender: ReplicaId, body: bytes) -> None:
-        """Connected nodes share one history, so their views are always joined."""
+        """Merge the timelines that a peer has sent. Connected nodes share one history, so their
+        views can always be merged."""
         was_unknown = self._run_of(sender.node) is None
         for replica, news in timelines.decode(body).items():
             if replica == self._me:
@@ -179,8 +194,12 @@ class KnownTimelines:
             self._send_all(sender.node)  # It has only now begun to keep timelines.
 
     def _learn_of_itself(self, sender: int, news: Timeline) -> None:
-        """Of two processes on copies of this directory, the one that has started first stays. The
-        other may have voted and acknowledged in its name, so it must catch up before it votes."""
+        """Act on a peer's view of this node's own timeline.
+
+        Of two processes on copies of this directory, the one that started first stays. The other
+        may have voted and acknowledged in its name, so the one that stays must catch up before it
+        votes.
+        """
         self.refresh()
         own = {run.key for run in self.own}
         later = [run for run in news if run.key > self._run.key and run.key not in own]
@@ -218,7 +237,8 @@ class KnownTimelines:
             self._store(replica)
 
     def _make_space(self, replica: ReplicaId, news: Timeline) -> bool:
-        """Forget the former directory of this node. Returns False if `replica` is the former."""
+        """Make room for the timeline of `replica` by forgetting its node's former directory. Return
+        False if `replica` is itself the former one, or cannot be stored."""
         if not news or replica.node == self._me.node or replica.node < 0:
             return False
         for other in [each for each in self.all if each.node == replica.node]:

@@ -1,4 +1,5 @@
-"""The connections to all peers: output queues, heartbeats and liveness, shared by all groups."""
+"""Manages the engine's links to all peers: their output queues, heartbeats and liveness, which all
+Raft groups share."""
 
 from __future__ import annotations
 
@@ -31,29 +32,36 @@ STOPPED_FACTOR = 10
 """A silent peer is disconnected this many times later if its machine still acknowledges data: a new
 connection would only add work for a process that is late."""
 MANY_GROUPS = threshold(256, tiny=(1, 4))
-"""With so many groups, leaders are told which followers have no connection, and hibernate without
-them. Otherwise each would keep a timer for heartbeats that are dropped. And they are not all
-woken for a difference between the lists of covered groups, or for a peer that is late."""
+"""From this number of groups on, the engine avoids waking them all at once.
+
+Leaders are told which followers have no connection, and hibernate without them; otherwise each
+would keep a timer for heartbeats that are dropped. Nor are all groups woken when two peers' lists
+of covered groups differ, or when a peer is late.
+"""
 PATIENCE_US_EACH = 100
-"""With many groups, a peer whose machine answers may be silent this much longer for each. That is
-about what waking a group costs. Without it, the work after one long pass would make the next ones
-longer still, and the elections would never end."""
+"""With many groups, a peer whose machine still acknowledges data may be silent this much longer for
+each group.
+
+That is about what waking a group costs. Without it, the work after one long pass would make the
+next ones longer still, and the elections would never end.
+"""
 
 
 class Traffic:
-    """Counters of one peer."""
+    """Counts the bytes exchanged with one peer, and measures the round trips of its heartbeats."""
 
     __slots__ = ("dropped", "received_bytes", "round_trip_us", "sent_bytes")
 
     def __init__(self) -> None:
         self.sent_bytes = self.received_bytes = 0
         self.dropped = 0
-        """Messages of groups, while it was not connected."""
+        """This counts the Raft messages that were dropped because the peer was not connected."""
         self.round_trip_us = Histogram()
 
 
 class PeerLinks:
-    """The peers, their output queues for this pass, and their heartbeats."""
+    """Queues the frames for each peer until the end of the pass, sends the shared heartbeats, and
+    starts elections when a peer is lost."""
 
     def __init__(
         self,
@@ -77,36 +85,43 @@ class PeerLinks:
         self._reach = reachability
         self._peers = reachability.peers
         self.outgoing: dict[tuple[int, bool], list[Buffer]] = {}
-        """What the next `flush` sends, by node and whether it is bulk."""
+        """The next `flush` sends these buffers. The key is the node id, and whether they take the
+        bulk connection."""
         self._waiting: dict[int, list[Buffer]] = {}
-        """Control frames that leave with the next one to their node, at the latest a heartbeat."""
+        """These control frames are not urgent. They leave with the next other frame to their node,
+        at the latest with a heartbeat."""
         self._stopped = False
         self.sent = self.beats = 0
         self.traffic = defaultdict[int, Traffic](Traffic)
-        """By node id."""
+        """This maps each peer's node id to its counters."""
         self.elections = self.leaderships = 0
-        """Elections started by groups here, and those won with the first entry committed."""
+        """These count the elections that groups on this node have started, and those they have won
+        with the first entry committed."""
         self.spoke: set[int] = set()
-        """Nodes that sent any frame since the last heartbeat."""
+        """These nodes have sent some frame since this node's last heartbeat."""
         self.tells_commits = False
         self.committed: dict[int, None] = {}
-        """With `tells_commits`: the groups whose commit index rose since the last heartbeat."""
+        """The commit index of these groups has risen since the last heartbeat. They are collected
+        only with `tells_commits`."""
         self.durable_round = 0
-        """The last group commit of the write-ahead log that anything sent from here may rely on."""
+        """This is the last durable group commit of the write-ahead log. No ack or vote from this
+        node relies on a later one."""
         self.heard_rounds: dict[int, int] = {}
-        """By node id, the `durable_round` that it has last reported."""
+        """This maps each peer's node id to the last group commit that it has reported as
+        durable."""
         self._told_rounds: dict[int, int] = {}
         self.on_duplicate: Callable[[ReplicaId, bytes], None] = lambda sender, address: None
         self.on_timelines: Callable[[ReplicaId, bytes], None] = lambda sender, body: None
         self.on_voters_back: Callable[[], None] = lambda: None
-        """Called when a connected peer answers again, or may have fewer offline groups."""
+        """This is called when a connected peer responds again, or may have fewer offline groups."""
         self._beat_us = reactor.now_us() + timing.heartbeat_us
         reactor.call_at(self._beat_us, self._beat)
 
     # --- connections
 
     def connected(self, replica: ReplicaId) -> None:
-        """A connection's handshake is complete."""
+        """Start using a new connection to `replica`: send it the offline groups, and offer to cover
+        the groups led here with the shared heartbeat."""
         peer = self._peers.get(replica.node)
         if peer is None or peer.replica != replica:
             peer = self._peers[replica.node] = Peer(replica)
@@ -121,7 +136,8 @@ class PeerLinks:
                     self._touch(group)
 
     def disconnected(self, replica: ReplicaId) -> None:
-        """The connection to `replica` has ended: the groups that it led need new leaders."""
+        """Handle the loss of the connection to `replica`, and start elections in the groups that it
+        led."""
         peer = self._peers.get(replica.node)
         if peer is not None and peer.replica == replica:
             self._reach.heard_until_us = 0
@@ -134,7 +150,8 @@ class PeerLinks:
                         self._touch(group)
 
     def tell_rounds(self, node: int, *, wanted: bool) -> None:
-        """Say whether the next connection to `node` is told `durable_round`."""
+        """Set whether the next connection to `node` gets ROUND frames, which report this node's
+        last durable group commit. Earlier releases do not know them."""
         if wanted:
             self._told_rounds[node] = 0
         else:
@@ -161,9 +178,11 @@ class PeerLinks:
     def send_frame(
         self, node: int, kind: int, body: list[Buffer], *, wait: bool = False, bulk: bool = False
     ) -> None:
-        """Queue one control frame for the end of the pass. With `wait`, for the end of the next
-        pass that has another one for this node: that saves a send, and the peer a pass. With
-        `bulk`, it takes the connection of the appends."""
+        """Queue a frame that is not a Raft message, to be sent to `node` at the end of the pass.
+
+        With `wait`, it stays until a pass has another control frame for that node, which saves a
+        send, and saves the peer a pass. With `bulk`, it takes the connection of the appends.
+        """
         buffers = [frames.header(kind, body), *body]
         if wait:
             self._hold(node, buffers)
@@ -171,7 +190,8 @@ class PeerLinks:
             self._queue(node, buffers, bulk=bulk)
 
     def send_message(self, group_id: int, replica: ReplicaId, message: Message) -> None:
-        """Queue one group's message; dropped when the replica is not connected."""
+        """Queue one group's Raft message for `replica`, or drop it if that replica is not
+        connected."""
         peer = self._peers.get(replica.node)
         if peer is None or not peer.up or peer.replica != replica:
             self.traffic[replica.node].dropped += 1
@@ -185,7 +205,8 @@ class PeerLinks:
             self._queue(replica.node, buffers, bulk=frames.is_bulk(message))
 
     def _only_confirms(self, peer: Peer, group_id: int, reply: HeartbeatReply) -> bool:
-        """True for the answer to a new commit index, which a covering leader does not wait for."""
+        """Return whether `reply` only confirms a new commit index of a covered group. Its leader
+        does not wait for that, so it can be delayed."""
         is_covered = group_id in peer.follows.terms
         return is_covered and not reply.context and reply.commit > self._groups[group_id].commit
 
@@ -212,10 +233,12 @@ class PeerLinks:
         self.sent += 1
 
     def flush(self) -> None:
-        """Hand what is queued to the transport."""
+        """Hand all queued frames to the transport."""
         outgoing, self.outgoing = self.outgoing, {}
         durable = self.durable_round
         for (node, bulk), buffers in outgoing.items():
+            # The number goes ahead of the acks and votes that rely on it. A peer that has counted
+            # one of them can then recognize an older copy of this directory (see `identities`).
             if not bulk and self._told_rounds.get(node, durable) < durable:
                 self._told_rounds[node] = durable
                 buffers.insert(0, frames.encode_round(durable))
@@ -261,7 +284,8 @@ class PeerLinks:
         self._reactor.call_at(self._beat_us, self._beat)
 
     def _patience_us(self, peer: Peer, now: int) -> int:
-        """How long the peer may be silent before the groups that it covers wake."""
+        """Return how long the peer may be silent before the groups that its heartbeats cover are
+        woken."""
         timeout_us, groups = self._timing.election_max_us, len(self._groups)
         is_late = groups >= MANY_GROUPS and now - min(peer.acked_us, peer.heard_us) > timeout_us
         if is_late and self._transport.answers(peer.replica.node):
@@ -269,12 +293,13 @@ class PeerLinks:
         return timeout_us
 
     def _is_cut_off(self, peer: Peer) -> bool:
-        """True if a new connection might help to reach a peer that has long been silent."""
+        """Return whether a new connection might help to reach a peer that has long been silent."""
         stopped = peer.unheard <= STOPPED_FACTOR * self._reach.unheard_max
         return not (stopped and self._transport.answers(peer.replica.node))
 
     def heard_round(self, replica: ReplicaId, frame: memoryview) -> None:
-        """Handle a frame of the type ROUND, which comes with most acknowledgements."""
+        """Record the last durable group commit that a peer reports in a ROUND frame, which precedes
+        most acknowledgements."""
         peer = self._peers.get(replica.node)
         if peer is not None and peer.replica == replica:
             self.heard_rounds[replica.node] = frames.decode_round(frame)
@@ -323,7 +348,8 @@ class PeerLinks:
     # --- groups
 
     def _succeed(self, lost: ReplicaId) -> None:
-        """The process of `lost` is gone or silent: elect new leaders for the groups that it led."""
+        """Start elections in the groups that `lost` led, because its process is disconnected or
+        silent."""
         now = self._reactor.now_us()
         for group in list(self._groups.values()):  # a copy: a group may go offline here
             if group.node.leader != lost:
@@ -335,14 +361,16 @@ class PeerLinks:
                 self._touch(group)
 
     def _is_first(self, group: Group, lost: ReplicaId) -> bool:
-        """True if this replica is the first reachable voter, which campaigns before the others."""
+        """Return whether this replica is the group's first voter that may lead. That voter
+        campaigns before the others, which avoids split votes."""
         for voter in group.node.configuration.voters:
             if voter != lost and self._reach.may_lead(voter, group.id):
                 return voter == self._me
         return False
 
     def leadership(self, group: Group, state: SoftState) -> None:
-        """A group's role, term or leader changed: update which heartbeats cover it."""
+        """Update which shared heartbeats cover a group, after its role, term or leader has
+        changed."""
         self.elections += state.role is Role.CANDIDATE
         self.leaderships += state.role is Role.LEADER and state.confirmed
         if state.role is not Role.LEADER:
@@ -363,7 +391,8 @@ class PeerLinks:
                     self._touch(group)
 
     def membership(self, group: Group) -> None:
-        """A group's configuration changed: cover new members, and uncover removed ones."""
+        """Update the shared heartbeats after a group's membership has changed: cover new members,
+        and stop covering removed ones."""
         self._reach.version += 1
         if group.node.role is not Role.LEADER:
             return
@@ -376,12 +405,13 @@ class PeerLinks:
                 peer.candidates[group.id] = group
 
     def _consider(self, peer: Peer, group: Group) -> None:
-        """Offer `group` for covering if the peer is a connected member of it."""
+        """Make `group` a candidate for the shared heartbeat to `peer`, if the peer is a connected
+        member of it."""
         if peer.up and peer.replica in members_of(group.node.configuration):
             peer.candidates[group.id] = group
 
     def forget(self, group: Group) -> None:
-        """The group was removed: stop covering it."""
+        """Take a removed group out of all shared heartbeats."""
         self._reach.called.discard(group.id)
         for peer in self._peers.values():
             peer.stopped_leading(group)
@@ -389,7 +419,7 @@ class PeerLinks:
                 peer.refused.append(group.id)  # its leader may remove it later
 
     def retire(self, group: Group) -> None:
-        """The group is offline here: end its covering in both directions.
+        """Take a group that has gone offline here out of the shared heartbeats in both directions.
 
         Unlike after a removal, the peers still run the group, so they have to be told.
         """

@@ -1,4 +1,7 @@
-"""The engine's side of one peer: its liveness, and the groups covered in either direction."""
+"""Tracks one peer's liveness, and the groups that the shared heartbeats cover in each direction.
+
+A *covered* group sends no heartbeats of its own: see `raftlog.engine.network.heartbeats`.
+"""
 
 from __future__ import annotations
 
@@ -13,15 +16,20 @@ from raftlog.errors import CorruptLog
 from raftlog.types import ReplicaId, Role
 
 UNANSWERED_MAX = 64
-"""Unanswered heartbeats whose send time is kept; older ones are no longer useful."""
+"""The send times of at most this many unanswered heartbeats are kept. Older ones are no longer
+useful."""
 SETTLING = 6
-"""Number of heartbeats after a silence whose answers do not yet prove a leadership. The first
-answer, or the second if the list is long, names the groups that have other leaders now. These
-groups then send their own heartbeats within two intervals, and learn of the new leaders."""
+"""After a silence, the replies to this many heartbeats do not yet prove that the peer follows the
+leaders here.
+
+The first reply, or the second if the list is long, names the groups that have other leaders now.
+These groups then send their own heartbeats within two intervals, and learn of the new leaders.
+"""
 
 
 class Peer:
-    """Another replica directory that this node is or was connected to."""
+    """Holds the state of the heartbeats between this node and one data directory of another node,
+    across reconnections."""
 
     __slots__ = (
         "acked_us",
@@ -51,39 +59,48 @@ class Peer:
         self.replica = replica
         self.up = False
         self.back_us: int | None = None
-        """When the peer last reconnected; None if it never did."""
+        """The peer last reconnected at this time. It is None if the peer never did."""
         self.sequence = 0
         self.fresh_from = 1
-        """First heartbeat since the lists were last reset; answers to older ones are ignored."""
+        """This is the first heartbeat since the lists of covered groups were reset. Replies to
+        older ones do not change the lists."""
         self.outdated_until = 0
-        """The last heartbeat whose digest may include groups that the peer had refused already,
-        or was known to be wrong."""
+        """Up to this heartbeat, a mismatch of the digests is expected: the digest may include
+        groups that the peer had already refused, or was known to be wrong."""
         self.resent = 0
-        """The last heartbeat that has, or will have, the whole list."""
+        """This is the last heartbeat that carried the whole list of covered groups, or the next one
+        if that is to carry it."""
         self.acked_us = 0
         self.heard_us = 0
         self.unheard = 0
-        """Own heartbeats sent since the last frame from the peer."""
+        """This counts the heartbeats sent to the peer since its last frame arrived."""
         self.sent: deque[tuple[int, int]] = deque(maxlen=UNANSWERED_MAX)
-        """(number, time) of the unanswered heartbeats."""
+        """Each unanswered heartbeat is listed with its sequence number and its send time."""
         self.answered_last = 0
-        """The last heartbeat that the peer answered."""
+        """This is the sequence number of the last heartbeat that the peer answered."""
         self.answered_us = 0
-        """When that heartbeat was sent, which the peer has heard since. 0 while disconnected."""
+        """The last answered heartbeat was sent at this time, so the peer has heard this node since.
+        It is 0 while the peer is disconnected."""
         self.settled_from = 0
-        """The first heartbeat whose answer proves that the peer does not follow other leaders."""
+        """From this heartbeat on, a reply proves that the peer follows no other leaders in the
+        groups led here."""
         self.leads = CoveredSet()
+        """These groups are led here, and covered by this node's heartbeat to the peer."""
         self.follows = CoveredSet()
+        """These groups are led by the peer, and covered by its heartbeat to this node."""
         self.commits = CommitNotices(replica, self.leads)
         self.candidates: dict[int, Group] = {}
-        """Groups led here that have the peer as a member and are not covered yet."""
+        """These groups are led here and have the peer as a member, but the heartbeat does not cover
+        them yet."""
         self.removed: list[int] = []
         self.refused: list[int] = []
         self.offline: set[int] = set()
-        """The peer's offline groups, as last reported; kept while it is disconnected."""
+        """The peer last reported these groups as offline. The set is kept while it is
+        disconnected."""
 
     def connected(self, now_us: int) -> None:
-        """There is a new connection: both lists start empty."""
+        """Mark the peer as connected and just heard. A new connection starts with no covered
+        groups."""
         if self.sequence:
             self.back_us = now_us
         self.up = True
@@ -91,29 +108,32 @@ class Peer:
         self.acked_us = self.heard_us = now_us
 
     def excuse(self, now: int, late_us: int, *, spoke: bool) -> None:
-        """Extend the peer's time-outs by `late_us`, because this loop was late and did not read.
+        """Extend the peer's timeouts by `late_us`, because this node's loop was late and did not
+        read.
 
-        To be called before `check`. `spoke`: a frame arrived since the last heartbeat, so the
-        process is alive.
+        Call this before `check`. `spoke` means that a frame has arrived since the last heartbeat,
+        so the peer's process is alive.
         """
         self.acked_us = min(self.acked_us + late_us, now)
         self.heard_us = now if spoke else min(self.heard_us + late_us, now)
 
     @property
     def proven_us(self) -> int:
-        """The last time at which the peer certainly followed all groups led here; 0 if unknown."""
+        """Return the last time at which the peer certainly followed all groups led here, or 0 if
+        none is known."""
         return self.answered_us if self.answered_last >= self.settled_from else 0
 
     def doubt(self, now: int, alone_after_us: int) -> None:
-        """After a silence of `alone_after_us`, assume that the peer may follow other leaders. To be
-        called before `next_heartbeat`."""
+        """Assume that the peer may follow other leaders if it has not replied for `alone_after_us`.
+        Call this before `next_heartbeat`."""
         if now - self.answered_us > alone_after_us:
             self.settled_from = self.sequence + SETTLING
 
     # --- groups we lead
 
     def next_heartbeat(self, groups: dict[int, Group], now_us: int) -> PeerHeartbeat:
-        """The next heartbeat, which covers all groups that can be covered."""
+        """Build the next heartbeat to the peer, and cover as many further groups with it as
+        possible."""
         if len(self.removed) > REMOVALS_MAX:
             for woken in self.uncover_led(groups):
                 woken.mark_dirty()
@@ -145,8 +165,12 @@ class Peer:
         return PeerHeartbeat(self.sequence, fresh, count, digest, added, removed, commits)
 
     def keeps_list(self, sequence: int, agrees: bool, refused: list[int]) -> bool:
-        """Can the groups stay covered after this answer? If the peer's list differs, the next
-        heartbeat has the whole one, and the peer refuses the groups that it does not follow."""
+        """Return whether the groups led here can stay covered after the peer's reply to heartbeat
+        `sequence`.
+
+        If the peer's list differs, the next heartbeat carries the whole list, and the peer refuses
+        the groups that it does not follow.
+        """
         if self.answered_last < self.settled_from and (not agrees or sequence == self.resent):
             self.settled_from = self.sequence + SETTLING  # they learn of other leaders later
         if not agrees and sequence > self.outdated_until and sequence >= self.fresh_from:
@@ -160,7 +184,8 @@ class Peer:
     def answered(
         self, sequence: int, agrees: bool, refused: list[int], groups: dict[int, Group], now: int
     ) -> list[Group]:
-        """Handle the peer's answer to a heartbeat; returns the groups that it uncovered."""
+        """Handle the peer's reply to a heartbeat, and return the groups that must send their own
+        heartbeats again."""
         self.acked_us = now
         while self.sent and self.sent[0][0] <= sequence:
             self.answered_last, self.answered_us = self.sent.popleft()
@@ -197,7 +222,8 @@ class Peer:
             self.candidates[group.id] = group
 
     def stopped_leading(self, group: Group) -> None:
-        """The group is no longer led here, or in another term: uncover it."""
+        """Stop covering `group` for this peer, because it is no longer led here, or is in another
+        term."""
         self.candidates.pop(group.id, None)
         if self.leads.discard(group.id):
             self.removed.append(group.id)
@@ -234,8 +260,12 @@ class Peer:
         return agrees, refused[:REMOVALS_MAX], woken
 
     def _learn(self, group: Group, term: int, commit: int, now: int) -> bool:
-        """Take a commit index; False if it is no news. If that fails, the group is uncovered, so
-        that its leader repeats the index."""
+        """Pass a commit index from the peer's heartbeat to `group`, and return False if it is not
+        new.
+
+        If the group cannot take the index now, it is uncovered, so that its leader repeats the
+        index.
+        """
         node = group.node
         if commit <= node.commit:
             return False
@@ -250,7 +280,8 @@ class Peer:
         return True
 
     def uncover_followed(self, groups: dict[int, Group], now: int) -> list[Group]:
-        """The peer no longer covers its groups: they run their own election timers again."""
+        """Stop relying on the peer's heartbeat for the groups that it leads, and return them. They
+        run their own election timers again."""
         woken = []
         for group_id in self.follows.clear():
             group = groups.get(group_id)
@@ -261,7 +292,8 @@ class Peer:
         return woken
 
     def stopped_following(self, group: Group, now: int) -> None:
-        """The group moved to another term or leader: this peer no longer covers it."""
+        """Stop relying on the peer's heartbeat for `group`, for example after a change of term or
+        leader. The next reply tells the peer."""
         if self.follows.discard(group.id):
             self.refused.append(group.id)
             group.node.set_covered(False, now)
@@ -285,7 +317,8 @@ class Peer:
     def disconnected(
         self, now: int, groups: dict[int, Group], touched: Callable[[Group], None]
     ) -> None:
-        """The connection has ended, and with it the covering in both directions."""
+        """Mark the peer as disconnected, and wake all groups that were covered in either
+        direction."""
         self.up = False
         self.answered_us = 0  # the peer's side may elect another leader at once
         for group in [*self.uncover_led(groups), *self.uncover_followed(groups, now)]:

@@ -1,6 +1,6 @@
-"""The reasons to keep out a process, as pure functions of the two hellos of a connection.
+"""Decides from the two hellos of a connection whether a process must be refused.
 
-`identities` explains the rules, and acts on the results.
+These are pure functions. `identities` explains the rules, and acts on the results.
 """
 
 from __future__ import annotations
@@ -13,18 +13,20 @@ from raftlog.engine.network.timelines import Timeline
 
 
 class PeerRefusal(Enum):
-    """Why a process of a node is kept out."""
+    """This is the reason for which a node's process is not allowed to connect."""
 
     STALE_DIRECTORY = "old_copy"  # the released spelling
     DUPLICATE_NODE = "twin"  # the released spelling
     ACCUSER = "accuser"
-    """It is a duplicate or stale node, and takes this node for stale."""
+    """The process is itself a duplicate or stale, and claims that this node is stale."""
     FORK = "fork"
-    """It is on the other side of a fork."""
+    """The process is on the other side of a fork: copies of one directory have both taken part in
+    elections."""
 
 
 def is_stale(hello: Hello, known: PeerProcess | None) -> bool:
-    """Has the process of `hello` found less in its directory than `known` had made durable?"""
+    """Return whether the sender of `hello` started with fewer group commits than `known`, another
+    process on the same directory, had made durable."""
     return (
         known is not None
         and hello.first_round is not None
@@ -35,8 +37,19 @@ def is_stale(hello: Hello, known: PeerProcess | None) -> bool:
 
 
 def judge(hello: Hello, other: Hello) -> PeerRefusal | None:
-    """What the sender of `other` has against the directory of `hello`: STALE_DIRECTORY, FORK or
-    nothing. Both nodes come to the same result."""
+    """Return why the sender of `other` must refuse the directory of `hello`: STALE_DIRECTORY, FORK,
+    or None if it need not. Both nodes compute the same result.
+
+    The first row that applies decides:
+
+        Evidence                                                     Result
+        ----------------------------------------------------------   ---------------
+        the two timelines reveal a run on a copy, which has voted    FORK
+        they reveal that this directory's own run began on a copy    STALE_DIRECTORY
+        `other` knows of no later group commit, or only a clone's    None
+        it knows of one, and the sender of `hello` has voted         FORK
+        it knows of one, and the sender of `hello` has not voted     STALE_DIRECTORY
+    """
     own, news = views(hello, other)
     copies = timelines.revealed(own, news)
     if any(run.has_voted for run in copies):
@@ -51,7 +64,8 @@ def judge(hello: Hello, other: Hello) -> PeerRefusal | None:
 
 
 def is_duplicate(hello: Hello, known: PeerProcess | None) -> bool:
-    """Is `known` another process than that of `hello`, and still there?"""
+    """Return whether `known` is a different process from the sender of `hello`, and still
+    responds."""
     return (
         known is not None
         and known.answers
@@ -60,12 +74,14 @@ def is_duplicate(hello: Hello, known: PeerProcess | None) -> bool:
 
 
 def views(hello: Hello, other: Hello) -> tuple[Timeline, Timeline]:
-    """The timeline of the directory of `hello`, as it has it, and as the other node has it."""
+    """Return two views of the timeline of the directory that sent `hello`: its own, and that of the
+    sender of `other`."""
     own = (hello.timelines or {}).get(hello.replica, ())
     return own, (other.timelines or {}).get(hello.replica, ()) if own else ()
 
 
 def is_first(hello: Hello, other: Hello) -> bool:
-    """Has the other node met a process that began on a copy of the directory of `hello`?"""
+    """Return whether the sender of `hello` is the original, and the other node has met a process
+    that started on a copy of its directory."""
     own, news = views(hello, other)
     return bool(timelines.among(timelines.revealed(own, news), news))

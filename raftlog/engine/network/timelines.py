@@ -34,40 +34,46 @@ from raftlog.errors import PeerFault
 from raftlog.types import ReplicaId
 
 RUNS_MAX: Final = 20
-"""So many of a directory's latest runs are kept. They have to fit into a hello."""
+"""A timeline keeps this many of a directory's latest runs, because it has to fit into a hello."""
 _RUN: Final = Struct(">QqIQQ??")
 _HEAD: Final = Struct(">i16sB")
 
 
 class TimelineRun(NamedTuple):
-    """One process on a data directory, from its start to its end."""
+    """A run records one process on a data directory, and the range of group commits that it
+    wrote."""
 
     started_ms: int
-    """The time of its start, or just after that of the previous run if the clock was set back."""
+    """The process started at this time. If the clock was set back, this is just after the previous
+    run's start instead."""
     incarnation: int
     recovery: int
-    """The number of the directory's recovery id; 0 if it has none."""
+    """This is the number of the directory's forced recovery, or 0 if there was none."""
     first_round: int
-    """The last group commit of the write-ahead log that it has found."""
+    """The write-ahead log ended at this group commit when the process started."""
     last_round: int
-    """The last group commit that it is known to have made durable."""
+    """This is the last group commit that the process is known to have made durable."""
     has_voted: bool = False
-    """It has voted in a group that has other members."""
+    """This is true if the process has voted in a group that has other voters."""
     is_catching_up: bool = False
-    """It must not vote yet, because a clone has run beside it. Only its own directory has this."""
+    """The process must not vote yet, because a clone has run beside it. Only its own directory
+    stores this flag."""
 
     @property
     def key(self) -> tuple[int, int]:
-        """This is equal in all views of one run, and orders the runs by their starts."""
+        """Return a key that identifies this run in every node's view, and orders runs by their
+        start."""
         return self.started_ms, self.incarnation
 
 
 Timeline = tuple[TimelineRun, ...]
-"""The runs are in the order of their starts."""
+"""A timeline lists the processes that have run on one data directory, in the order of their
+starts."""
 
 
 def merged(timeline: Timeline, news: Iterable[TimelineRun]) -> Timeline:
-    """The union of two views of a directory, with the more advanced view of each run."""
+    """Return the union of two views of a directory's timeline, with the more advanced state of each
+    run."""
     runs = {run.key: run for run in timeline}
     for run in news:
         known = runs.get(run.key, run._replace(is_catching_up=False))
@@ -79,7 +85,8 @@ def merged(timeline: Timeline, news: Iterable[TimelineRun]) -> Timeline:
 
 
 def on_copies(timeline: Timeline) -> list[TimelineRun]:
-    """The runs that began on a copy, because an earlier run has written more than they found."""
+    """Return the runs that began on a copy of the directory, as is shown by an earlier run that
+    wrote more than they found."""
     written: dict[int, int] = {}
     found = []
     for run in timeline:
@@ -91,25 +98,27 @@ def on_copies(timeline: Timeline) -> list[TimelineRun]:
 
 
 def revealed(timeline: Timeline, news: Iterable[TimelineRun]) -> list[TimelineRun]:
-    """The runs on copies that `timeline` alone does not show."""
+    """Return the runs that prove to have begun on a copy only when `news` is merged into
+    `timeline`."""
     known = {run.key for run in on_copies(timeline)}
     return [run for run in on_copies(merged(timeline, news)) if run.key not in known]
 
 
 def among(runs: Iterable[TimelineRun], timeline: Timeline) -> list[TimelineRun]:
-    """Those of `runs` that `timeline` has too, in any state."""
+    """Return those of `runs` that also occur in `timeline`, in any state."""
     keys = {run.key for run in timeline}
     return [run for run in runs if run.key in keys]
 
 
 def latest(timeline: Timeline) -> Timeline:
-    """Only the latest run that did not begin on a copy. A hello has it in place of the timeline."""
+    """Return a timeline with only the latest run that did not begin on a copy. A hello carries this
+    for each other node, to save space."""
     copies = on_copies(timeline)
     return tuple([run for run in timeline if run not in copies][-1:])
 
 
 def continued(timeline: Timeline, run: TimelineRun) -> Timeline:
-    """A directory's own timeline with the run that begins now.
+    """Return a directory's own timeline, extended by the `run` that begins now.
 
     The previous run has ended where this one begins. The new run is sorted last whatever the clock
     says, or an ordinary restart would look like a copy.
@@ -127,19 +136,21 @@ def continued(timeline: Timeline, run: TimelineRun) -> Timeline:
 
 
 def shortened(timeline: Timeline) -> Timeline:
-    """The latest RUNS_MAX runs. One that began on a copy goes with the run that shows this."""
+    """Return the latest `RUNS_MAX` runs. A run that began on a copy is dropped together with the
+    earlier run that proves this."""
     if len(timeline) <= RUNS_MAX:
         return timeline
     return tuple(dropwhile(on_copies(timeline).__contains__, timeline[-RUNS_MAX:]))
 
 
 def encoded_bytes(timeline: Timeline) -> int:
-    """The size that `encode` needs for one timeline."""
+    """Return how many bytes `encode` needs for one timeline."""
     return _HEAD.size + len(timeline) * _RUN.size
 
 
 def encode(timelines: Mapping[ReplicaId, Timeline]) -> bytes:
-    """The format of hellos, of frames and of the write-ahead log's control records."""
+    """Encode timelines for a hello, a TIMELINES frame or a control record of the write-ahead
+    log."""
     parts = []
     for replica, timeline in timelines.items():
         parts.append(_HEAD.pack(*replica, len(timeline)))
@@ -148,7 +159,7 @@ def encode(timelines: Mapping[ReplicaId, Timeline]) -> bytes:
 
 
 def decode(data: bytes) -> dict[ReplicaId, Timeline]:
-    """The inverse of `encode`. Raises PeerFault for other data."""
+    """Decode the timelines that `encode` has written. Raises PeerFault for malformed data."""
     timelines: dict[ReplicaId, Timeline] = {}
     position = 0
     try:

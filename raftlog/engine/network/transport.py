@@ -1,4 +1,5 @@
-"""The protocol that the engine needs a network to implement."""
+"""Defines the interface through which the engine sends frames to its peers. A host implements
+it."""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""Leaders' appends and chunks that wait for the disk. To Raft, this is a slow network.
+"""Queues the appends and snapshot chunks from leaders while this node's disk is behind.
 
-They go on in the order of their arrival, so all groups are slowed alike. Dropped ones would be sent
-again, and which of them get through then is a matter of luck.
+To Raft, this looks like a slow network. The messages are delivered in the order of their arrival,
+so all groups are slowed alike. Dropped ones would be sent again, and which of them got through
+would be a matter of luck.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from raftlog.messages import AppendRequest, Message
 from raftlog.types import METADATA_GROUP, ReplicaId
 
 MESSAGE_BYTES = 512
-"""About the memory that a message takes besides its frame's bytes."""
+"""A queued message takes about this much memory in addition to its frame's bytes."""
 
 Deliver = Callable[[Group, ReplicaId, Message, int], None]
 
@@ -29,7 +30,7 @@ class _Held(NamedTuple):
 
 
 class HeldAppends:
-    """The queue of one engine."""
+    """Holds the leaders' messages that wait for this node's disk, in one queue for all groups."""
 
     def __init__(self, deliver: Deliver) -> None:
         self.size_bytes = 0
@@ -40,7 +41,8 @@ class HeldAppends:
     def takes(
         self, group: Group, sender: ReplicaId, message: Message, size: int, limit_bytes: int
     ) -> bool:
-        """Queue a message, or drop it above the limit. False if it need not wait."""
+        """Return False if the message may be delivered now. Otherwise queue it, or drop it if the
+        queue has reached `limit_bytes`, and return True."""
         if group.id == METADATA_GROUP or not self._must_wait(group, sender, message):
             return False
         if self.size_bytes < limit_bytes:
@@ -50,8 +52,11 @@ class HeldAppends:
         return True
 
     def _must_wait(self, group: Group, sender: ReplicaId, message: Message) -> bool:
-        """An empty append asks for lost ones. Its rejection, like that of an append that overtakes
-        another, would only bring the data again."""
+        """Return whether a message has data, or must not overtake queued appends.
+
+        An empty append checks for lost ones. Its rejection, like that of an append that overtakes
+        another, would only make the leader send the data again.
+        """
         return has_data(message) or (
             type(message) is AppendRequest
             and (not message.entries or (group, sender) in self._counts)
@@ -65,7 +70,7 @@ class HeldAppends:
             self._deliver(*held)
 
     def forget(self, sender: ReplicaId) -> None:
-        """No message outlives its connection."""
+        """Drop the queued messages of `sender`, whose connection has closed."""
         for _ in range(len(self._queue)):
             if self._queue[0].sender == sender:
                 self._pop()

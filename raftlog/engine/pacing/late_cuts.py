@@ -1,9 +1,14 @@
-"""Truncates a group's files once the write-ahead log has the truncation, without waiting for that.
+"""Delays the truncation of a group's files until it is durable in the write-ahead log, without
+blocking the loop.
 
-Recovery relies on a group's files up to `Wal.trusted_index`, so a cut there must be durable first.
-Until then, the group's writes to its own files wait in a queue. The core does not notice: it keeps
-entries in memory until they are `stored`, which is reported after they are written. These are the
-states CUTTING and READING of `raftlog.engine.pauses`.
+Recovery relies on a group's files up to `Wal.trusted_index`, so a truncation there must be durable
+first. For example, the checkpoint is at entry 10, and a new leader replaces the entries from 8 on.
+If the files were truncated at once and the machine crashed, recovery would expect ten entries in
+them and find seven.
+
+Until the truncation is durable, the group's writes to its own files wait in a queue. The core does
+not notice: it keeps entries in memory until they are `stored`, which is reported after they are
+written. These are the states CUTTING and READING of `raftlog.engine.pauses`.
 """
 
 from __future__ import annotations
@@ -20,8 +25,11 @@ from raftlog.types import Entry
 
 
 def queued_tail(group: Group) -> tuple[int, list[Entry]]:
-    """For a group whose queue begins with a truncation: the first index at which its files differ
-    from its log, and the log's entries from there on."""
+    """Return the first index at which a group's files differ from its Raft log, and the log's
+    entries from there on.
+
+    The group's queue of writes must begin with a truncation.
+    """
     first = group.pause.queue[0][0].truncate_from
     entries: list[Entry] = []
     for ready, _ in group.pause.queue:
@@ -33,7 +41,7 @@ def queued_tail(group: Group) -> tuple[int, list[Entry]]:
 
 
 class LateCuts:
-    """Works off the queues of the groups whose writes wait."""
+    """Carries out the queued writes of groups that wait for a truncation to become durable."""
 
     def __init__(
         self,
@@ -42,13 +50,15 @@ class LateCuts:
         write: Callable[[Group, Ready], None],
         stored: Callable[[Group, int], None],
     ) -> None:
-        """`write` carries out a Ready on the group's files; `stored` tells the core."""
+        """`write` applies a Ready to the group's files. `stored` tells the group's core that a
+        Ready is durable."""
         self._reads = reads
         self._write = write
         self._stored = stored
 
     def add(self, group: Group, ready: Ready, *, must_wait: bool) -> None:
-        """Queue a Ready that is staged: one that `must_wait`, or any that follows it."""
+        """Queue the file writes of a staged Ready: one whose truncation `must_wait` until it is
+        durable, or any Ready that follows such a one."""
         if must_wait:
             group.pause.begin(PauseEvent.CUT_STAGED, ready.number)
         group.pause.queue.append((ready, must_wait))
@@ -56,7 +66,8 @@ class LateCuts:
             group.truncations += 1
 
     def advance(self, group: Group) -> None:
-        """Write what may be written of the queue of a group that is CUTTING."""
+        """Write a CUTTING group's queued Readies to its files, in order, up to the first truncation
+        that is not durable yet or needs a read from the disk."""
         pause = group.pause
         try:
             while pause.queue and not (group.closed or group.offline):
@@ -76,6 +87,8 @@ class LateCuts:
             group.take_offline(str(error))
         pause.queue.clear()
         pause.change(PauseEvent.QUEUE_ENDED)
+        # Commits were not applied during the pause, so the core has to report its commit index
+        # again.
         group.node.repeat_commit()
         self._stored(group, pause.durable)
 

@@ -1,9 +1,9 @@
-"""The core's reads of stored entries and of snapshots, which must not hold up the loop.
+"""Keeps the core's reads of stored entries and of snapshots from blocking the event loop.
 
-Two things pause such a read (`raftlog.ready.PausedRead`): its data is not in memory, or the pass
-has read enough, because a broker that returns may be behind in thousands of groups. Groups then
-take turns. A read that fails or is too slow is repeated after a heartbeat interval, for as long as
-the core wants it: only CorruptLog takes a group offline.
+Such a read is paused (`raftlog.ready.PausedRead`) if its data is not in memory, or if the pass has
+read enough: a broker that returns may be behind in thousands of groups. Groups then take turns. A
+read that fails or is too slow is repeated after a heartbeat interval, for as long as the core wants
+it. Only CorruptLog takes a group offline.
 """
 
 from __future__ import annotations
@@ -28,12 +28,14 @@ from raftlog.types import (
 TURN_BYTES = threshold(2 * 1024 * 1024, tiny=(8192,))
 """Once a pass has read this much, further reads wait for their turn."""
 ENTRY_BYTES = 2048
-"""What an entry counts beside its payload, for the time to check and encode it."""
+"""Each entry counts as this many bytes in addition to its payload, for the time it takes to check
+and encode it."""
 RESUMED_PER_TURN = threshold(16, tiny=(1,))
 
 
 class LogReads:
-    """The reads of all groups of one engine."""
+    """Limits how much all groups of one engine read in one pass of the loop, and resumes paused
+    reads in turn."""
 
     def __init__(self, reactor: GuardedReactor, retry_us: int) -> None:
         self._reactor = reactor
@@ -41,25 +43,28 @@ class LogReads:
         self.used_bytes = 0
         self._waiting: deque[tuple[int, ReadDone]] = deque()
         self._first: set[int] = set()
-        """Groups that were resumed in this turn and have not read yet: they keep their place."""
+        """These groups were resumed in this turn and have not read yet. If they must wait again,
+        they go to the front of the queue."""
 
     def begin_pass(self) -> None:
-        """While groups wait, only their turn allows more."""
+        """Renew the budget for reads at the start of a pass, unless groups are queued for it. Then
+        only their turn renews it."""
         if not self._waiting:
             self.used_bytes = 0
 
     def check_turn(self, group: int) -> None:
-        """Raises WouldBlock if the group may not read now."""
+        """Raise WouldBlock if this pass has used up its budget for reads. The metadata group is
+        exempt."""
         if self.used_bytes >= TURN_BYTES and group != METADATA_GROUP:
             raise WouldBlock(lambda callback, urgent: self._queue(group, callback))
 
     def count(self, group: int, size: int) -> None:
-        """The group has read `size` bytes."""
+        """Charge a group's read of `size` bytes to this pass's budget."""
         self.used_bytes += size
         self._first.discard(group)
 
     def _queue(self, group: int, callback: ReadDone) -> None:
-        """Call back in the group's turn."""
+        """Queue `callback` until it is the group's turn to read."""
         if not self._waiting:
             self._next_turn()
         if group in self._first:
@@ -92,20 +97,23 @@ class LogReads:
 
 
 def nowait(log: GroupLog) -> AbstractContextManager[object]:
-    """`NonBlockingLog.nowait`. Reads of another kind of log may block."""
+    """Return a context in which reads of `log` raise WouldBlock instead of blocking. If it is not a
+    `NonBlockingLog`, its reads may still block."""
     context: AbstractContextManager[object] = getattr(log, "nowait", nullcontext)()
     return context
 
 
 def prepare_truncate(log: GroupLog, first: int) -> None:
-    """`NonBlockingLog.prepare_truncate`, if the log has it. Raises WouldBlock."""
+    """Load what a truncation at `first` needs, if `log` is a `NonBlockingLog`. Raises
+    WouldBlock."""
     if (prepare := getattr(log, "prepare_truncate", None)) is not None:
         with nowait(log):
             prepare(first)
 
 
 class CoreReader:
-    """A group's log as its core reads it; implements `raftlog.storage.LogReader`."""
+    """Gives the Raft core a view of a group's log whose reads raise WouldBlock instead of stalling
+    the loop. It implements `raftlog.storage.LogReader`."""
 
     __slots__ = ("_group", "_log", "_reads")
 
@@ -138,5 +146,5 @@ class CoreReader:
         return entries
 
     def prepare_truncate(self, first: int) -> None:
-        """See `NonBlockingLog.prepare_truncate`."""
+        """Load what a truncation at `first` needs, or raise WouldBlock if that is not in memory."""
         prepare_truncate(self._log, first)

@@ -30,43 +30,48 @@ from raftlog.types import Role
 from raftlog.wal.wal import Wal
 
 UNSYNCED_BYTES = 1024 * 1024 * 1024
-"""The limit, unless the host sets one that suits its memory."""
+"""An engine allows this many unsynced bytes, unless the host sets a limit that suits its memory."""
 UNDURABLE_BYTES = 32 * 1024 * 1024
 STEP_BYTES = 1024 * 1024
-"""The limits are checked after this many bytes..."""
+"""The limits on unsynced data are checked at least once for this many written bytes."""
 CHECK_US = 2_000
-"""...and at this interval while the disk is behind."""
+"""While the disk is behind, the limits on unsynced data are checked at this interval."""
 CAUGHT_UP = 0.95
-"""Step 3 ends at this part of its limit."""
+"""Leaders' appends that wait for the disk resume when the backlog has fallen to this fraction of
+the level that stopped them."""
 HELD_BACK_US = 5_000_000
-"""Writers count as held back when they have had to wait again and again for this time, and until
-none has for as long."""
+"""Writers count as held back once they have had to wait repeatedly for this long, and until none
+has waited for as long."""
 
 
 class WriteBacklog:
-    """Tells those who take writes whether they should wait for the disk."""
+    """Tells the code that accepts clients' writes whether it should wait for the disk."""
 
     def __init__(self) -> None:
         self.is_behind = False
         self.is_stuck = False
-        """The disk hangs. While it is also behind, writes are refused instead of waiting."""
+        """This is true while the disk hangs. If it is also behind, writes are refused instead of
+        waiting."""
         self.is_full = False
-        """The write-ahead log is at its bound: writers that cannot wait are to be refused."""
+        """This is true while the write-ahead log is at its size limit. Writers that cannot wait
+        must be refused."""
         self._watchers: dict[object, Callable[[], None]] = {}
 
     def watch(self, callback: Callable[[], None]) -> Callable[[], object]:
-        """Call back once, when the disk has caught up; returns a function that cancels that."""
+        """Call `callback` once, when the disk has caught up or is found to hang. Return a function
+        that cancels the call."""
         key = object()
         self._watchers[key] = callback
         return lambda: self._watchers.pop(key, None)
 
     def caught_up(self) -> None:
-        """Writes may go on."""
+        """Record that the disk has caught up, and wake the waiting writers."""
         self.is_behind = False
         self._wake()
 
     def set_stuck(self, is_stuck: bool) -> None:
-        """Clients that wait for a disk that hangs would not find their next leader."""
+        """Record whether the disk hangs. If so, wake the waiting writers, so that their clients can
+        look for the next leader."""
         self.is_stuck = is_stuck
         if is_stuck:
             self._wake()
@@ -78,7 +83,8 @@ class WriteBacklog:
 
 
 class WriteBack:
-    """Counts the unsynced payload of all groups of one engine."""
+    """Counts the unsynced payload of all groups of one engine, starts syncs, and holds writers back
+    when the disk is behind."""
 
     def __init__(
         self,
@@ -89,61 +95,67 @@ class WriteBack:
         horizon_us: Callable[[], int],
         deliver: Deliver,
     ) -> None:
-        """`checkpoint` is `Checkpoints.step`, and `horizon_us` is that of `WalRecycler`."""
+        """`checkpoint` syncs some groups (`Checkpoints.step`). `horizon_us` tells how long the
+        write-ahead log's space has to last (`WalRecycler.horizon_us`)."""
         self.limit_bytes = UNSYNCED_BYTES
         self.backlog = WriteBacklog()
         self.refuses = False
-        """Do leaders' appends have to wait?"""
+        """This is true while appends from other leaders have to wait in `held`."""
         self.held = HeldAppends(deliver)
         self.behind_us = 0
-        """How long the disk has been behind, in all."""
+        """This is the total time for which writers have had to wait for the disk."""
         self._reactor = reactor
         self._after_durable = after_durable
         self._checkpoint = checkpoint
         self._dirty: dict[Group, int] = {}
-        """Bytes that no sync job covers yet."""
+        """This maps each group to its written bytes that no sync job covers yet."""
         self._written = self._durable = self._covered = self._forgotten = self._next_check = 0
-        """Sums since the start."""
+        """These byte counts only grow from the start of the engine; the backlogs are their
+        differences."""
         self._synced = 0
-        """The part of `_covered` whose jobs have run."""
+        """This is the part of `_covered` whose sync jobs have run."""
         self._just_synced: deque[int] = deque()
-        """What their threads have reported since `_synced` was read."""
+        """Sync jobs report their bytes here from their threads, and the loop adds them to
+        `_synced`."""
         self._is_syncing = self._is_looking = self._is_far_behind = False
         self._wal = wal
         self._horizon_us = horizon_us
         self._space = WalSpace()
         self._checked_us = self._checked_written = self._checked_synced = 0
         self._of_clients = 0
-        """Bytes since the last check in groups that this node leads."""
+        """This counts the bytes written since the last check in groups that this node leads."""
         self._credit = 0
-        """Bytes that clients may write in step 2."""
+        """Clients may still write this many bytes while the unsynced data is at its limit. Finished
+        syncs earn more."""
         self._first_held_us = self._last_held_us = reactor.now_us() - HELD_BACK_US
 
     @property
     def memory_bytes(self) -> int:
-        """The limit of the bytes that are not durable, and that of the appends that wait."""
+        """Return the limit for bytes that are not yet durable in the write-ahead log. The queue of
+        leaders' appends has the same limit."""
         return min(UNDURABLE_BYTES, self.limit_bytes)
 
     @property
     def is_held_back(self) -> bool:
-        """Has the disk been too slow for the writers for some seconds?"""
+        """Return whether the disk has been too slow for the writers for several seconds."""
         since_us = self._reactor.now_us() - self._last_held_us
         return since_us < HELD_BACK_US <= self._last_held_us - self._first_held_us
 
     @property
     def unsynced_bytes(self) -> int:
-        """Bytes in the groups' own files that are not synced."""
+        """Return how many bytes in the groups' own files are not synced."""
         return self._written - self._forgotten - self.synced_bytes
 
     @property
     def synced_bytes(self) -> int:
-        """Bytes in the groups' own files that were synced since the start."""
+        """Return how many bytes in the groups' own files were synced since the engine started."""
         while self._just_synced:
             self._synced += self._just_synced.popleft()
         return self._synced
 
     def staged(self, group: Group, ready: Ready) -> None:
-        """The Ready's entries, or its chunk of a snapshot, are written in this pass."""
+        """Count the entries or the snapshot chunk of a Ready that is written in this pass, and
+        check the limits if that is due."""
         size = 0 if ready.snapshot is None else len(ready.snapshot.data)
         for entry in ready.entries:
             size += len(entry.payload)
@@ -158,7 +170,8 @@ class WriteBack:
             self._check()
 
     def counted(self, group: Group, job: Callable[[], None]) -> Callable[[], None]:
-        """The group's `sync_job`, made just now, for the background thread."""
+        """Wrap a group's sync job, which must have just been made, so that the group's unsynced
+        bytes count as synced once it has run."""
         size = self._dirty.pop(group, 0)
         self._covered += size
 
@@ -171,7 +184,7 @@ class WriteBack:
         return run
 
     def forget(self, group: Group) -> None:
-        """The group's files are not synced by `checkpoint` any more."""
+        """Stop counting the unsynced bytes of a group that checkpoints will not sync."""
         self._forgotten += self._dirty.pop(group, 0)
 
     def _is_durable(self, written: int) -> None:
@@ -195,7 +208,8 @@ class WriteBack:
             self._look_later()
 
     def _account(self) -> None:
-        """Book what was written and synced since the last check."""
+        """Update the clients' credit and the write-ahead log's budget with what was written and
+        synced since the last check."""
         now_us, synced, wal = self._reactor.now_us(), self.synced_bytes, self._wal
         earned = (synced - self._checked_synced) // CLIENTS_SHARE
         credit = min(self._credit + earned - self._of_clients, self.limit_bytes // 16)
