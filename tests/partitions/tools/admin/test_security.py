@@ -148,12 +148,12 @@ def test_wrong_settings(settings: dict[str, str], said: str) -> None:
 def test_settings_of_librdkafka() -> None:
     credentials = {"sasl.mechanisms": "plain", "sasl.username": "a", "sasl.password": "b"}
     found = parse({"security.protocol": "SASL_PLAINTEXT", "linger.ms": "5", **credentials}, 1)
-    assert found == (None, Password("PLAIN", "a", "b"))
-    assert parse(credentials, 1) == (None, None)
+    assert found[:2] == (None, Password("PLAIN", "a", "b"))
+    assert parse(credentials, 1)[:2] == (None, None)
 
 
 def test_settings_that_change_nothing_are_not_refused() -> None:
-    assert parse({"ssl.sigalgs.list": "x", "ssl.curves.list": "x"}, 1) == (None, None)
+    assert parse({"ssl.sigalgs.list": "x", "ssl.curves.list": "x"}, 1)[:2] == (None, None)
     idle = {"ssl.sigalgs.list": "", "ssl.engine.id": "dynamic", "ssl.providers": "default,legacy"}
     assert parse({"security.protocol": "ssl", **idle}, 1).tls.verify_mode == ssl.CERT_REQUIRED
 
