@@ -33,7 +33,7 @@ def frame_bytes(prefix: Buffer, offset: int = 0, *, max_frame_bytes: int = MAX_F
 
 
 def _not_allowed(length: int, max_frame_bytes: int) -> PeerFault:
-    return PeerFault(f"frame of {length} bytes; allowed are {HEADER_BYTES}..{max_frame_bytes}")
+    return PeerFault(f"frame of {length} bytes; expected {HEADER_BYTES} to {max_frame_bytes}")
 
 
 def take_frames(

@@ -49,7 +49,7 @@ class Timeouts:
         self._reactor = reactor
         self._slices: dict[int, dict[Timeout, None]] = {}
         self._numbers: list[int] = []
-        """A heap of the keys of `_slices`."""
+        """This heap orders the keys of `_slices`, so that the earliest slice comes first."""
         self._timer: Timer | None = None
         self._timer_number = 0
 
@@ -76,7 +76,8 @@ class Timeouts:
         self._timer = self._reactor.call_at(first * SLICE_US, self._expire)
 
     def _expire(self) -> None:
-        """The next timer is set first, since a callback may raise or add time-outs."""
+        """Run the first slice. The next timer is set before, as a callback may raise or add
+        timeouts."""
         self._timer, numbers = None, self._numbers
         members = self._slices.pop(heappop(numbers))
         while numbers and not self._slices[numbers[0]]:

@@ -48,7 +48,7 @@ def propose(
     active = replica.membership.active
     _check_target(replica.group, voters, learners)
     if set(voters) == set(active.voters) and set(learners) == set(active.learners):
-        raise Misconfigured(f"group {replica.group}: its members are already these")
+        raise Misconfigured(f"group {replica.group}: it already has the requested members")
     _check_open(replica, leader)
     for voter in voters:
         if voter not in active.voters:
@@ -65,7 +65,7 @@ def _check_target(
     if not voters:
         raise Misconfigured(f"group {group}: a configuration needs a voter")
     if len({member.node for member in members}) < len(members):
-        raise Misconfigured(f"group {group}: a node can hold one replica of a group, once")
+        raise Misconfigured(f"group {group}: a node can hold only one replica of a group")
     if max(len(voters), len(learners)) > MAX_MEMBERS:
         raise Misconfigured(f"group {group}: at most {MAX_MEMBERS} voters and as many learners")
 

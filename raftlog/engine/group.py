@@ -258,7 +258,7 @@ class Group:
     def _out_of_service(self) -> RaftError:
         if self.offline:
             return GroupOffline(f"group {self.id} is offline here: {self.offline}")
-        return NotLeader(f"group {self.id} was removed here")
+        return NotLeader(f"group {self.id} was removed from this node")
 
     def renew_term(self, now_us: int) -> None:
         """Start a new term if this replica is the leader and the only voter. Otherwise do

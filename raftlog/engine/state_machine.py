@@ -200,7 +200,7 @@ class MachineReplica(AppliedLog, Generic[R]):
             raise TypeError(f"a command is bytes, not {type(command).__name__}: encode it")
         if len(command) > self._command_bytes_max:
             raise ValueError(
-                f"a command of {len(command)} bytes; {self._command_bytes_max} are the most"
+                f"a command of {len(command)} bytes exceeds the limit of {self._command_bytes_max}"
             )
 
         def done(outcome: Outcome) -> None:

@@ -208,7 +208,7 @@ def test_an_oversized_command_is_refused_before_it_is_anywhere() -> None:
     run = service()
     leader = run.wait_leader(GROUP)
     before = leader.engine.groups[GROUP].node.last_index
-    with pytest.raises(ValueError, match="are the most"):
+    with pytest.raises(ValueError, match="exceeds the limit"):
         leader.propose(GROUP, bytes(COMMAND_BYTES_MAX + 1))
     assert leader.engine.groups[GROUP].node.last_index == before
 
