@@ -1,16 +1,16 @@
 """Checks that a set keeps its elements. Jepsen's name for this is set-full.
 
 Clients `add` elements, each once, and `read` the whole set. An element is known from the completion
-of its add, or of the first read that has it. If the last read has the element, it is
+of its add, or of the first read that has it. Each element has one of four fates:
 
-- stale if an earlier read lacks it that began after the element was known, else stable.
+    the last read   a read that began after it was known lacks it   fate
+    has it          no                                              stable
+    has it          yes                                             stale
+    lacks it        no                                              never read
+    lacks it        yes                                             lost
 
-If the last read lacks the element, it is
-
-- lost if it was known when this read began, else never read.
-
-A set may fulfil all this and still not be `linearizable`. Then the first impossible read is
-"misplaced".
+A set may pass all this and still not be `linearizable`. Then the first impossible read is reported
+as "misplaced".
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from jepsen.histories.subhistories import Success, indexed, successes
 
 
 def judge(history: Iterable[Op], *, linearizable: bool = False) -> Verdict:
-    """Check a history. Stale elements are always reported, but only wrong if `linearizable`."""
+    """Check a set's history. Stale elements are reported, but are wrong only if `linearizable`."""
     history = list(history)
     calls = indexed(history)
     # As in Jepsen, a read that returns nothing has found no element.
@@ -85,7 +85,7 @@ def _verdict(
 
 
 def _known(adds: list[Success], reads: list[Success]) -> dict[Any, int]:
-    """When each element was first known."""
+    """Map each element to the line at which an add or a read of it first completed."""
     known: dict[Any, int] = {}
     seen = set[Any]()
     for read in sorted(reads, key=attrgetter("ended")):
@@ -103,7 +103,8 @@ def _last(
     elements: Iterable[Any],
     pick: Callable[[set[Any], Iterable[Any]], set[Any]],
 ) -> dict[Any, int]:
-    """When the last read began that has an element, or that lacks it, depending on `pick`."""
+    """Map each element to the start of the last read that has it, or lacks it, as `pick`
+    selects."""
     left, found = set(elements), dict[Any, int]()
     for read in reversed(reads):
         picked = pick(left, read.value)

@@ -1,9 +1,9 @@
-"""Checks the workers of a share group (KIP-932): every record is accepted once, or a dead letter.
+"""Checks a share group (KIP-932): every record is accepted once, or becomes a dead letter.
 
 The operations are described in `deliveries`.
 
-**What proves a lock.** A broker that was replaced as the leader, and does not know it yet, delivers
-records that others have or had. Nobody can prevent that, but these deliveries cannot be
+**What proves an acquisition lock.** A deposed leader that has not noticed yet may deliver records
+that other consumers have or had. Nobody can prevent that, but these deliveries cannot be
 acknowledged. So a delivery only counts in one of these cases:
 
 - It was acknowledged, and not only renewed. Then the lock was valid from the response to the poll
@@ -41,10 +41,10 @@ NAMES: Final = {ACCEPT: "accepted", REJECT: "rejected", RELEASE: "released"}
 
 @gc_disabled()
 def judge(history: Iterable[Op], limit: int) -> Verdict:
-    """`limit`: how often a record is delivered at most.
+    """Check a share group's history, in which a record may be delivered at most `limit` times.
 
-    Until the last polls, records may just not have been delivered yet, so a history is neither
-    valid nor has lost records.
+    Before the final polls, records may simply not have been delivered yet. The verdict is then
+    unknown, and no record counts as lost.
     """
     group = _Group(DeliveryHistory(history), limit)
     anomalies, counts = collected(group.anomalies())
@@ -63,7 +63,7 @@ class _Group:
         self.losses: list[Loss] = []
 
     def figures(self) -> dict[str, int]:
-        """How many records were sent, delivered, and acknowledged in each way."""
+        """Count the records that were sent, delivered, and acknowledged with each type."""
         records = [record for log in self._logs for record in log.records.values()]
         return {
             "sent": sum(record.sent for record in records),
@@ -72,7 +72,7 @@ class _Group:
         }
 
     def is_complete(self) -> bool:
-        """Is it known what became of every record?"""
+        """Return whether any record was acknowledged, and all were accepted or dead-lettered."""
         known = not any(log.missing() for log in self._logs)
         return known and any(self._deliveries.acknowledged.values())
 
@@ -89,7 +89,7 @@ class _Group:
                         yield "lost-write", self._lost(log, offset)
 
     def _sources(self, log: PolledLog) -> Iterator[Found]:
-        """Compare the records with the sends, each of which makes one attempt."""
+        """Yield records that no send explains, given that each send is attempted only once."""
         offsets: dict[Any, int] = {}
         for offset, record in log.records.items():
             seen = log.dead_letters.get(offset, inf)
@@ -123,7 +123,7 @@ class _Group:
             yield "unexpected", f"{self._deliveries.named(ended)} {said}"
 
     def _has_failed(self, record: OffsetFacts) -> bool:
-        """Is it certain that the record is not delivered again?"""
+        """Return whether the record was rejected, or released at the limit of its deliveries."""
         return any(
             each.kind == REJECT or (each.kind == RELEASE and each.count >= self._limit)
             for each in record.deliveries
@@ -160,7 +160,8 @@ class _Group:
                 yield from self._overtaken(log, record, each)
 
     def _again(self, record: OffsetFacts, before: PolledRecord) -> Iterator[Found]:
-        """Compare an acknowledged delivery with all others."""
+        """Yield the anomalies between an acknowledged delivery and the record's other
+        deliveries."""
         for after in record.deliveries:
             if after is before or not (after.kind or after.node == before.node):
                 continue
@@ -171,8 +172,11 @@ class _Group:
     def _overtaken(
         self, log: PolledLog, record: OffsetFacts, released: PolledRecord
     ) -> Iterator[Found]:
-        """Available records are delivered in the order of their offsets. So until the next delivery
-        of this one, nobody gets later ones."""
+        """Yield an anomaly if a later offset was delivered while this released record was
+        available.
+
+        Available records must be delivered in the order of their offsets.
+        """
         others = [each.begun for each in record.deliveries if each.ended > released.asked]
         until = min(others, default=len(self._deliveries.lines))
         first = bisect_right(log.polls, released.answered, key=lambda poll: poll[0].begun)
@@ -203,7 +207,12 @@ class _Group:
 
 
 def _compared(before: PolledRecord, after: PolledRecord) -> str | None:
-    """The anomaly of two deliveries, the first of which was acknowledged."""
+    """Return the anomaly that two deliveries of a record form, or None. `before` was acknowledged.
+
+    redelivered            `after` was polled or acknowledged after an accept or a reject
+    forgotten-deliveries   `after` follows a release, but its delivery count is no higher
+    two-holders            `after` arrived while `before` still held the lock
+    """
     is_later = after.begun > before.answered
     if before.kind in FINAL and (is_later or after.asked > before.answered):
         return "redelivered"

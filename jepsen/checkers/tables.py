@@ -1,12 +1,12 @@
 """Checks that a compacted topic always has the latest record of each key.
 
-A `write` sets a key, or deletes it with None. A `read` returns all records that there are. It must
+A `write` sets a key, or deletes it with None. A `read` returns all records of the topic. It must
 contain, for each key, the last write that was acknowledged before the read began, or a later one.
-That applies to deletions too: consumers that are behind must learn of them, and runs are shorter
-than `delete.retention.ms`. A record that was read counts as acknowledged.
+That applies to tombstones too: lagging consumers must learn of them, and runs are shorter than
+`delete.retention.ms`. A record that was read counts as acknowledged.
 
-Even and odd keys have a partition each. An offset of a partition has one record for ever, and a
-write has at most one offset. Values are unique.
+Even and odd keys have a partition each. The record at an offset never changes, and a write has at
+most one offset. Values are unique.
 """
 
 from __future__ import annotations
@@ -21,30 +21,32 @@ PARTITIONS: Final = 2
 
 
 class Table:
-    """What is known from the history so far."""
+    """This tracks what the history so far shows about the compacted topic."""
 
     def __init__(self) -> None:
         self.latest: dict[int, list[Any]] = {}
-        """Offset and value of the last acknowledged write, by key."""
+        """This maps each key to the offset and value of its latest acknowledged or read record."""
         self.reads = 0
         self.records = 0
-        """The number of records in all reads."""
+        """This counts the records that all reads returned."""
         self.losses: dict[tuple[int, int], Loss] = {}
-        """By key and offset."""
+        """This maps a key and an offset to the acknowledged write that was lost there."""
         self._acknowledged: dict[tuple[int, int], Op] = {}
         self._written: dict[tuple[int, Any], int] = {}
-        """Writes by key and value, except those that failed."""
+        """This counts the writes of each key and value that have not failed."""
         self._found: dict[tuple[int, Any], list[Op]] = {}
-        """The operation that first had each of their offsets."""
+        """For each key and value, this has the first operation that saw it at each of its
+        offsets."""
         self._logs: list[dict[int, tuple[int, Any]]] = [{} for _ in range(PARTITIONS)]
-        """Key and value by offset, for each partition."""
+        """For each partition, this maps an offset to the key and value seen there."""
         self._ends = [-1] * PARTITIONS
-        """The highest offset of each."""
+        """This has the highest offset seen in each partition."""
         self._before: dict[int | str, Any] = {}
-        """`latest` at the invocation of each read, and the partition's end at that of a write."""
+        """This has what each process's open operation must not fall behind: a copy of `latest` for
+        a read, and the partition's highest offset for a write."""
 
     def read(self, history: Iterable[Op]) -> Iterator[Found]:
-        """Process all operations."""
+        """Process the whole history, and yield its anomalies."""
         written, before = self._written, self._before
         for op in history:
             if op.f == "write":
@@ -70,7 +72,7 @@ class Table:
         yield from self._surplus()
 
     def _surplus(self) -> Iterator[Found]:
-        """Records that have more offsets than writes."""
+        """Yield records that appear at more offsets than they were written."""
         for record, found in self._found.items():
             if len(found) > (writes := self._written.get(record, len(found))):
                 has = f"{named(found[-1])} has {record[1]!r} of key {record[0]}"
@@ -78,7 +80,7 @@ class Table:
                 yield "duplicate" if writes else "G1a", f"{has}: {said}"
 
     def _place(self, op: Op, offset: int, key: int, value: Any) -> Iterator[Found]:
-        """A record was acknowledged or read."""
+        """Record an acknowledged or read record at its offset, and yield any conflict."""
         partition, record = key % PARTITIONS, (key, value)
         if record not in self._written:
             yield "unexpected", f"{named(op)} has {value!r} of key {key}, which was never written"
@@ -114,7 +116,7 @@ class Table:
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """A read without an anomaly is needed for a valid verdict."""
+    """Check a compacted topic's history. The verdict is unknown unless some record was read."""
     table = Table()
     anomalies, count = collected(table.read(history))
     figures = {

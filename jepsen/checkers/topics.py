@@ -19,11 +19,11 @@ LOOK: Final = "look"
 
 
 class Known:
-    """The possible states of all topics, and the last look of each process."""
+    """This tracks each topic's possible states, and what each process saw in its last `look`."""
 
     def __init__(self) -> None:
         self.states: defaultdict[str, list[Any]] = defaultdict(lambda: [None])
-        """By name. After an operation with an unknown outcome, several states are possible."""
+        """This maps a topic to its possible states, of which an unknown outcome leaves several."""
         self.seen: dict[int | str, dict[str, Any]] = {}
         self._looks: dict[int | str, Op] = {}
 
@@ -46,7 +46,7 @@ class Known:
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Only the clients in the history may change these topics."""
+    """Check a history of topic changes. Only its own clients may have changed these topics."""
     known = Known()
     changes = 0
     for _, _, _, invoke, end in spans(history):

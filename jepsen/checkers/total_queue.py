@@ -19,20 +19,20 @@ from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, INFO, OK, Op, mention, named, spans
 
 IDLE_DEQUEUES: Final = 20
-"""The queue is empty once a process has got nothing so many times, and no other has got more."""
+"""The queue is drained once one process has this many empty dequeues since the last message."""
 ALLOWED: Final = frozenset({"duplicated"})
 
 
 class _Messages:
-    """What became of each message."""
+    """This collects what became of each message in a queue's history."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self.enqueued: dict[Any, tuple[str, Op]] = {}
-        """The outcome and the invocation of each enqueue."""
+        """This maps each message to the outcome and the invocation of its enqueue."""
         self.dequeued: dict[Any, list[Op]] = {}
-        """The completions that had each message, also those with an unknown outcome."""
+        """This maps each message to the dequeues that had it, even with an unknown outcome."""
         self.unnamed = 0
-        """Dequeues with an unknown outcome that do not name their message."""
+        """This counts the dequeues with an unknown outcome that do not name their message."""
         self.is_drained = False
         self.last_read: Op | None = None
         self._idle = Counter[int | str]()
@@ -69,12 +69,12 @@ class _Messages:
             self.is_drained = self.is_drained or self._idle[end.process] >= IDLE_DEQUEUES
 
     def missing(self) -> list[Op]:
-        """The acknowledged enqueues whose message nobody got."""
+        """Return the acknowledged enqueues whose message nobody dequeued."""
         left = (each for message, each in self.enqueued.items() if message not in self.dequeued)
         return [invoke for outcome, invoke in left if outcome == OK]
 
     def deliveries(self) -> Iterable[Found]:
-        """The anomalies of the messages that were dequeued."""
+        """Yield the anomalies of the messages that were dequeued."""
         for message, (first, *others) in self.dequeued.items():
             got = f"{named(first)} got {message!r}"
             if message not in self.enqueued:
@@ -90,7 +90,7 @@ class _Messages:
 
 
 def judge(history: Iterable[Op]) -> Verdict:
-    """Check a history. Raises ValueError if it cannot be one of this workload."""
+    """Check a queue's history. Raises ValueError for unknown operations or a repeated message."""
     messages = _Messages(history)
     missing = messages.missing()
     is_lost = messages.is_drained and len(missing) > messages.unnamed

@@ -1,4 +1,4 @@
-"""The result of a checker."""
+"""This module defines the verdict that a checker returns, and combines verdicts."""
 
 from __future__ import annotations
 
@@ -11,35 +11,37 @@ from typing import Any, Final
 from jepsen.histories.operation import Mention
 
 DOUBTS: Final = "incomplete"
-"""The figure that says why a verdict cannot be valid."""
+"""Under this key, a verdict's figures say why the history has too little information."""
 EXAMPLES_MAX: Final = 10
-"""Of each anomaly. Further ones are only counted."""
+"""A verdict keeps this many examples of each anomaly. Further ones are only counted."""
 Found = tuple[str, str]
-"""The name of an anomaly, and a description that names an operation (`operation.named`)."""
+"""A finding is an anomaly's name, and a description that names an operation (`named`)."""
 Loss = tuple[Mention, Mention | None]
-"""An acknowledged write that is lost, and a read that lacks it, if one can be named."""
+"""A loss is an acknowledged write that is gone, and a read that lacks it, if one is known."""
 LOSSES_MAX: Final = 2000
 
 
 @dataclass(slots=True)
 class Verdict:
-    """`valid` is None if the history has too little information."""
+    """This is a checker's result. `valid` is None if the history has too little information."""
 
     valid: bool | None
     anomalies: dict[str, list[Any]] = field(default_factory=dict)
-    """Examples by Jepsen's names: descriptions, or the operations involved, as JSON values."""
+    """This maps each anomaly's name, as in Jepsen, to examples: descriptions or JSON values."""
     figures: dict[str, Any] = field(default_factory=dict)
-    """Counts and measurements, for people."""
+    """These counts and measurements are shown in the report."""
     losses: list[Loss] = field(default_factory=list)
-    """The writes behind the anomalies of loss, which the report explains and marks in its plots."""
+    """These acknowledged writes were lost. The report explains them, and marks them in its
+    plots."""
 
     def lose(self, losses: Iterable[Loss]) -> None:
-        """Set `losses`. Of very many, an even sample is kept."""
+        """Set `losses`, keeping an even sample if there are more than LOSSES_MAX."""
         found = list(losses)
         self.losses = found[:: ceil(len(found) / LOSSES_MAX) or 1]
 
     def allow(self, names: Iterable[str]) -> None:
-        """Only count these anomalies, as `allowed`: the system does not promise to avoid them."""
+        """Move these anomalies to the figure `allowed`: the system does not promise to avoid
+        them."""
         counted = self.figures["anomalies"]
         allowed = {name: counted.pop(name) for name in names if name in counted}
         for name in allowed:
@@ -48,24 +50,24 @@ class Verdict:
             self.figures["allowed"] = self.figures.get("allowed", {}) | allowed
 
     def doubt(self, reason: str) -> None:
-        """The history has too little information: it is unknown, unless it has anomalies."""
+        """Record why the history has too little information. A valid verdict becomes unknown."""
         if self.valid:
             self.valid = None
         self.figures[DOUBTS] = "; ".join(dict.fromkeys([*self.doubts(), reason]))
 
     def doubts(self) -> list[str]:
-        """The reasons that `doubt` got."""
+        """Return the reasons that were passed to `doubt`."""
         return str(self.figures[DOUBTS]).split("; ") if DOUBTS in self.figures else []
 
     def counts(self) -> dict[str, int]:
-        """The number of occurrences of each anomaly."""
+        """Return how often each anomaly occurred."""
         examples = {name: len(found) for name, found in self.anomalies.items()}
         counted: dict[str, int] = self.figures.get("anomalies", {})
         return examples | counted
 
 
 def collected(found: Iterable[Found]) -> tuple[dict[str, list[Any]], dict[str, int]]:
-    """The first examples of each anomaly, and the number of all."""
+    """Return the first examples of each anomaly, and the total count of each."""
     examples: dict[str, list[Any]] = {}
     counts = Counter[str]()
     for name, sentence in found:
@@ -76,7 +78,7 @@ def collected(found: Iterable[Found]) -> tuple[dict[str, list[Any]], dict[str, i
 
 
 def worst(verdicts: Iterable[Verdict]) -> bool | None:
-    """False if any verdict is invalid, else None if any is unknown."""
+    """Return False if any verdict is invalid, else None if any is unknown, else True."""
     found = {verdict.valid for verdict in verdicts}
     return next((valid for valid in (False, None) if valid in found), True)
 

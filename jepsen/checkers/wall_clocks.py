@@ -1,4 +1,4 @@
-"""How wrong the nodes' wall clocks can have been, by the lines of the nemesis.
+"""Bounds how wrong the nodes' wall clocks can have been, from the history's clock faults.
 
 The bounds hold for all nodes together: a history does not say which one was a leader.
 """
@@ -14,9 +14,9 @@ from jepsen.histories.operation import HEAL, RUN, Op
 
 CLOCK: Final = "clock"
 DRIFT_EVERY_S: Final = 0.25
-"""A drifting clock takes another step after this time."""
+"""A drifting clock takes another step at this interval."""
 ROUNDED_S: Final = 0.05
-"""The history has the steps in tenths of seconds."""
+"""A recorded step may be off by this much, because histories round it to tenths of seconds."""
 MS: Final = 1_000_000
 
 
@@ -26,21 +26,22 @@ class _Fault:
     ended: float = inf
     drifts: bool = False
     steps_s: tuple[float, ...] = (-inf, inf)
-    """Any error is possible until the second line of the fault tells."""
+    """These are the clocks' steps. They are unbounded until the fault's second line reports
+    them."""
 
     def errors_ms(self, time: float) -> Iterator[float]:
-        """The least and the greatest error of each clock up to this time."""
+        """Yield the least and the greatest possible error of each clock up to this time."""
         steps = 1 + (time - self.begun) / 1e9 / DRIFT_EVERY_S if self.drifts else 1
         for step_s in self.steps_s:
             yield from (1000 * steps * (step_s + each) for each in (-ROUNDED_S, ROUNDED_S))
 
 
 class WallClocks:
-    """Times are those of the history, in nanoseconds."""
+    """This tracks clock faults to bound the clocks' errors. Times are the history's nanoseconds."""
 
     def __init__(self) -> None:
         self.healed: float = 0
-        """The time since which there has been no fault of any kind."""
+        """This is the time of the last heal, or infinite while a fault of any kind is active."""
         self._faults: list[_Fault] = []
 
     def note(self, op: Op) -> None:
@@ -58,8 +59,11 @@ class WallClocks:
             self._faults[-1].drifts, self._faults[-1].steps_s = how == "drift", (*steps.values(),)
 
     def ahead_ms(self, begun: int, ended: int) -> float:
-        """A true clock was read between these times. No node's clock has ever shown more than
-        that reading and the result."""
+        """Return how far any node's clock can ever have been ahead of a correct reading.
+
+        The correct clock was read between `begun` and `ended`. No node's clock had shown more than
+        that reading plus the result.
+        """
         found = [0.0]
         for fault in self._faults:
             if fault.begun <= ended:
@@ -68,6 +72,6 @@ class WallClocks:
         return max(found)
 
     def behind_ms(self, begun: int, ended: int) -> float:
-        """How far a node's clock can have been behind between these times."""
+        """Return how far any node's clock can have been behind between these times."""
         met = (each for each in self._faults if each.begun <= ended and each.ended >= begun)
         return -min([0.0, *(min(each.errors_ms(min(ended, each.ended))) for each in met)])

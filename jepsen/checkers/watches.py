@@ -23,9 +23,9 @@ from jepsen.checkers.verdict import Found, Verdict, collected
 from jepsen.histories.operation import FAIL, INVOKE, OK, Op, named, spans
 
 Event = tuple[int, str, Any]
-"""Revision, key and value."""
+"""A watch event is a revision, a key and a value."""
 IDLE_WATCHES: Final = 50
-"""A process that gets no further in so many watches, while nothing is changed, never will."""
+"""A process is stuck once this many of its watches make no progress while nothing is changed."""
 
 
 def judge(history: Iterable[Op]) -> Verdict:
@@ -44,18 +44,18 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 class _Seen:
-    """The known changes by revision."""
+    """This collects a history's changes by revision, and checks the watches against them."""
 
     def __init__(self, history: Iterable[Op]) -> None:
         self._written: dict[Any, dict[str, Any]] = {}
-        """All values of the transaction that wrote a value, if its revision is unknown."""
+        """This maps each value whose revision is unknown to all values of its transaction."""
         self.changed: dict[int, dict[str, Any]] = {}
-        """The values written at each revision, by key."""
+        """This maps each revision to the keys and values that it wrote."""
         self.shared: list[Found] = []
-        """Revisions that were returned for several changes."""
+        """These anomalies are revisions that were returned for several changes."""
         self.watches: list[tuple[Op, Op]] = []
         self._idle = Counter[int | str]()
-        """The consecutive watches of each process without news, since the last change."""
+        """This counts each process's consecutive watches without progress since the last change."""
         for _, _, _, invoke, end in spans(history):
             if invoke.f == "change":
                 self._idle.clear()
@@ -79,7 +79,8 @@ class _Seen:
             for revision in self._revisions
             for key, value in self.changed[revision].items()
         ]
-        """The events of all revisions, and in `_starts` the index of the first of each."""
+        """This has the expected events of all revisions; `_starts` has where each revision's
+        begin."""
         self._starts = [0, *accumulate(map(len, map(self.changed.__getitem__, self._revisions)))]
 
     def _acknowledge(self, end: Op, values: dict[str, Any]) -> None:
@@ -96,7 +97,8 @@ class _Seen:
         return values
 
     def progress(self) -> Iterator[Found]:
-        """Watches that end before their start, or at a revision that no change can have had."""
+        """Yield watches that end before their start, or at a revision that no change can have
+        had."""
         highest = self._highest()
         for invoke, end in self.watches:
             until = end.value["revision"]
@@ -107,8 +109,11 @@ class _Seen:
                 yield "future-progress", f"{named(invoke)} {said}"
 
     def _highest(self) -> float:
-        """The highest possible revision, if the system counts its changes. If it takes times as
-        revisions, there are gaps, and any progress is possible that no later change contradicts."""
+        """Return the highest possible revision, if the system numbers its changes consecutively.
+
+        If it uses times as revisions, there are gaps, and the result is infinite: any progress is
+        possible that no later change contradicts.
+        """
         known = len(self._revisions)
         changes = known + len({id(values) for values in self._written.values()})
         if known < 2 or self.newest - self._revisions[0] >= changes:
@@ -116,7 +121,7 @@ class _Seen:
         return self._revisions[0] + changes - 1
 
     def unseen(self) -> Iterator[Found]:
-        """Processes whose watches stay silent although there are later changes."""
+        """Yield processes whose watches stay silent although there are later changes."""
         for process, end in {end.process: end for _, end in self.watches}.items():
             until = end.value["revision"]
             if until < self.newest and self._idle[process] >= IDLE_WATCHES:
@@ -124,7 +129,7 @@ class _Seen:
                 yield "unseen", f"{named(end)} {said}, after {self._idle[process]} tries"
 
     def differs(self, watch: tuple[Op, Op]) -> bool:
-        """False if a watch has just the expected events, which is fast to see."""
+        """Return whether a watch's events differ from the expected ones. This is a fast filter."""
         invoke, end = watch
         first = self._starts[bisect(self._revisions, invoke.value)]
         last = self._starts[bisect(self._revisions, end.value["revision"])]

@@ -1,7 +1,9 @@
-"""Histories: the operations of the clients, with their times. Checkers use nothing else.
+"""This package handles histories: the clients' timed operations, which are all checkers see.
 
-`operation` defines the lines of a history. `files` stores histories as JSON lines, `edn` in
-Jepsen's format, so that Jepsen's checkers can check ours, and the other way round, with
-`plain_edn` for speed. `foreign` completes those of other programs, and `subhistories` prepares
-histories for checkers.
+- `operation` defines the lines of a history.
+- `files` stores histories as JSON lines.
+- `edn` reads and writes Jepsen's format, so that either suite can check the other's histories.
+  `plain_edn` is its fast path.
+- `foreign` fills in what other programs' histories omit.
+- `subhistories` prepares histories for the checkers of single objects.
 """

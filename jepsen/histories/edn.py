@@ -1,4 +1,4 @@
-"""Histories in Jepsen's format, for Jepsen's checkers, and for checking Jepsen's histories here.
+"""This module reads and writes histories in EDN, the format of Jepsen's own checkers.
 
     {:type :ok, :process 0, :f :send, :value [[:send 5 [0 1]]], :time 12, :index 1}
 
@@ -24,9 +24,9 @@ from metadata.input.files import DEPTH_MAX, HISTORY, MIB, InvalidFile, blocks, d
 
 CAUSE_CHARACTERS_MAX: Final = 200
 LINES_AT_ONCE: Final = 50
-"""So many lines are read slowly if one of them is not plain."""
+"""The fast parser gets this many lines at once. If it cannot read one, all take the slow path."""
 LINE_CHARACTERS: Final = 100_000
-"""Longer lines are split into tokens as these are parsed, so that a wrong one is refused early."""
+"""A longer line is tokenized lazily, so that an error in it is found early."""
 _TOKEN: Final = re.compile(
     r"""
     (?: [\s,]+ | ;.* )*+
@@ -40,7 +40,7 @@ _TOKEN: Final = re.compile(
 )
 _STRING_END: Final = re.compile(r'(?:[^"\\]|\\.)*+"')
 _DISCARD: Final = object()
-"""Stands for `#_`, which drops the next value."""
+"""This marks EDN's `#_` among the parsed items; it drops the next value."""
 _NUMBER: Final = re.compile(r"([+-]?\d+)(\.\d*)?([eE][+-]?\d+)?[NM]?")
 _TAG: Final = re.compile(r"#[^#_{]")
 _NAME: Final = re.compile(r"[A-Za-z][\w.*+!?<>=-]*(/[\w.*+!?<>=-]+)?", re.ASCII)
@@ -80,26 +80,28 @@ def _line_by_line(reader: _Reader, lines: list[str], path: Path, first: int) -> 
 
 
 class _Reader:
-    """Parses lines into operations. It keeps only the one that is not complete yet."""
+    """This parses EDN line by line, and keeps only the operation that is still incomplete."""
 
     def __init__(self) -> None:
         self._items: list[Any] = []
-        """The items of the innermost open bracket."""
+        """These are the items parsed so far within the innermost open bracket."""
         self._outer: list[tuple[str, list[Any]]] = []
-        """The open brackets, each with the items before it."""
+        """This is the stack of open brackets, each with the items before it."""
         self._string: list[str] = []
-        """The lines of a string that has not ended."""
+        """These are the lines of a string whose closing quote has not come yet."""
         self._size = 0
-        """The characters since the line in which the last operation ended."""
+        """This counts the characters since the line in which the last operation ended."""
         self._found: list[Op] = []
 
     def is_inside(self) -> bool:
-        """True if a bracket or a string is open."""
+        """Return whether a bracket or a string is still open."""
         return bool(self._outer or self._string)
 
     def feed_plain(self, text: str) -> list[Op]:
-        """The operations of some lines, if these are plain and have nothing else. Otherwise none:
-        then each line has to be fed."""
+        """Parse lines of whole operations with the fast parser `plain_edn`.
+
+        If it cannot read them, return an empty list; the caller must then `feed` each line.
+        """
         outer = self._outer
         is_between = not outer or (len(outer) == 1 and outer[0][0] != "{")
         if not is_between or self._string or self._items or len(text) > HISTORY.bytes_max:
@@ -113,7 +115,7 @@ class _Reader:
         return found
 
     def feed(self, line: str) -> list[Op]:
-        """The operations that end on this line."""
+        """Parse one more line, and return the operations that end on it."""
         self._size += len(line) + 1
         if self._size > HISTORY.bytes_max + 1:
             raise ValueError(f"an operation has at most {HISTORY.bytes_max // MIB} MiB")
@@ -177,7 +179,7 @@ class _Reader:
 
 @lru_cache(maxsize=1024)
 def _keyword(token: str) -> str:
-    """One string for all occurrences."""
+    """Return a keyword's name. The cache makes all occurrences share one string."""
     return token[1:]
 
 
@@ -246,7 +248,8 @@ def _fields(op: Op) -> dict[str, Any]:
 
 
 def _printed(value: Any) -> str:
-    """Names are written as keywords, and numeric keys of maps as numbers, as in Jepsen."""
+    """Format a value as EDN, with names as keywords and numeric map keys as numbers, like
+    Jepsen."""
     if isinstance(value, dict):
         pairs = (f"{_printed_key(key)} {_printed(each)}" for key, each in value.items())
         return "{" + ", ".join(pairs) + "}"

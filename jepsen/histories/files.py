@@ -1,7 +1,7 @@
-"""Histories as files of JSON lines. Each line is an operation without its empty fields.
+"""This module stores histories as JSON lines: one operation each, without its empty fields.
 
-Jepsen's `index` is the line number, counted from 0. Keys of maps become strings, as in JSON.
-Files of other programs may have more fields, which are ignored, or be one array of operations.
+Jepsen's `index` is the line number, counted from 0. Keys of maps become strings, as in JSON. Files
+of other programs may have more fields, which are ignored, or be one array of operations.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from metadata.input.files import HISTORY, InvalidFile
 
 
 class _Line(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, gc=False):
-    """The fields of `Op`, in its order."""
+    """This is the JSON schema of a history's line: the fields of `Op`, in the same order."""
 
     type: Literal["invoke", "ok", "fail", "info"]
     process: int | str
@@ -36,28 +36,28 @@ class _Line(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True, gc=F
 
 
 class _WiderLine(_Line, forbid_unknown_fields=False):
-    """The same with other fields, which are ignored."""
+    """This is the schema of a line from another program, whose unknown fields are ignored."""
 
 
 _EDN = re.compile(rb"\s*(?:[\[(]\s*)?(?:[;#]|\{\s*:)")
-"""How a history in EDN begins, and none in JSON."""
+"""This matches the beginning of a history in EDN, and of none in JSON."""
 _NOT_JSON = "this is not JSON; the name of a file in Jepsen's format ends with .edn"
 _ENCODER = msgspec.json.Encoder()
 _DECODER = msgspec.json.Decoder(_Line)
 _WIDER, _ANY = msgspec.json.Decoder(_WiderLine), msgspec.json.Decoder(dict[str, msgspec.Raw])
 _operation = partial(tuple.__new__, Op)
-"""`Op._make` without a Python function call."""
+"""This builds an `Op` like `Op._make`, but without the cost of a Python function call."""
 _AS_LIST = bytes.maketrans(b"{", b"[")
 _NOT_OPENING = bytes(set(range(256)) - set(b"[{\n"))
 _MANY_LEVELS = b"[" * (files.DEPTH_MAX + 1)
-"""Only a line that opens so many lists and objects can be too deep."""
+"""Only a line that opens this many lists and objects can be nested too deeply."""
 
 
 class Recorder:
     """Writes a history during the run. If the run is killed, at most the last line is lost."""
 
     def __init__(self, path: Path) -> None:
-        """Raises FileExistsError: a file has the history of only one run."""
+        """Create the file, or raise FileExistsError: a file has the history of only one run."""
         self._file = path.open("xb")
 
     def append(self, op: Op) -> None:
@@ -74,18 +74,19 @@ class Recorder:
 
 
 class Recording:
-    """The history in a file, read again by each loop.
+    """This iterates over the history in a JSON file, and reads the file again for each iteration.
 
     Raises ValueError with the number of an invalid line. To keep all of a long history in memory,
-    disable the collector (`gc_disabled`): this is three times as fast.
+    disable the garbage collector (`gc_disabled`): this is three times as fast.
     """
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.truncated = False
-        """The last line is incomplete and was ignored: the run was killed."""
+        """This is true if the last line was incomplete and so ignored, as after a killed run."""
         self._whole: list[Op] | None = None
-        """The operations of an array, which is read only once."""
+        """If the file is one JSON array, its operations are cached here after the first
+        iteration."""
 
     def __iter__(self) -> Iterator[Op]:
         self.truncated, number, begun = False, 1, False
@@ -145,8 +146,10 @@ class Recording:
 
 @gc_disabled()
 def read(path: Path) -> Iterable[Op]:
-    """The history in a file of either format, for several loops. Raises ValueError: at once if the
-    file does not begin like a history."""
+    """Open a history in JSON or EDN, so that it can be iterated several times.
+
+    Raises ValueError: at once if the file does not begin like a history, else during an iteration.
+    """
     if files.extension(path) == ".edn":
         return list(edn.read(path))
     recording = Recording(path)
@@ -170,7 +173,7 @@ def _operations(lines: bytes) -> Iterator[Op]:
 
 
 def _is_cut(line: bytes) -> bool:
-    """Whether it is the beginning of an operation, and not a whole but wrong one."""
+    """Return whether the line is a truncated operation, and not a complete but invalid one."""
     try:
         msgspec.json.decode(line)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
@@ -179,7 +182,7 @@ def _is_cut(line: bytes) -> bool:
 
 
 def _foreign(fields: Any) -> Op:
-    """The operation without other fields. Misspelt ones are refused."""
+    """Convert parsed JSON to an `Op`. Unknown fields are ignored, but misspelt ones are refused."""
     kind = _Line
     if isinstance(fields, dict):
         if _has_misspelt(names := tuple(fields)):
@@ -196,7 +199,7 @@ def _has_misspelt(names: tuple[str, ...]) -> bool:
 
 
 def _ours(names: tuple[str, ...]) -> list[str]:
-    """The fields that are ours, or look like one of ours that is missing."""
+    """Return the names that are fields of `Op`, or resemble a field of `Op` that is missing."""
     missing = tuple([name for name in Op._fields if name not in names])
     return [name for name in names if name in Op._fields or _is_near(name[:20].lower(), missing)]
 

@@ -9,13 +9,14 @@ from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import HEAL, INFO, INVOKE, NEMESIS, RUN, Op, new
 
 TICK: Final = 1000
-"""Nanoseconds per line in a history without times."""
+"""In a history without times, each line is given this many nanoseconds."""
 _ENDS: Final = ("stop", "resume", "recover", "reset")
-"""The beginnings of Jepsen's names for the end of a fault."""
+"""Jepsen's names for the end of a fault begin with one of these words."""
 
 
 def with_defaults(fields: dict[str, Any]) -> dict[str, Any]:
-    """Elle's transactions need no `f`, and a single client no `process`."""
+    """Fill in the `f` that Elle's transactions omit, and the `process` that a single client
+    omits."""
     value = fields.get("value")
     if "f" not in fields and isinstance(value, list) and all(isinstance(x, list) for x in value):
         fields["f"] = "txn"
@@ -25,18 +26,19 @@ def with_defaults(fields: dict[str, Any]) -> dict[str, Any]:
 
 
 class Completed(NamedTuple):
-    """A history in the form of those of our runs."""
+    """This is a history converted to the form that our runs record, with notes on its origin."""
 
     history: Iterable[Op]
     has_times: bool = True
-    """If not, the time of a line is its number in microseconds."""
+    """If this is false, the file had no times, and each line's time is its number in
+    microseconds."""
     has_other_faults: bool = False
-    """The lines of the nemesis are Jepsen's, and only good for drawings."""
+    """If this is true, the nemesis's lines are Jepsen's, which are plotted but not checked."""
     is_ours: bool = True
-    """It is from one of our runs, which heal all faults and then expect writes to succeed."""
+    """This is true for our own runs, which heal all faults and then expect writes to succeed."""
 
     def judged(self) -> Iterable[Op]:
-        """The lines that checkers understand."""
+        """Return the lines that checkers understand, which excludes Jepsen's nemesis."""
         if not self.has_other_faults:
             return self.history
         return [op for op in self.history if op.process != NEMESIS]
@@ -66,7 +68,7 @@ def completed(history: Iterable[Op]) -> Completed:
 
 
 def _invoked(history: Sequence[Op]) -> list[Op]:
-    """Each operation may have begun as soon as the previous one of its process had completed."""
+    """Add the missing invocations, each right after its process's previous completion."""
     following: dict[int | str, Op] = {}
     backwards = []
     for op in reversed(history):
@@ -80,7 +82,8 @@ def _invoked(history: Sequence[Op]) -> list[Op]:
 
 
 def _healed(history: Iterable[Op]) -> Iterator[Op]:
-    """Name the end of a fault as we do. `start` is a fault, unless there are kills to end."""
+    """Rename the ends of Jepsen's faults to `heal`. `start` is a fault, unless it follows a
+    kill."""
     has_kills = False
     for op in history:
         if op.process == NEMESIS:

@@ -1,4 +1,4 @@
-"""The lines of a history: invocations and completions of operations.
+"""This module defines the lines of a history: invocations and completions of operations.
 
 The fields are Jepsen's. An operation completes as `ok`, `fail` (it certainly had no effect) or
 `info` (unknown: it may take effect at any later time, or never). A process executes one operation
@@ -17,48 +17,48 @@ OK: Final = "ok"
 FAIL: Final = "fail"
 INFO: Final = "info"
 NEMESIS: Final = "nemesis"
-"""The process that injects faults. Each operation is recorded twice: at its start and its end."""
+"""This process injects faults. Each of its operations has a line at its start and at its end."""
 HEAL: Final = "heal"
-"""The nemesis operation that ends all faults."""
+"""This operation of the nemesis ends all faults."""
 RUN: Final = "run"
-"""The nemesis operation that is no fault, but the first and the last line of a run's history. If
+"""This operation of the nemesis is not a fault, but the first and the last line of a history. If
 only the first is there, the end is missing. Other programs and earlier releases write neither."""
 POLL: Final = "poll"
 REBALANCE: Final = "rebalance"
-"""`["rebalance", [key, ...]]` before a poll: these logs were assigned or revoked."""
+"""`["rebalance", [key, ...]]` before a poll means that these logs were assigned or revoked."""
 
 
 class Op(NamedTuple):
-    """One line of a history."""
+    """This is one line of a history: the invocation or the completion of an operation."""
 
     type: str
     process: int | str
     f: str
-    """The name of the operation: `read`, `send`..."""
+    """This is the name of the operation, such as `read` or `send`."""
     value: Any = None
-    """Lists, numbers, strings and None, as in JSON."""
+    """This is the operation's argument or result, made of JSON's types."""
     time: int = 0
-    """Nanoseconds since the run began."""
+    """This is the time in nanoseconds since the run began."""
     error: Any = None
-    """The reason for the outcome, for people."""
+    """This explains a failed or unknown outcome to people."""
 
 
 Mention = tuple[int | str, str, int]
-"""What a sentence needs of a line: its process, name and time."""
+"""A mention identifies a line in a description by its process, operation name and time."""
 
 
 def mention(op: Op) -> Mention:
-    """What identifies a line in a verdict."""
+    """Return the process, name and time by which a verdict refers to this line."""
     return op.process, op.f, op.time
 
 
 def named(op: Op) -> str:
-    """An operation in a sentence. Reports link such words to the timeline."""
+    """Describe an operation as "process 3's read at 1.5 s". Reports link this to the timeline."""
     return mentioned(mention(op))
 
 
 def mentioned(line: Mention) -> str:
-    """The same, for checkers that do not keep the values of all operations."""
+    """Describe an operation as `named` does, for checkers that keep only its `Mention`."""
     process, f, time = line
     return f"process {process}'s {f} at {time / 1e9:.6f} s"
 
@@ -68,23 +68,23 @@ new: Final = tuple.__new__
 
 
 class HistoryCall(NamedTuple):
-    """An invocation and its completion."""
+    """This pairs the invocation of an operation with its completion."""
 
     invoke: Op
     end: Op | None
-    """None if the history ends before the completion. Checkers treat it as an `info`."""
+    """This is None if the history ends first, which checkers treat as an unknown outcome."""
 
 
 def calls(history: Iterable[Op]) -> Iterator[HistoryCall]:
-    """The operations of all clients, in the order of their invocations.
+    """Return the clients' operations in the order of their invocations.
 
-    Raises ValueError if a process overlaps with itself.
+    Raises ValueError if a process has two operations at a time.
     """
     return map(itemgetter(1), sorted(ended(history), key=itemgetter(0)))
 
 
 def ended(history: Iterable[Op]) -> Iterator[tuple[int, HistoryCall]]:
-    """The same operations in the order of their completions, with their invocation numbers.
+    """Yield the clients' operations with their invocation numbers, in the order of completions.
 
     Operations that never complete come last. The caller need not keep the whole history.
     """
@@ -94,12 +94,15 @@ def ended(history: Iterable[Op]) -> Iterator[tuple[int, HistoryCall]]:
 
 
 Span = tuple[int, int, float, Op, Op | None]
-"""The invocation number of an operation, the indexes of its two lines, and these lines."""
+"""A span has an operation's invocation number, the indexes of its two lines, and these lines."""
 
 
 def spans(history: Iterable[Op]) -> Iterator[Span]:
-    """The same with the indexes, which unlike times are unique. Without a completion, the second
-    one is infinite."""
+    """Yield a `Span` for each operation of a client, in the order of completions.
+
+    Unlike times, line indexes are unique. Operations that never complete come last, with an
+    infinite second index. Raises ValueError if invocations and completions do not pair up.
+    """
     open_: dict[int | str, tuple[int, int, Op]] = {}
     number = 0
     for position, op in enumerate(history):
@@ -121,7 +124,7 @@ def spans(history: Iterable[Op]) -> Iterator[Span]:
 
 
 def unpaired(op: Op) -> ValueError:
-    """The error for a line that does not fit the previous one of its process."""
+    """Return the error for a second open invocation, or a completion without an invocation."""
     if op.type == INVOKE:
         return ValueError(f"process {op.process} has two operations at a time: {op}")
     return ValueError(f"process {op.process} completes nothing that it invoked: {op}")

@@ -1,7 +1,7 @@
 """Reads plain EDN fast, by turning it into JSON, whose parser is written in C.
 
-Plain are maps, vectors and sets of numbers, keywords, strings, `nil`, `true` and `false`, with
-spaces or commas between them: nearly all lines of a history. `edn` reads the others.
+Plain EDN has maps, vectors and sets of numbers, keywords, strings, `nil`, `true` and `false`, with
+spaces or commas between them. That covers nearly all lines of a history; `edn` reads the others.
 """
 
 from __future__ import annotations
@@ -14,17 +14,19 @@ LEVELS_MAX: Final = 20
 CHARACTERS_MAX: Final = 1 << 22
 """Longer texts are left to a parser that stops at their first error."""
 _TEXT: Final = re.compile(r'[:"]((?<=:)[^\s,;\\()\[\]{}]++|(?<=")(?:[^"\\]|\\.)*+)"?')
-"""A keyword or a string, of which the group is the text. It never has to search twice: a quote in
-a keyword is an error in the JSON, and a string without an end takes the rest."""
+"""This matches a keyword or a string, and captures its text. It never has to search twice: a quote
+in a keyword is an error in the JSON, and a string without an end takes the rest."""
 _HOLE: Final = "\0"
-"""Stands for a text."""
+"""This placeholder stands for each keyword or string while the rest is rewritten as JSON."""
 _ONLY_BRACKETS: Final = bytes.maketrans(b"{}", b"[]"), bytes(set(range(256)) - set(b"[]{}"))
 
 
 def values(text: str) -> list[Any] | None:
-    """The values in a text, or None unless it is plain, whole and correct."""
+    """Parse the EDN values in a text, or return None unless it is plain, complete and valid."""
     if len(text) > CHARACTERS_MAX or _HOLE in text:
         return None
+    # Cut out keywords and strings, rewrite the punctuation around them, and put them back quoted.
+    # `{:f :read}` becomes `{"":["f","read"]}`, which `_collection` turns into a dict.
     parts = _TEXT.split(text + " ")
     frame = _HOLE.join(parts[::2])
     if not parts[-1] or "null" in frame or not _is_flat(frame):
@@ -48,7 +50,7 @@ def _is_flat(frame: str) -> bool:
 
 
 def _collection(found: dict[str, list[Any]]) -> Any:
-    """`{"": items}` is a map, and `{"#": items}` a set."""
+    """Convert the JSON stand-in `{"": items}` to a dict, and a set's `{"#": items}` to a list."""
     if "#" in found:
         return found["#"]
     items = found[""]

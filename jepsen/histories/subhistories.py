@@ -10,12 +10,12 @@ from jepsen.histories.operation import OK, Op, Span, new, spans
 
 
 def indexed(history: Iterable[Op]) -> list[Span]:
-    """The operations in the order of their invocations."""
+    """Return the clients' operations as spans, in the order of their invocations."""
     return sorted(spans(history), key=itemgetter(0))
 
 
 class Success(NamedTuple):
-    """An operation that completed as `ok`."""
+    """This is an operation that completed as `ok`, with the indexes of its two lines."""
 
     begun: int
     ended: int
@@ -24,7 +24,8 @@ class Success(NamedTuple):
 
 
 def successes(found: Iterable[Span], f: str) -> list[Success]:
-    """The successful operations named `f`. Writes may complete without repeating their value."""
+    """Return the successful operations named `f`. A completion without a value gets the
+    request's."""
     return [
         new(Success, (begun, ended, end.process, invoke.value if end.value is None else end.value))
         for _, begun, ended, invoke, end in found

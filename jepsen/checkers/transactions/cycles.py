@@ -1,9 +1,14 @@
 """Finds cycles of transactions, each of which would have to come before itself.
 
-The names are Elle's, after Adya. They depend on the edges: only write-write edges (G0); also
-write-read edges (G1c); exactly one read-write edge (G-single); several, but never two in a row
-(G-nonadjacent, which snapshot isolation also forbids); or any (G2-item). The name has a suffix if
-the cycle needs the order within processes, or real time.
+The names are Elle's, after Adya. They depend on the edges of the cycle:
+
+    G0              only write-write edges
+    G1c             also write-read edges
+    G-single        exactly one read-write edge
+    G-nonadjacent   several read-write edges, never two in a row; snapshot isolation forbids it too
+    G2-item         any edges
+
+The name has a suffix if the cycle needs the order within processes, or real time.
 """
 
 from __future__ import annotations
@@ -30,18 +35,18 @@ from jepsen.checkers.transactions.dependencies import (
 
 _TIMES: Final = (PROCESS, REALTIME)
 _FREE: Final = (*_TIMES, ONWARD)
-"""Edges that are merged with others, and so do not make a cycle longer."""
+"""These kinds of edges are merged with their neighbours, so they add nothing to the length."""
 _SUFFIXES: Final = {"": (), "-process": (PROCESS,), "-realtime": _TIMES}
-"""Suffixes of cycles that need such edges. Each one also allows the edges of those before it."""
+"""This maps a suffix of a cycle's name to the kinds of time edges that such a cycle may use."""
 
 STEPS_MAX: Final = 100_000
-"""The number of edges to follow in a component when searching for a shorter cycle."""
+"""The search for a shorter cycle follows about this many edges in one component."""
 THOROUGH_MAX: Final = 100
-"""The number of such searches. Later cycles are only counted, and get a hundredth of the steps."""
+"""This many searches get STEPS_MAX. Later cycles are only counted, and get a hundredth."""
 
 
 class Cycle(NamedTuple):
-    """Each edge starts where the previous one ends, and the first one where the last one ends."""
+    """This is a named dependency cycle. Each edge starts where the one before it ends."""
 
     name: str
     edges: list[Edge]
@@ -51,7 +56,7 @@ class _Class(NamedTuple):
     name: str
     kinds: tuple[str, ...]
     apart: bool = False
-    """No two consecutive `rw` edges."""
+    """If this is true, the cycle may not have two consecutive `rw` edges."""
 
 
 _CLASSES: Final = (
@@ -60,12 +65,13 @@ _CLASSES: Final = (
     _Class("G-nonadjacent", (WW, WR, RW), apart=True),
     _Class("G2-item", (WW, WR, RW)),
 )
-"""The worst first. Each class includes the cycles of the previous ones."""
+"""The classes of cycles are ordered worst first. Each includes the cycles of those before it."""
 
 _Moves = Mapping[int, Mapping[int, Edge]]
-"""The edges from each place, by the places where they lead.
+"""This maps each node of the search graph to its edges, keyed by the node they lead to.
 
-A transaction has two places: twice its number, or one more if it was reached by an `rw` edge.
+Transaction n has two nodes: 2n + 1 if it was reached by an `rw` edge, and 2n otherwise. So a search
+can forbid two `rw` edges in a row.
 """
 
 
@@ -81,8 +87,8 @@ def find(
 
     A component has a second cycle only if that one is worse, but needs process order or real time,
     or if it is disjoint from the first. `data` generates the edges. It is called again if there are
-    cycles, because there may be too many edges to store. The numbers of the `junctions` follow
-    those of the transactions.
+    cycles, because there may be too many edges to store. `junctions` counts the extra nodes that
+    are not transactions (see `ONWARD`); they are numbered after the transactions.
     """
     after: list[list[int]] = [[] for _ in range(len(txns) + junctions)]
     for edge in chain(data(), txns.of_processes() if process and not realtime else ()):
@@ -107,7 +113,7 @@ def find(
 
 
 def _inside(found: Sequence[Iterable[int]], edges: Iterable[Fields]) -> list[list[Edge]]:
-    """The edges within each component."""
+    """Return the edges within each of the components."""
     component_of = {
         number: position for position, component in enumerate(found) for number in component
     }
@@ -120,10 +126,10 @@ def _inside(found: Sequence[Iterable[int]], edges: Iterable[Fields]) -> list[lis
 
 
 def _unsorted(after: Sequence[Sequence[int]], first: Sequence[int]) -> list[int]:
-    """Transactions in or after a cycle. Usually there are none, and this is fast to determine.
+    """Return the transactions that a topological sort leaves over: those in or after a cycle.
 
-    Real time needs no edges here: a transaction may go when none is left whose `first` follower it
-    is, or an earlier one.
+    Usually there are none, and this is fast to determine. Real time needs no edges here:
+    transaction n waits until none is left whose `first` follower is n or earlier.
     """
     waits = [1] * len(first) + [0] * (len(after) - len(first))
     for number in chain.from_iterable(after):
@@ -151,7 +157,7 @@ def _unsorted(after: Sequence[Sequence[int]], first: Sequence[int]) -> list[int]
 
 
 def components(after: Mapping[int, Iterable[int]]) -> list[list[int]]:
-    """The strongly connected components with more than one node, by Gabow's algorithm."""
+    """Return the strongly connected components with more than one node, by Gabow's algorithm."""
     found = []
     order: dict[int, float] = {}
     trail: list[int] = []
@@ -181,7 +187,7 @@ def components(after: Mapping[int, Iterable[int]]) -> list[list[int]]:
 
 
 def _cut(trail: list[int], node: int) -> list[int]:
-    """Cut the trail off at the node, and return the end."""
+    """Pop the trail down to and including the node, and return what was popped."""
     taken = [trail.pop()]
     while taken[-1] != node:
         taken.append(trail.pop())
@@ -190,7 +196,7 @@ def _cut(trail: list[int], node: int) -> list[int]:
 
 def _worst(edges: Sequence[Edge], steps: Iterator[int]) -> Iterator[Cycle]:
     known: dict[int, int] = {}
-    """The class of the cycle found for each transaction."""
+    """This maps the first transaction of each cycle found to the rank of the cycle's suffix."""
     kinds, tried = {edge.kind for edge in edges}, set[Any]()
     for class_ in _CLASSES:
         for level, (suffix, orders) in enumerate(_SUFFIXES.items()):
@@ -222,7 +228,7 @@ def _moves(edges: Iterable[Edge], class_: _Class, orders: Sequence[str]) -> _Mov
 
 
 def _within(moves: _Moves, positions: Sequence[int]) -> _Moves:
-    """The moves of one component, so that a search costs no more than its size."""
+    """Restrict the graph to one component, so that a search costs no more than its size."""
     inside = set(positions)
     return {
         position: {later: edge for later, edge in moves[position].items() if later in inside}
@@ -231,7 +237,7 @@ def _within(moves: _Moves, positions: Sequence[int]) -> _Moves:
 
 
 def _short(moves: _Moves, steps_max: int) -> list[Edge]:
-    """A cycle with few `rw` edges, and few others.
+    """Return a cycle with as few `rw` edges as can be found, and then with few others.
 
     Edges that lead far back in time are tried first, as they are probably part of the anomaly.
     """
@@ -246,7 +252,7 @@ def _cost(cycle: Sequence[Edge]) -> tuple[int, int]:
 
 
 def _shortest(moves: _Moves, start: int) -> list[Edge]:
-    """The shortest cycle through a place, not counting process and real-time edges."""
+    """Return the shortest cycle through a node, not counting process and real-time edges."""
     came: dict[int, int] = {}
     heap = [(0, 0, start, start)]
     while True:

@@ -1,4 +1,4 @@
-"""Dependencies between transactions: the edges of the graph in which `cycles` searches.
+"""Defines the dependencies between transactions: the edges in which `cycles` searches.
 
 Transactions are numbered in the order of their invocations. `of_versions` needs the order in which
 the values of a key were written, which is known from lists that were read.
@@ -13,61 +13,64 @@ from typing import Any, Final, NamedTuple
 from jepsen.histories.operation import INFO, INVOKE, NEMESIS, OK, HistoryCall, Op, spans, unpaired
 
 WW: Final = "ww"
-"""The second transaction wrote the next version."""
+"""In a write-write edge, the second transaction overwrote the first one's version."""
 WR: Final = "wr"
-"""The second transaction read what the first one wrote."""
+"""In a write-read edge, the second transaction read what the first one wrote."""
 RW: Final = "rw"
-"""The first transaction read a version, and the second one wrote the next."""
+"""In a read-write edge, the first transaction read a version that the second one overwrote."""
 PROCESS: Final = "process"
-"""The same process executed both, in this order."""
+"""In a process edge, one process executed both transactions, in this order."""
 REALTIME: Final = "realtime"
-"""The first transaction completed before the second one was invoked."""
+"""In a real-time edge, the first transaction completed before the second was invoked."""
 ONWARD: Final = "onward"
-"""Continues an `rw` edge that ends at a junction: a node of the graph that is no transaction. So
-many readers reach many writers with few edges."""
+"""This kind continues an `rw` edge that ends at a junction, a node that is not a transaction.
+Through a junction, many readers reach many writers with few edges."""
 TXN: Final = "txn"
 
 
 class Edge(NamedTuple):
-    """`before` has to come before `after`."""
+    """This dependency says that transaction `before` must come before transaction `after`."""
 
     before: int
     after: int
     kind: str
     key: Any = None
     old: Any = None
-    """The version that was read, or replaced. None: the initial state."""
+    """This is the version that was read or replaced; None is the initial state."""
     new: Any = None
-    """The version that replaced it."""
+    """This is the version that replaced `old`."""
 
 
 Fields = tuple[int, int, str, Any, Any, Any]
-"""Those of an `Edge`. There are millions of them, and plain tuples take a third of the time."""
+"""This is an `Edge` as a plain tuple, which takes a third of the time. There are millions."""
 Edges = Iterator[Fields]
 
 
 NONE: Final = -1
-"""In the place of a transaction's number."""
+"""This stands for no transaction, where a transaction's number is expected."""
 
 
 class HistoryTransactions:
-    """The transactions of a history. Only their order in time is kept, which `read` fills in."""
+    """This numbers a history's transactions, and keeps only their order, which `read` fills in."""
 
     def __init__(self, history: Iterable[Op], *, every: bool = False) -> None:
         """As in Elle, transactions may have any name. With `every`, all operations count."""
         self._history = list(history) if isinstance(history, Iterator) else history
         self._every = every
         self.first = array("q")
-        """The first transaction that began after each one had succeeded, or NONE."""
+        """For each transaction, this has the first one that began after it had succeeded, or
+        NONE."""
         self._previous = array("q")
-        """The last successful transaction of the same process before each one, or NONE."""
+        """For each transaction, this has its process's previous successful one, or NONE."""
 
     def __len__(self) -> int:
         return len(self.first)
 
     def read(self) -> Iterator[tuple[int, str, Any]]:
-        """Number, outcome and value of each transaction, in the order of their completions.
-        Raises ValueError if a process overlaps with itself."""
+        """Yield the number, outcome and value of each transaction, in the order of completions.
+
+        Raises ValueError if a process has two operations at a time.
+        """
         first, previous, last = self.first, self._previous, dict[int | str, int]()
         running: dict[int | str, tuple[int, Any]] = {}
         names = {TXN}
@@ -96,7 +99,7 @@ class HistoryTransactions:
         return op.f in names
 
     def lines(self) -> Iterator[Op]:
-        """The invocations and completions of the transactions."""
+        """Yield the invocations and completions of the transactions."""
         names = {TXN}
         for op in self._history:
             if op.process != NEMESIS and (op.f in names or self._admits(op, names)):
@@ -113,13 +116,13 @@ class HistoryTransactions:
         return found
 
     def of_processes(self) -> Edges:
-        """Edges from each transaction to the next one of the same process."""
+        """Yield an edge to each transaction from its process's previous successful one."""
         for number, before in enumerate(self._previous):
             if before != NONE:
                 yield before, number, PROCESS, None, None, None
 
     def followers(self) -> list[range]:
-        """The immediate followers of each transaction in real time.
+        """Return the immediate followers of each transaction in real time.
 
         These began after it completed, but before any other such transaction completed. All later
         transactions come after one of them. Only `ok` transactions have a known end.
@@ -138,7 +141,7 @@ def of_versions(
     writers: Iterable[int | None],
     readers: Sequence[Sequence[int] | None],
 ) -> Edges:
-    """The edges of a key, given its versions in order: their values, writers and readers.
+    """Yield the edges of one key, given the values, writers and readers of its versions in order.
 
     `readers` starts with those of the initial state. None instead of the readers of a version means
     that it was written at an unknown time after the versions that were read. None as a writer means

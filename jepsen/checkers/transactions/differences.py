@@ -6,15 +6,15 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 AROUND: Final = 2
-"""The number of values shown before and after a place in a long list."""
+"""An excerpt of a long list shows this many values on each side of the position of interest."""
 PARTS_MAX: Final = 8
-"""The number of parts shown of a transaction."""
+"""An explanation shows at most this many parts of a transaction."""
 LETTERS_MAX: Final = 120
-"""Of a single value."""
+"""An explanation shows at most this many characters of a single value."""
 
 
 class TransactionText(NamedTuple):
-    """A part of a transaction as text. `marked` is what another read of the key lacks."""
+    """This is one part of a transaction as text. `marked` is where another read differs."""
 
     before: str
     marked: str = ""
@@ -22,13 +22,13 @@ class TransactionText(NamedTuple):
 
 
 def first_difference(one: Sequence[Any], other: Sequence[Any]) -> int:
-    """The length of the common beginning."""
+    """Return the first index at which two sequences differ, or the length of the shorter one."""
     pairs = enumerate(zip(one, other, strict=False))
     return next((position for position, (a, b) in pairs if a != b), min(len(one), len(other)))
 
 
 def around(values: Sequence[Any], position: int | None = None) -> str:
-    """A list, of which only the values around a place are shown: by default, the last ones."""
+    """Format a list, showing only the values around `position`, or by default the last ones."""
     return "".join(_excerpt(values, len(values) if position is None else position))
 
 
@@ -45,7 +45,7 @@ def _excerpt(values: Sequence[Any], position: int) -> TransactionText:
 
 
 def label(key: Any) -> str:
-    """A key in a sentence, where a number alone would look like a value."""
+    """Format a key for a sentence, as "key 5" where a bare number would look like a value."""
     return _short(key) if isinstance(key, str) else f"key {_short(key)}"
 
 
@@ -57,7 +57,8 @@ def _short(value: Any) -> str:
 def parts(
     transactions: Mapping[str, Any], keys: Collection[Any]
 ) -> dict[str, list[TransactionText]]:
-    """The parts of each transaction. Of many, those with the `keys` of the anomaly are kept."""
+    """Return each transaction's parts as text. Of many, those with the anomaly's `keys` are
+    kept."""
     chosen = {name: _chosen(txn["value"], keys) for name, txn in transactions.items()}
     reads: dict[str, list[Any]] = {}
     for name, some in chosen.items():

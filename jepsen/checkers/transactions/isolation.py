@@ -1,4 +1,4 @@
-"""The anomalies that each consistency model forbids, as in Elle's table.
+"""Lists the anomalies that each consistency model forbids, as in Elle's table.
 
 Each model also forbids the anomalies of the weaker models. `strong-session` models also forbid
 cycles that need the order within processes, and `strong` models those that need real time. Elle's
@@ -19,7 +19,7 @@ _OWN: Final = {
     "snapshot-isolation": ("G-single", "G-nonadjacent", "internal", "lost-update", "long-fork"),
     "serializable": ("G2-item",),
 }
-"""What each model forbids besides the anomalies of those before it."""
+"""Each model forbids these anomalies, in addition to those of the models listed before it."""
 _CYCLES: Final = frozenset({"G0", "G1c", "G-single", "G-nonadjacent", "G2-item"})
 
 
@@ -43,11 +43,12 @@ MODELS: Final = _DISTINCT | {
     "conflict-serializable": _DISTINCT["serializable"],
     "strong-serializable": _DISTINCT[STRICT],
 }
-"""The forbidden anomalies by model."""
+"""This maps the name of each consistency model to the anomalies that it forbids."""
 
 
 def broken(anomalies: Collection[str]) -> list[str]:
-    """The weakest models that forbid these anomalies. All stronger models do so as well."""
+    """Return the weakest models that these anomalies violate. All stronger ones are violated
+    too."""
     forbid = {name: model for name, model in _DISTINCT.items() if not model.isdisjoint(anomalies)}
     return [
         name
@@ -59,7 +60,7 @@ def broken(anomalies: Collection[str]) -> list[str]:
 def verdict_of(
     model: str, anomalies: dict[str, list[Any]], figures: dict[str, Any], *, has_reads: bool
 ) -> Verdict:
-    """The verdict under a model. What it allows is only counted."""
+    """Build the verdict for a consistency model. Anomalies that it allows are only counted."""
     verdict = Verdict(has_reads or None, anomalies, {"consistency_model": model, **figures})
     verdict.allow([name for name in anomalies if name not in MODELS[model]])
     if verdict.anomalies:

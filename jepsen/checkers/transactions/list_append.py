@@ -26,7 +26,8 @@ from jepsen.histories.operation import FAIL, OK, Op, mention
 
 APPEND: Final = "append"
 SHORT: Final = 16
-"""The appends of transactions with so many parts are searched in the lists that they read."""
+"""In a transaction of up to this many parts, each append is looked up in the list that it read.
+Longer ones go straight to the full check for contradictions."""
 
 
 @gc_disabled()
@@ -68,7 +69,7 @@ def judge(
 
 
 def _lists(txns: HistoryTransactions) -> tuple[list[List], list[AnomalyFinding]]:
-    """All lists, and the anomalies within single transactions."""
+    """Read the history into its lists, and find the anomalies within single transactions."""
     lists: dict[Any, List] = {}
     found: list[AnomalyFinding] = []
     for number, type_, txn in txns.read():
@@ -100,7 +101,7 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Anoma
     """Compare the reads of a transaction with its own earlier reads and appends."""
     known: dict[Any, list[Any]] = {}
     own: dict[Any, list[Any]] = {}
-    """Its appends to lists that it had not read before."""
+    """This has the transaction's appends to lists that it had not read before."""
     seen: dict[Any, set[Any]] = {}
     for f, key, value in txn:
         if f != APPEND:
@@ -120,8 +121,10 @@ def _contradictions(number: int, txn: Iterable[Sequence[Any]]) -> Iterator[Anoma
 
 
 class List:
-    """The appends to one key, and their order. All reads must return a prefix of it, so only the
-    longest is kept."""
+    """This tracks the appends to one key, and their order.
+
+    All reads must return a prefix of that order, so only the longest read is kept.
+    """
 
     __slots__ = (
         *("appended", "failed", "forks", "key", "last", "reader", "values"),
@@ -131,21 +134,22 @@ class List:
     def __init__(self, key: Any) -> None:
         self.key = key
         self.appended: dict[Any, int] = {}
-        """The transaction that appended each value, or may have, grouped by transaction."""
+        """This maps each value to the transaction that appended it or may have, in completion
+        order."""
         self.failed: dict[Any, int] = {}
-        """The failed transaction that tried to append each value."""
+        """This maps each value of a failed append to its transaction."""
         self.last = self.reader = NONE
-        """The last transaction that used the list, and the last one that read it."""
+        """These are the last transaction that used the list, and the last one that read it."""
         self.values: list[Any] = []
         self.forks: list[tuple[int, list[Any]]] = []
-        """Reads that are not a prefix."""
+        """These reads, with their transactions, are not a prefix of the longest read."""
         self._readers: list[list[int]] = [[]]
-        """Transactions by the number of values that they read."""
+        """Item n lists the transactions that read exactly the first n values."""
         self._unseen: list[Any] = []
-        """Appends that come after all values that were read, if they took effect."""
+        """These values were never read. If they were appended, they follow all that were read."""
 
     def read(self, reader: int, values: list[Any]) -> None:
-        """Add a read."""
+        """Record that transaction `reader` read these values from the list."""
         known, length, self.reader = self.values, len(values), reader
         if length > len(known) and values[: len(known)] == known:
             self.values = values
@@ -158,7 +162,8 @@ class List:
             self.forks.append((reader, values))
 
     def settle(self) -> None:
-        """At the end of the history. If reads disagree, the longest is taken to be right."""
+        """Fix the order once the history is read. If reads disagree, the longest counts as
+        right."""
         if self.forks:
             known = self.values
             reads = [(x, known[:length]) for length, some in enumerate(self._readers) for x in some]
@@ -236,7 +241,7 @@ class List:
                 yield AnomalyFinding("lost-append", text, (writer, reader), self.key)
 
     def edges(self) -> Edges:
-        """The edges of this list. There are none if a value occurs at several positions."""
+        """Return the list's dependency edges, or none if a value occurs at several positions."""
         if len(set(self.values)) < len(self.values):
             return iter(())
         values = [*self.values, *self._unseen]

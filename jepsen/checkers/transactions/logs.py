@@ -26,7 +26,7 @@ from jepsen.histories.operation import OK, POLL, Op, spans
 
 @gc_disabled()
 def judge(history: Iterable[Op]) -> Verdict:
-    """See `queue.judge`."""
+    """Check transactional sends and polls: everything that `queue.judge` does, plus cycles."""
     history = list(history) if isinstance(history, Iterator) else history
     orders = VersionOrders(history)
     verdict = queue.judge_orders(orders)
@@ -42,7 +42,7 @@ def judge(history: Iterable[Op]) -> Verdict:
 
 
 def _suspects(orders: VersionOrders) -> set[int]:
-    """The operations that may be in a cycle.
+    """Return the operations that may be in a cycle.
 
     An edge leads to an operation that completes later, unless a record was polled before its send
     completed. So all of a cycle completes between such polls and their sends.
@@ -64,7 +64,7 @@ def _suspects(orders: VersionOrders) -> set[int]:
 def _circular(
     history: Iterable[Op], orders: VersionOrders
 ) -> tuple[dict[str, list[Any]], dict[str, int]]:
-    """Examples and counts of the cycles of polls."""
+    """Return examples and counts of cycles in which transactions polled each other's records."""
     suspects = _suspects(orders)
     lines: list[tuple[float, Op]] = []
     for number, begun, ended, invoke, end in spans(history if suspects else ()):
@@ -81,7 +81,7 @@ def _circular(
     writers = {log.key: log.writer for log in orders.logs}
 
     def edges() -> Edges:
-        """From the sender of each record to the transactions that polled it."""
+        """Yield an edge from the sender of each record to each transaction that polled it."""
         for reader, parts in polls:
             for key, records in polled(parts or ()):
                 for _, value in records:
@@ -93,7 +93,7 @@ def _circular(
 
 
 def _interleaved(logs: Iterable[ObservedLog]) -> int:
-    """The number of groups of transactions whose records have contradicting orders."""
+    """Count the groups of transactions whose records are interleaved or in conflicting orders."""
     after: defaultdict[int, list[int]] = defaultdict(list)
     for log in logs:
         writers = [log.writer[value] for _, value in log.order if value in log.writer]

@@ -20,7 +20,7 @@ from jepsen.garbage_collection import gc_disabled
 from jepsen.histories.operation import FAIL, OK, Op
 
 _Reads = dict[frozenset[tuple[Any, Any]], int]
-"""The first transaction that saw each combination of keys and values."""
+"""This maps each combination of keys and values to the first transaction that read it."""
 
 
 @gc_disabled()
@@ -56,7 +56,11 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
 def _doubt_unseen(
     verdict: Verdict, groups: Iterable[_Reads], writes: Mapping[Any, tuple[Any, int, str]]
 ) -> None:
-    """Reads may be stale, but those of a state that never changes cannot disagree."""
+    """Make the verdict unknown if most writes came after the last one that any read saw.
+
+    Reads may be stale, but reads of a state that never changes cannot disagree, so they test
+    nothing.
+    """
     seen = (
         writes[key][1] for reads in groups for found in reads for key, _ in found if key in writes
     )

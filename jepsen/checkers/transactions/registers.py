@@ -37,7 +37,7 @@ from jepsen.histories.operation import FAIL, INVOKE, OK, Op
 
 WRITE, READ = "w", "r"
 DIRECT_MAX: Final = 16
-"""More edges from the readers of a value to the writers of later ones go through a junction."""
+"""If a value's readers need more edges to later writers than this, a junction links them."""
 
 
 @gc_disabled()
@@ -64,25 +64,26 @@ def judge(history: Iterable[Op], *, model: str = STRICT) -> Verdict:
 
 
 class Register:
-    """The writes and reads of one key."""
+    """This collects the writes and reads of one key, and the known order of its values."""
 
     __slots__ = ("key", "later", "newest", "observed", "readers", "unfit", "updater", "writer")
 
     def __init__(self, key: Any) -> None:
         self.key = key
         self.writer: dict[Any, int] = {}
-        """The transaction that left each value, or may have."""
+        """This maps each value to the transaction whose final write it was, unless that failed."""
         self.unfit: dict[Any, tuple[str, int]] = {}
-        """Values that nobody else may read, with the name of that anomaly, and their writers."""
+        """This maps each aborted or intermediate value to the anomaly of reading it, and its
+        writer."""
         self.readers: dict[Any, list[int]] = {}
         self.updater: dict[Any, int] = {}
-        """A transaction that read each value, and then wrote the key."""
+        """This maps each value to the first transaction that read it and then wrote the key."""
         self.later: dict[Any, set[Any]] = {}
-        """Values that were written after each one."""
+        """This maps each value to values that are known to have been written after it."""
         self.observed: dict[tuple[Any, Any], int] = {}
-        """Pairs of values in their order, with a transaction that read the second one later."""
+        """This maps (old, new) to a transaction that read `new` after `old` was already known."""
         self.newest: dict[int | str | None, tuple[Any, ...]] = {}
-        """While the history is followed: the last values, of each process or of all."""
+        """During `follow`, this has the newest known values, by process or under None for all."""
 
     def write(self, number: int, value: Any, previous: Any, *, failed: bool) -> None:
         """Add a write of a transaction, which may replace its `previous` one."""
@@ -113,7 +114,7 @@ class Register:
             yield from self._add_observed()
 
     def _add_observed(self) -> Iterator[AnomalyFinding]:
-        """A contradicting read adds nothing to the order: its edges then show the cycle."""
+        """Add the order that reads imply. Report a contradicting read instead of adding it."""
         whole = {value: set(later) for value, later in self.later.items()}
         for old, new in self.observed:
             whole.setdefault(old, set()).add(new)
@@ -133,7 +134,8 @@ class Register:
                 yield AnomalyFinding("cyclic-versions", text, involved, self.key)
 
     def edges(self, junctions: Iterator[int]) -> Edges:
-        """The edges of this key. It uses at most one of the `junctions` for each value read."""
+        """Yield the key's dependency edges, using at most one of `junctions` for each value
+        read."""
         key, writer = self.key, self.writer
         yield from self._overwrites()
         for old, readers in self.readers.items():
@@ -155,7 +157,7 @@ class Register:
                         yield before, writer[new], WW, key, old, new
 
     def _missed(self, old: Any, later: Sequence[Any], junctions: Iterator[int]) -> Edges:
-        """Edges from each reader of a value to the writer of each later one, in linear number."""
+        """Yield edges from a value's readers to the writers of later values, in linear number."""
         key, writer, direct = self.key, self.writer, self.readers[old]
         if len(direct) * len(later) > DIRECT_MAX:
             junction, writers = next(junctions), {writer[new] for new in later}
@@ -172,22 +174,23 @@ class Register:
 
 
 class _Use:
-    """A register in a transaction."""
+    """This records how one transaction used one register."""
 
     __slots__ = ("is_read", "known", "olds", "read", "register", "wrote")
     register: Register
     is_read: bool
-    """It is read first."""
+    """This is true if the transaction read the register before any write to it."""
     read: Any
     wrote: Any
     known: Any
-    """The values of its first read, of its last write, and of the last of either."""
+    """`read`, `wrote` and `known` are the values of the first read, last write and last of
+    either."""
     olds: tuple[Any, ...]
-    """The newest values of the transactions that had completed."""
+    """These were the register's newest known values when the transaction began."""
 
 
 class _Registers:
-    """All registers, and the anomalies within single transactions."""
+    """This holds all registers of a history, and the anomalies within single transactions."""
 
     def __init__(self, txns: HistoryTransactions, *, writes_follow_reads: bool) -> None:
         self.by_key: dict[Any, Register] = {}
@@ -243,7 +246,8 @@ class _Registers:
             register.later.setdefault(old, set()).add(new)
 
     def follow(self, history: Iterable[Op], *, each_process: bool) -> None:
-        """Order the values of each transaction after the newest of those that had completed."""
+        """Order each transaction's values after those of the transactions that completed before
+        it."""
         running: dict[int | str, list[_Use]] = {}
         number = 0
         for op in history:
