@@ -135,7 +135,9 @@ class _Group:
         if self._deliveries.lines[first][1] == SEND:
             self.losses.append((self._deliveries.lines[first], None))
         seen, sent = record.deliveries, self._deliveries.named(first)
-        last = f"the last delivery was {self._told(seen[-1])}" if seen else "it never was"
+        last = (
+            f"the last delivery was {self._told(seen[-1])}" if seen else "no poll ever returned it"
+        )
         where = f"offset {offset} of key {log.key}, known from {sent},"
         return f"{where} was not accepted, has no dead letter, and is not delivered: {last}"
 

@@ -109,6 +109,6 @@ def judge(history: Iterable[Op]) -> Verdict:
     if missing and not messages.is_drained:
         verdict.doubt("the queue was not read to its end")
     elif missing and not is_lost:
-        verdict.doubt(f"dequeues with an unknown outcome may have the {len(missing)} missing")
+        verdict.doubt(f"dequeues with an unknown outcome may have taken the {len(missing)} missing")
     verdict.allow(ALLOWED)
     return verdict

@@ -127,4 +127,4 @@ def unpaired(op: Op) -> ValueError:
     """Return the error for a second open invocation, or a completion without an invocation."""
     if op.type == INVOKE:
         return ValueError(f"process {op.process} has two operations at a time: {op}")
-    return ValueError(f"process {op.process} completes nothing that it invoked: {op}")
+    return ValueError(f"process {op.process} completes an operation that it did not invoke: {op}")

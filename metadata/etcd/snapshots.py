@@ -167,7 +167,7 @@ def _place(key: bytes) -> tuple[int, int, bool]:
         revision, separator, change = _REVISION.unpack_from(key)
         if separator == _SEPARATOR and revision <= REVISION_MAX:
             return revision, change, len(key) > _REVISION.size
-    raise ValueError(f"{key[:SHOWN_BYTES_MAX]!r} is no revision")
+    raise ValueError(f"{key[:SHOWN_BYTES_MAX]!r} is not a valid revision")
 
 
 def _row(found: Any, revision: int, leases: LeaseTable) -> Row:

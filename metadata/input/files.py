@@ -375,7 +375,7 @@ def _converted(chunks: Iterable[bytes], encoding: str) -> Iterator[bytes]:
     except UnicodeDecodeError as error:
         yield error.object[: error.start].decode(encoding).encode()
         raise _Unreadable(
-            f"the file begins as {encoding}, but this is not: {error.reason}"
+            f"the file begins as {encoding}, but is invalid here: {error.reason}"
         ) from None
 
 

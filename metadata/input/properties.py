@@ -40,7 +40,9 @@ def parse_properties(text: str, source: Source) -> list[Property]:
             if not name or not (value.strip() or line.rstrip().endswith(("=", ":"))):
                 raise InvalidFile(source, "this is not key=value", number)
             if _NOT_TEXT.search(name + value):
-                raise InvalidFile(source, "an escape with \\u is not a character of text", number)
+                raise InvalidFile(
+                    source, "a \\u escape is not a character that text can hold", number
+                )
             found.append(Property(name.strip(), value.strip(), number))
         if len(found) > PROPERTIES_MAX:
             raise InvalidFile(source, f"more than {PROPERTIES_MAX} settings", number)

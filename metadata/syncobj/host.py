@@ -153,7 +153,7 @@ class SyncObjHost:
         asked = PendingCall(method, encode_arguments(arguments, named), on_done)
         if len(asked.arguments) > ARGUMENTS_BYTES_MAX:
             size = len(asked.arguments)
-            raise TooLarge(f"arguments of {size} bytes; {ARGUMENTS_BYTES_MAX} are the most")
+            raise TooLarge(f"arguments of {size} bytes exceed the limit of {ARGUMENTS_BYTES_MAX}")
         # Queue first, and look at `failure` afterwards. A stopping member sets `failure` before it
         # empties the queue, so one of the two threads always fails this call.
         if not self._queue(asked):

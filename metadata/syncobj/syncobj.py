@@ -67,7 +67,7 @@ class SyncObjConf(config.SyncObjConf):  # type: ignore[misc]
             path("directory", self.directory)
         for name in ("autoTickPeriod", "bindRetryTime"):
             if number(name, getattr(self, name)) < 0:
-                raise InvalidOption(f"{name} is a number of seconds from 0 on")
+                raise InvalidOption(f"{name} is a number of seconds, and cannot be negative")
 
     def directory_of(self, address: str) -> str:
         """Return the data directory of the member at this address."""
@@ -492,7 +492,7 @@ def _consumer(given: Any) -> SyncObjConsumer:
     """Return the given consumer, or the one inside a ReplLockManager. Refuse anything else."""
     consumer = given if isinstance(given, SyncObjConsumer) else getattr(given, "_consumer", int)()
     if not isinstance(consumer, SyncObjConsumer):
-        raise SyncObjException("consumers inherit from SyncObjConsumer")
+        raise SyncObjException("a consumer must inherit from SyncObjConsumer")
     if hasattr(consumer, "_has_joined"):  # its state would exist twice
         raise SyncObjException(f"{consumer} was part of another SyncObj: create a new one")
     return consumer

@@ -237,7 +237,7 @@ class List:
         for value in self._unseen:
             writer = self.appended[value]
             if NONE < first[writer] <= reader:
-                text = f"T1 appended {value!r} to {label(self.key)}, and T2 later read it without"
+                text = f"T1 appended {value!r} to {label(self.key)}, but T2's later read lacks it"
                 yield AnomalyFinding("lost-append", text, (writer, reader), self.key)
 
     def edges(self) -> Edges:

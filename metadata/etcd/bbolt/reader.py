@@ -91,7 +91,7 @@ class DatabaseReader:
         start = number * self._page_bytes
         itself, kind, _, more = HEAD.unpack_from(self._file, start)
         if itself != number:
-            raise ValueError(f"page {number} calls itself {itself}")
+            raise ValueError(f"the header of page {number} has the wrong number {itself}")
         self._claim(number + 1, more)
         return start, start + (1 + more) * self._page_bytes, kind
 

@@ -68,7 +68,7 @@ def read(kind: Any, body: bytes) -> list[Any]:
 
 
 def _refuse(constant: str) -> None:
-    raise ValueError(f"{constant} is no JSON")
+    raise ValueError(f"{constant} is not valid JSON")
 
 
 def _integer(text: str) -> int:
