@@ -1,13 +1,19 @@
-"""The metadata of a Kafka cluster: records in a Raft log, images of them, and decisions.
+"""The metadata of a Kafka cluster: records in a Raft log, the state that they build, and the
+controller's decisions.
 
-Every broker holds the whole metadata in memory as an immutable image (`image`), updated by the
-committed entries of Raft group 0 (`machine`). Only the leader of that group, the controller, adds
-records: pure functions from an image to records (`decisions`). Records and their encoding are
-`records` and `codec`. The leaders of partitions are not in the log: `leaders` is soft state that
-brokers exchange.
+Every broker holds the whole metadata in memory as an immutable *image*, which the committed entries
+of Raft group 0 update. Only the leader of that group, the controller, adds records. Bytes from disk
+and peers are fully validated before use. Start reading at `records`, then `image`, then
+`decisions`.
 
-Bytes from disk and peers are fully validated before use. Start reading at `records`, then `image`,
-then `decisions`.
+- `records` defines the records, and `codec` encodes them.
+- `image` holds the state, and `machine` applies committed entries to it.
+- `decisions` turns requests into records, with pure functions. `errors` has their refusals.
+- `reconciling` plans work of many steps, such as decommissioning a broker.
+- `feature_levels` says which formats a cluster may write.
+- `leaders` tracks the partitions' leaders, which brokers exchange and never log.
+- `live_settings` and `logged_settings` read dynamic settings, while running and at startup.
+- `acls`, `scram_credentials` and `racks` have rules that other packages share.
 """
 
 from __future__ import annotations

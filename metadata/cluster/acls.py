@@ -1,4 +1,4 @@
-"""Numbers in ACLs, and filters that select ACLs, as in Kafka."""
+"""Defines Kafka's numeric codes for ACLs, and the filters that select ACLs."""
 
 from __future__ import annotations
 
@@ -11,18 +11,21 @@ from typing import Final, NamedTuple
 from metadata.cluster.records import Acl
 
 ANY: Final = 1
-"""In a filter: every resource type, pattern type, operation or permission."""
+"""In a filter, this code matches every resource type, pattern type, operation or permission."""
 MATCH: Final = 2
-"""In a filter: patterns of any type that match the resource with the given name."""
+"""As a filter's pattern type, this selects every ACL that applies to the named resource, whether
+its pattern is literal, a prefix or the wildcard."""
 WILDCARD: Final = "*"
-"""As a literal name: all resources of the type. As a host: all hosts."""
+"""The wildcard stands for all resources of a type as a literal name, and for all hosts as a
+host."""
 _HOST: Final = re.compile(r"(?:([0-9.]+)|\[?([0-9A-Fa-f:.]+)(?:%[\w.-]+)?\]?)(/[0-9]{1,3})?")
 
 Network = IPv4Network | IPv6Network
 
 
 class AclResourceType(IntEnum):
-    """What ACLs protect. quorate has no delegation tokens, and no permissions on users."""
+    """The types of resources that ACLs protect. quorate has no delegation tokens, and no
+    permissions on users."""
 
     TOPIC = 2
     GROUP = 3
@@ -33,7 +36,7 @@ class AclResourceType(IntEnum):
 
 
 class AclOperation(IntEnum):
-    """What ACLs allow or deny."""
+    """The operations that an ACL can allow or deny."""
 
     ALL = 2
     READ = 3
@@ -52,21 +55,22 @@ class AclOperation(IntEnum):
 
 
 class PatternType(IntEnum):
-    """How an ACL names resources."""
+    """Says whether an ACL's resource name is a whole name or a prefix."""
 
     LITERAL = 3
     PREFIXED = 4
 
 
 class AclPermission(IntEnum):
-    """What an ACL does."""
+    """Says whether an ACL allows or denies its operation."""
 
     DENY = 2
     ALLOW = 3
 
 
 class AclFilter(NamedTuple):
-    """Selects ACLs; the fields are those of `Acl`. None matches every text."""
+    """A filter that selects ACLs by the fields of `Acl`. A text field that is None matches any
+    value."""
 
     resource_type: int = ANY
     resource_name: str | None = None
@@ -78,7 +82,7 @@ class AclFilter(NamedTuple):
 
     @property
     def fault(self) -> str | None:
-        """What is wrong with the filter."""
+        """Return why the filter is invalid, or None if it is valid."""
         for name, value, allowed in (
             ("resource_type", self.resource_type, (ANY, *AclResourceType)),
             ("pattern_type", self.pattern_type, (ANY, MATCH, *PatternType)),
@@ -91,13 +95,13 @@ class AclFilter(NamedTuple):
 
     @property
     def is_exact(self) -> bool:
-        """Does it select one ACL only?"""
+        """Return whether the filter specifies every field, and so selects at most one ACL."""
         numbers = (self.resource_type, self.operation, self.permission)
         texts = (self.resource_name, self.principal, self.host)
         return self.pattern_type in tuple(PatternType) and ANY not in numbers and None not in texts
 
     def select(self, acls: Mapping[Acl, bool]) -> Iterable[Acl]:
-        """The selected ones of `acls`."""
+        """Return the ACLs that match the filter."""
         if self.is_exact:
             wanted = Acl(*self)  # type: ignore[arg-type]  # no text is None
             return (wanted,) if wanted in acls else ()
@@ -126,8 +130,11 @@ class AclFilter(NamedTuple):
 
 
 def network_of(host: str) -> Network | None:
-    """The addresses that an ACL's host names: one, or a range such as `10.0.0.0/8`. None if it is
-    neither. IPv4 that is written as IPv6 is IPv4, and the zone in `fe80::1%eth0` is left out."""
+    """Parse an ACL's host, which is an IP address or a range such as `10.0.0.0/8`; else return
+    None.
+
+    An IPv4-mapped IPv6 address counts as IPv4, and the zone in `fe80::1%eth0` is ignored.
+    """
     found = _HOST.fullmatch(host)
     if found is None:
         return None

@@ -1,12 +1,12 @@
-"""Metadata records as CBOR, strictly.
+"""Encodes metadata records as CBOR, and decodes them strictly.
 
-An entry is `[ENVELOPE, [record, ...]]` and a record `[type, version, [field, ...]]`. Nothing but
-arrays, integers, text, byte strings, booleans and null appears: no maps, no tags, no
-floats, no indefinite lengths. Only the one canonical encoding of an entry is accepted, which
-also refuses trailing bytes and makes equal states equal bytes.
+An entry is `[ENVELOPE, [record, ...]]` and a record `[type, version, [field, ...]]`. Only arrays,
+integers, text, byte strings, booleans and null appear: no maps, tags, floats or indefinite lengths.
+Only the canonical encoding of an entry is accepted. That rules out trailing bytes, and gives equal
+states equal bytes.
 
-Type numbers and versions are never reused. A type that gains a field gets a new version with
-a new row in `ROWS`; the old row stays, with a `make` that supplies the new field's default.
+Type numbers and versions are never reused. A type that gains a field gets a new version with a new
+row in `ROWS`; the old row stays, with a `make` that supplies the new field's default.
 """
 
 from __future__ import annotations
@@ -243,12 +243,14 @@ _BY_TYPE: dict[type[Any], _Coder] = {
     row.type: _coder(row) for row in sorted(ROWS, key=lambda row: row.version)
 }
 _SETS_LEVEL = re.compile(rb"\x82\x01(?:[\x81-\x97]|\x98.|\x99..)\x83[\x01\x02]", re.DOTALL)
-"""The beginning of an entry whose first record has type 1 or 2. They are in no other place."""
+"""This matches an entry that begins with ClusterCreated or FeatureLevelSet. These two records never
+appear later in an entry."""
 _CODES = {row.code: row.type.__name__ for row in ROWS}
 
 
 def encode_entry(records: Sequence[r.Record]) -> bytes:
-    """One Raft entry's payload. RecordError when a field or the whole is out of bounds."""
+    """Encode the records as one Raft entry. Raises RecordError if a field or the entry is too large
+    or out of range."""
     if not 1 <= len(records) <= RECORDS_PER_ENTRY_MAX:
         raise RecordError(
             f"{len(records)} records in an entry, allowed: 1..{RECORDS_PER_ENTRY_MAX}"
@@ -263,8 +265,11 @@ def encode_entry(records: Sequence[r.Record]) -> bytes:
 
 
 def encode_entries(records: Iterable[r.Record], count_max: int, bytes_max: int) -> Iterator[bytes]:
-    """Any number of records as entries. Each has up to `count_max` records of up to `bytes_max`
-    encoded bytes together, or a single larger one."""
+    """Encode any number of records as a series of entries.
+
+    Each entry has at most `count_max` records and `bytes_max` bytes of them. A larger record gets
+    an entry of its own.
+    """
     encoded: list[bytes] = []
     size = 0
     for record in records:
@@ -284,12 +289,13 @@ def _joined(encoded: list[bytes]) -> bytes:
 
 
 def check_record(record: r.Record) -> None:
-    """RecordError, naming the field, when a field has another type or is out of bounds."""
+    """Raise RecordError, naming the field, if a field has the wrong type or is out of range."""
     _pack(record)
 
 
 def decode_entry(data: bytes) -> tuple[r.Record, ...]:
-    """The records of an entry; RecordError (UnknownRecord) if it is invalid."""
+    """Decode an entry. Raises RecordError if it is invalid, or UnknownRecord if it has an unknown
+    type or version."""
     raw = decode_frame(data, ENTRY_BYTES_MAX)
     if type(raw) is not list or len(raw) != 2:
         raise RecordError(f"entry: {shown(raw)} is not [envelope, records]")
@@ -304,7 +310,8 @@ def decode_entry(data: bytes) -> tuple[r.Record, ...]:
 
 
 def level_set_by(entry: bytes) -> int:
-    """The feature level that an entry gives the cluster, or 0. Other entries are not decoded."""
+    """Return the feature level that the entry sets, or 0 if it sets none. Entries of other kinds
+    are recognized without decoding them."""
     if not _SETS_LEVEL.match(entry):
         return 0
     try:
@@ -316,7 +323,7 @@ def level_set_by(entry: bytes) -> int:
 
 
 def settings_in(entry: bytes) -> list[r.TopicCreated | r.ConfigSet]:
-    """The records of an entry on which settings depend. Its other records are not unpacked."""
+    """Return only the entry's records that affect settings. An invalid entry has none."""
     codes = [_BY_TYPE[r.TopicCreated].code], [_BY_TYPE[r.ConfigSet].code]
     try:
         raw = decode_frame(entry, ENTRY_BYTES_MAX)
@@ -329,9 +336,10 @@ def settings_in(entry: bytes) -> list[r.TopicCreated | r.ConfigSet]:
 
 
 def decode_frame(data: bytes, bytes_max: int) -> object:
-    """The value in an entry or in a frame of a snapshot; RecordError if it is too large or no CBOR.
+    """Decode the CBOR of an entry or of a snapshot's frame. Raises RecordError if it is too large
+    or malformed.
 
-    Check every leaf, and then call `require_canonical`.
+    The caller must validate every value in the result, and then call `require_canonical`.
     """
     if len(data) > bytes_max:
         raise RecordError(f"{len(data)} bytes of CBOR, at most {bytes_max} are allowed")
@@ -342,7 +350,7 @@ def decode_frame(data: bytes, bytes_max: int) -> object:
 
 
 def require_canonical(raw: object, data: bytes) -> None:
-    """RecordError unless `data` is the one shortest encoding of `raw`, with nothing after it."""
+    """Raise RecordError unless `data` is the shortest encoding of `raw`, without trailing bytes."""
     if cbor2.dumps(raw) != data:
         raise RecordError("not canonical CBOR: trailing bytes, a tag, or a longer form was used")
 

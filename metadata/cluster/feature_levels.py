@@ -55,8 +55,8 @@ LEVEL_MAX: Final = 10
 FEATURES: Final = (FeatureRange(LEVEL_FEATURE, LEVEL_MIN, LEVEL_MAX),)
 """What this release supports."""
 FORMER_FEATURES: Final = (FeatureRange(LEVEL_FEATURE, 1, 1),)
-"""What brokers support that do not name their features (releases of level 1), and those that leave
-their peer port open as these releases did."""
+"""These features are assumed for brokers that name none (releases of level 1), and for brokers that
+leave their peer port unprotected as those releases did."""
 
 COMPACTION: Final = 2
 REASSIGNMENTS: Final = 2
@@ -85,7 +85,8 @@ OFFSET_HISTORIES: Final = 10
 OBJECT_STORE_OWNER: Final = 10
 STORE_SKIPS: Final = 10
 TIMELINES: Final = 10
-"""The level from which on the cluster may use each of these."""
+"""Each constant in this block is the lowest feature level at which a cluster may use the
+feature."""
 
 
 def directory_version(level: int) -> int:
@@ -96,7 +97,8 @@ def directory_version(level: int) -> int:
 
 
 def require_level(image: MetadataImage, level: int, what: str) -> None:
-    """Raise UNSUPPORTED_VERSION if the cluster's level is lower; `what` needs it, in plural."""
+    """Raise UNSUPPORTED_VERSION if the cluster's feature level is below `level`. `what` names the
+    feature for the message, in the plural."""
     present = image.feature_level
     if present < level:
         raise MetadataError(

@@ -19,9 +19,9 @@ from raftlog.errors import PeerFault
 from raftlog.types import MAX_TERM
 
 ROWS_PER_MESSAGE_MAX = 4096
-"""A delta is cut here; the receiver asks again from the version it got."""
+"""A message has at most this many rows. The receiver asks again from the version that it got."""
 NOBODY = -1
-"""Node id of a resigned leader."""
+"""This node id means that the term's leader has resigned."""
 _NODE_MAX = 2**31 - 1
 _GROUP_MAX = 2**63 - 1
 
@@ -82,8 +82,11 @@ class _Slot(NamedTuple):
 
 
 class LeaderTable:
-    """Group -> Leader, with a version per change. Bounded by the groups that exist: the owner
-    calls `forget` for those of deleted topics and offers no rows of groups its image lacks."""
+    """Maps each Raft group to its newest known leader, and gives each change a version.
+
+    To keep the table bounded, the owner must call `forget` for the groups of deleted topics, and
+    must not add groups that its image lacks.
+    """
 
     __slots__ = ("_slots", "_version")
 
@@ -137,8 +140,8 @@ class LeaderTable:
     def set_out_of_sync(
         self, group: int, term: int, nodes: tuple[int, ...], revision: int | None = None
     ) -> bool:
-        """Record what the leader of `term` has found; True if that is new. The leader itself gives
-        no `revision`, and gets the next one."""
+        """Record the followers that the leader of `term` finds out of sync, and return whether that
+        is new. The leader itself passes no `revision`, and gets the next one."""
         known = self._slots.get(group)
         if known is None or known.leader.term != term:
             return False

@@ -13,8 +13,10 @@ ALL_BROKERS = ConfigResource(ConfigResourceType.BROKER, "")
 
 
 class LiveSettings:
-    """Reads the newest image on every call. Cache values that are needed often, and read them again
-    when `touched` is true."""
+    """Reads a broker's effective settings from the newest image, on every call.
+
+    Cache values that are needed often, and read them again when `touched` returns True.
+    """
 
     __slots__ = ("_image", "_own", "_static")
 

@@ -29,11 +29,11 @@ class LoggedSettings:
         self._topics: dict[str, TopicConfig] = {}
 
     def begin(self, snapshot: MetadataImage) -> None:
-        """Take the settings of the snapshot below the entries."""
+        """Start from the settings in the snapshot that precedes the log's entries."""
         self._configs.update(snapshot.configs)
 
     def add(self, entries: Sequence[Entry]) -> None:
-        """Follow the next entries of the metadata log."""
+        """Apply the changes of settings in the next entries of the metadata log."""
         for entry in entries:
             for record in settings_in(entry.payload) if entry.kind is EntryKind.DATA else ():
                 self._topics.clear()

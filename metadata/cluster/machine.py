@@ -33,7 +33,7 @@ class MetadataStateMachine:
         self._image = EMPTY_IMAGE
         self._watchers: list[Watcher] = []
         self.before_level: Callable[[int], None] = lambda level: None
-        """Gets a new feature level before the image has it."""
+        """This callback gets a new feature level before any image with that level is published."""
 
     @property
     def image(self) -> MetadataImage:

@@ -1,4 +1,4 @@
-"""When the replicas of a group are too close together: one rule for commands and metrics."""
+"""Detects replicas that are concentrated in one rack. Commands and metrics share this rule."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ from collections.abc import Collection, Mapping
 
 
 def has_majority_in_one_rack(nodes: Collection[int], racks: Mapping[int, str]) -> bool:
-    """Would one rack take the majority of these replicas with it? That only counts in a cluster
-    with several `racks`, and for a group that could spare a replica."""
+    """Return whether one rack holds a majority of these replicas.
+
+    The answer is False unless the cluster has several racks and there are at least three replicas.
+    """
     counts = Counter([racks[node] for node in nodes if node in racks])
     is_crowded = len(nodes) > 2 and 2 * max(counts.values(), default=0) > len(nodes)
     return is_crowded and len(set(racks.values())) > 1

@@ -1,20 +1,24 @@
-"""The controller's decisions, as pure functions of an image.
+"""The controller's decisions, as pure functions of an image of the metadata.
 
-Each decision takes an image and a request and returns a `Decision`: the records to write and
-the answer to give once they are committed; or it raises MetadataError and nothing happened.
-Rules of this package:
+Each function takes an image and a request, and returns a `Decision`: the records to write, and the
+response to give once they are committed. Or it raises MetadataError, and nothing changes.
 
-- Pure: no clock, no randomness. Ids that must be random and times come in as arguments.
-- All records of one decision go into one entry, so it happens whole or not at all.
-- No entry is proposed before `validation` has encoded and applied it.
-- A decision is made on the image that will be true when its records are applied. A controller
-  that decides again before its last entry is committed decides on `Pipeline.image`.
-- The brokers' sessions are soft state of the controller (`BrokerSessions`); only fencing is a
-  record.
-- The error names the field that is wrong, its value and what is allowed.
+- No function reads a clock or draws random numbers. Times and random ids are arguments.
+- All records of a decision go into one entry, so the decision is atomic.
+- No entry is proposed before `validation` has encoded it and applied it on trial.
+- A decision is based on the image to which its records will be applied. While earlier entries are
+  uncommitted, that is `Pipeline.image`.
+- The brokers' sessions are only in the controller's memory. Only fencing is a record.
+- An error names the field that is wrong, its value and what is allowed.
 
-Start reading at `decision`, then `topics`. Brokers for new partitions are chosen by
-`placement`, and those for present ones by `balance`.
+Start reading at `decision`, then `topics`. The other modules decide on:
+
+- partitions: `partitions`, `lost_partitions`, `placement` (new replicas), `balance` (existing
+  replicas) and `space`;
+- brokers: `brokers`, `sessions`, `voters`, `stops` and `pending_operations`;
+- settings: `configs`, `kinds`, `delays` and `tiering`;
+- security: `acls`, `credentials` and `quotas`;
+- the whole cluster: `features`, `producer_ids`, `recoveries` and `object_store_owner`.
 """
 
 from __future__ import annotations

@@ -22,18 +22,18 @@ from metadata.cluster.image import MetadataImage
 from metadata.cluster.records import Acl, AclSet
 
 ACLS_MAX: Final = 10_000
-"""ACLs of a cluster. Every broker has an index of them in memory."""
+"""A cluster has at most this many ACLs, because every broker indexes them in memory."""
 TEXT_CHARACTERS_MAX: Final = 1_000
-"""Of a resource's name and of a principal."""
+"""This limits the length of an ACL's resource name and principal."""
 COMPARISONS_MAX: Final = 1_000_000
-"""ACLs times filters of one request, which takes a few tenths of a second on the event loop.
-Filters for a single ACL do not count."""
+"""This limits the number of ACLs times the filters of one request, so that the request blocks the
+event loop for a few tenths of a second at most. Filters for a single ACL do not count."""
 CLUSTER_NAME: Final = "kafka-cluster"
 
 
 def create_acls(image: MetadataImage, acls: Sequence[Acl]) -> Decision[list[MetadataError | None]]:
-    """Add the valid ones of `acls`, with one entry; the error of each. An ACL that exists already
-    is no error."""
+    """Add the valid ACLs in one entry. The result has an error or None for each ACL. Adding an
+    existing ACL is no error."""
     require_level(image, SECURITY, "ACLs")
     added: dict[Acl, None] = {}
     errors: list[MetadataError | None] = []
@@ -53,8 +53,8 @@ def create_acls(image: MetadataImage, acls: Sequence[Acl]) -> Decision[list[Meta
 
 
 def delete_acls(image: MetadataImage, filters: Sequence[AclFilter]) -> Decision[list[list[Acl]]]:
-    """Remove the ACLs that the filters select, with one entry; the removed ACLs of each filter.
-    An ACL that several filters select belongs to the first one."""
+    """Remove the ACLs that the filters select, in one entry. The result lists the removed ACLs for
+    each filter; an ACL that several filters select is listed under the first."""
     require_level(image, SECURITY, "ACLs")
     scans = sum(not each.is_exact for each in filters)
     if scans * len(image.acls) > COMPARISONS_MAX:
@@ -78,7 +78,7 @@ def _check(image: MetadataImage, acl: Acl) -> None:
 
 
 def _fault(acl: Acl) -> str | None:
-    """What is wrong with a new ACL."""
+    """Return why a new ACL is invalid, or None if it is valid."""
     for name, value, allowed in (
         ("resource_type", acl.resource_type, tuple(AclResourceType)),
         ("pattern_type", acl.pattern_type, tuple(PatternType)),

@@ -1,17 +1,18 @@
-"""Evens out replicas, bytes, traffic and preferred leaders over the brokers that there are.
+"""Balances replicas, bytes, traffic and preferred leaders across the brokers.
 
-In this order, and never to the disadvantage of what came before:
+The steps come in this order, and none worsens what an earlier one has achieved:
 
 1. Replicas leave the brokers that are to be emptied. A partition's replicas spread over machines,
    and then over racks.
 2. Replicas move from brokers with more to brokers with at least two fewer.
-3. Brokers exchange replicas while one has TOLERANCE more or less bytes or traffic than the mean.
+3. Brokers exchange replicas while the bytes or the traffic of one differ from the mean by more than
+   TOLERANCE.
 4. Preferred leaders change by reordering replicas, which copies nothing.
 
 No broker gets more than its disk has space for.
 
-Each step improves a measure, and ends when no further change would. So a plan for what a plan leads
-to is empty.
+Each step improves a measure, and stops when no further change would. So balancing a balanced layout
+changes nothing.
 """
 
 from __future__ import annotations
@@ -28,29 +29,30 @@ from zlib import crc32
 from metadata.cluster.decisions.placement import rack_label
 
 TOLERANCE = 0.1
-"""Bytes and traffic of a broker may differ from the mean by this part: they always change."""
+"""A broker's bytes and traffic may differ from the mean by this fraction, since they fluctuate."""
 COPYING_COST = 0.02
-"""What an exchange must gain (see `_excess`) if it copies as many bytes as a broker has."""
+"""An exchange that copies as many bytes as the average broker holds must reduce `_excess` by this
+much. Smaller exchanges need proportionally less."""
 GAIN_MIN = 1e-9
-"""What it must gain at least: more than the error of rounding."""
+"""Every exchange must reduce `_excess` by more than this, which exceeds rounding errors."""
 CHOICES = 16
-"""Number of replicas to choose from, when one has to move."""
+"""When a broker must give up a replica, the best of this many candidates is chosen."""
 PARTNERS = 2
-"""Number of replicas that are tried in return for one."""
+"""An exchange tries this many replicas in return for a given one, and the next smaller replica."""
 FAILURES_MAX = 16
-"""After so many replicas without a suitable partner, two brokers give up."""
+"""Exchanges between two brokers stop after more replicas than this in a row found no partner."""
 
 TopicAndPartition = tuple[str, int]
-"""A topic, and the number of a partition."""
+"""A partition is identified by its topic's name and its number."""
 Nodes = tuple[int, ...]
 _Weighed = tuple[int, TopicAndPartition]
-"""Bytes or traffic, and a partition that has so much."""
+"""This pairs a partition's bytes or traffic with the partition, for sorting."""
 _NONE: TopicAndPartition = ("", -1)
-"""In an exchange: nothing comes back."""
+"""This placeholder is the partner in an exchange in which no replica comes back."""
 
 
 class BalancedQuantity(Enum):
-    """What a broker gets."""
+    """The share of replicas that balancing gives a broker."""
 
     FAIR = "as much as the others"
     PRESENT = "what it has: it is fenced or drained"
@@ -63,26 +65,28 @@ class BalancedBroker(NamedTuple):
     node: int
     machine: str
     rack: str | None
-    """None: the machine is a separate rack."""
+    """If the rack is None, the broker's machine counts as a rack of its own."""
     share: BalancedQuantity = BalancedQuantity.FAIR
     available_bytes: int | None = None
-    """What its disk can take, if that is known. Replicas that leave it add nothing, because they
-    are deleted last."""
+    """The broker's disk can take this many more bytes; None if unknown. Replicas that move away
+    free nothing, because they are deleted last."""
 
 
 class Load(NamedTuple):
-    """Where a partition is, and how much of a broker's disk and network a replica needs."""
+    """A partition's brokers, and the disk space and traffic that each of its replicas needs."""
 
     replicas: Nodes
     """Node ids; the first one is the preferred leader."""
     size_bytes: int = 0
     bytes_per_s: int = 0
     is_fixed: bool = False
-    """The partition must not change: it could not, without a majority of its replicas."""
+    """True if the partition must not move, for example because it lacks a majority of its
+    replicas."""
 
 
 def has_majority(replicas: Collection[object], live: Collection[object]) -> bool:
-    """Can a partition with these replicas change them while only these brokers are live?"""
+    """Return whether a majority of `replicas` is in `live`, as any change of a Raft group
+    requires."""
     return 2 * sum(node in live for node in replicas) > len(replicas)
 
 
@@ -92,7 +96,8 @@ def balance(
     *,
     by_load: bool = True,
 ) -> dict[TopicAndPartition, Nodes]:
-    """New replicas of the partitions that have to change. Step 3 is only made `by_load`."""
+    """Return the new assignment of each partition that must change to balance the brokers. Bytes
+    and traffic are only balanced if `by_load` is true."""
     layout = ReplicaLayout(members, partitions)
     layout.empty()
     layout.spread()
@@ -105,15 +110,15 @@ def balance(
 def evacuate(
     members: Iterable[BalancedBroker], partitions: Mapping[TopicAndPartition, Load]
 ) -> dict[TopicAndPartition, Nodes]:
-    """Only what is needed for the members that are to have nothing. Their replicas stay where no
-    other broker can take them."""
+    """Return only the reassignments that empty the brokers whose share is NOTHING. A replica that
+    no other broker can take stays where it is."""
     layout = ReplicaLayout(members, partitions)
     layout.empty()
     return layout.changes()
 
 
 class ReplicaLayout:
-    """The replicas of all partitions, while they change."""
+    """A mutable placement of all replicas, on which moves are planned."""
 
     def __init__(
         self, members: Iterable[BalancedBroker], partitions: Mapping[TopicAndPartition, Load]
@@ -123,7 +128,7 @@ class ReplicaLayout:
             each.node: (f"host {each.machine}", rack_label(each.machine, each.rack))
             for each in ordered
         }
-        """What fails at once: the machine, and the rack."""
+        """Each broker has two failure domains: its machine and its rack."""
         self._leaving = [each.node for each in ordered if each.share is BalancedQuantity.NOTHING]
         self._fair = [each.node for each in ordered if each.share is BalancedQuantity.FAIR]
         self._partitions = partitions
@@ -137,24 +142,24 @@ class ReplicaLayout:
         self._replicas = {partition: list(load.replicas) for partition, load in partitions.items()}
         self._fixed = {partition for partition, load in partitions.items() if load.is_fixed}
         self._held: dict[int, dict[TopicAndPartition, None]] = {node: {} for node in self._domains}
-        """In an order that mixes topics."""
+        """This has each broker's partitions, in a pseudo-random order that mixes the topics."""
         self._crowds: dict[TopicAndPartition, dict[str, int]] = {
             partition: {} for partition in partitions
         }
-        """Replicas of each partition on each machine and in each rack."""
+        """This counts each partition's replicas on each machine and in each rack."""
         self._topics = Counter[tuple[str, int]]()
-        """Replicas of each topic on each broker."""
+        """This counts each topic's replicas on each broker."""
         self._loads = {node: [0, 0] for node in self._domains}
-        """Bytes on each broker, and bytes per second written to it."""
+        """This has each broker's stored bytes, and the bytes per second written to it."""
         self._left = defaultdict[tuple[int, int], list[TopicAndPartition]](list)
-        """Partitions that may still move from one broker to another."""
+        """This caches the partitions that may still be movable, for each (source, target) pair."""
         for partition in sorted(partitions, key=_mixed):
             for node in partitions[partition].replicas:
                 if node in self._domains:
                     self._hold(partition, node)
 
     def changes(self) -> dict[TopicAndPartition, Nodes]:
-        """The partitions whose replicas differ from those at the beginning."""
+        """Return the new assignment of each partition that differs from the initial layout."""
         return {
             partition: tuple(nodes)
             for partition, nodes in sorted(self._replicas.items())
@@ -176,7 +181,7 @@ class ReplicaLayout:
             self._loads[node][at] += times * weight
 
     def move(self, partition: TopicAndPartition, source: int, target: int) -> None:
-        """Give the replica on one broker to another."""
+        """Move the partition's replica from broker `source` to broker `target` in this layout."""
         nodes = self._replicas[partition]
         nodes[nodes.index(source)] = target
         load = self._partitions[partition]
@@ -195,7 +200,9 @@ class ReplicaLayout:
         )
 
     def may_move(self, partition: TopicAndPartition, source: int, target: int) -> bool:
-        """Would the partition still be on as many machines and in as many racks, as evenly?"""
+        """Return whether the replica can move to `target` without spreading the partition less
+        evenly over machines and racks. The partition must also be movable, and fit the target's
+        disk."""
         if (
             partition in self._held[target]
             or partition in self._fixed
@@ -210,8 +217,8 @@ class ReplicaLayout:
         return True
 
     def others(self, partition: TopicAndPartition, source: int, node: int) -> tuple[int, int]:
-        """How many replicas of the partition, without that on `source`, are on the machine of
-        `node`, and in its rack."""
+        """Count the partition's replicas on the machine of `node`, and in its rack. The replica on
+        `source` is left out."""
         crowds = self._crowds[partition]
         own, rack = self._domains[node]
         source_own, source_rack = self._domains[source]
@@ -220,8 +227,8 @@ class ReplicaLayout:
     def _takers(
         self, partition: TopicAndPartition, source: int
     ) -> list[tuple[tuple[int, int], int, int]]:
-        """Brokers that could get the replica on `source`, the best first: what `others` says, how
-        many replicas they have, and the node id."""
+        """Rank the brokers that could take the replica on `source`, best first. Each item is
+        (result of `others`, number of replicas on the broker, node id)."""
         return sorted(
             (self.others(partition, source, node), len(self._held[node]), node)
             for node in self._fair
@@ -235,7 +242,7 @@ class ReplicaLayout:
     # --- 1. brokers that are to be emptied, and racks
 
     def empty(self) -> None:
-        """Move replicas away from the members that are to have nothing."""
+        """Move replicas off the brokers whose share is NOTHING."""
         for source in self._leaving:
             for partition in sorted(self._held[source].keys() - self._fixed):
                 if takers := self._takers(partition, source):
@@ -264,7 +271,7 @@ class ReplicaLayout:
     # --- 2. the number of replicas
 
     def even_replicas(self) -> bool:
-        """Move replicas to brokers that have at least two fewer; whether there were any."""
+        """Move replicas to brokers that have at least two fewer, and return whether any moved."""
 
         def may_give(source: int, target: int) -> bool:
             return bool(self._movable(source, target, 1))
@@ -272,8 +279,8 @@ class ReplicaLayout:
         return _even_out(self._fair, lambda node: len(self._held[node]), may_give, self._give)
 
     def _movable(self, source: int, target: int, limit: int) -> list[TopicAndPartition]:
-        """Up to `limit` partitions that may move. Those that may not are left out next time, while
-        there are others."""
+        """Return up to `limit` partitions that may move from `source` to `target`. Rejected
+        partitions are not examined again until the other candidates are used up."""
         left, found = self._left[source, target], list[TopicAndPartition]()
         for _ in range(2):
             while left and len(found) < limit:
@@ -295,8 +302,11 @@ class ReplicaLayout:
     def _fitness(
         self, source: int, target: int
     ) -> Callable[[TopicAndPartition], tuple[float, float]]:
-        """Prefer topics of which the target has few replicas, then loads of the size that it needs
-        on average to have its share."""
+        """Return a sort key for the partitions that could move to `target`; lower is better.
+
+        It prefers topics of which the target has few replicas, and then partitions whose size and
+        traffic bring the target closest to the mean.
+        """
         number = sum(len(self._held[node]) for node in self._fair) / len(self._fair)
         missing = max(1.0, number - len(self._held[target]))
         means = self._means()
@@ -316,14 +326,14 @@ class ReplicaLayout:
         return fitness
 
     def _means(self) -> list[float]:
-        """Bytes and traffic of a broker if all had the same."""
+        """Return the mean bytes and the mean traffic of the brokers that get a fair share."""
         number = max(1, len(self._fair))
         return [sum(self._loads[n][at] for n in self._fair) / number for at in (0, 1)]
 
     # --- 3. bytes and traffic
 
     def even_loads(self) -> bool:
-        """Exchange replicas until no exchange helps; whether there were any."""
+        """Exchange replicas while that evens out bytes or traffic, and return whether any moved."""
         means = self._means()
         has_changed, goes_on = False, True
         while goes_on:
@@ -360,12 +370,13 @@ class ReplicaLayout:
         return self._loads[full][at] - self._loads[light][at]
 
     def _is_worthwhile(self, full: int, light: int, at: int, mean: float) -> bool:
-        """Has one more than is tolerated, or the other less?"""
+        """Return whether broker `full` is above the tolerated load, or broker `light` below it.
+        `at` is 0 for bytes and 1 for traffic."""
         most, least = self._loads[full][at] / mean, self._loads[light][at] / mean
         return most > least and (most > 1 + TOLERANCE or least < 1 - TOLERANCE)
 
     def _only_on(self, node: int, other: int, at: int) -> list[_Weighed]:
-        """The replicas of partitions that the other broker does not have, the smallest first."""
+        """Return the movable partitions that `node` has and `other` lacks, lightest first."""
         found = self._held[node].keys() - self._held[other].keys() - self._fixed
         return sorted([(self._weights[partition][at], partition) for partition in found])
 
@@ -402,7 +413,8 @@ class ReplicaLayout:
     # --- 4. preferred leaders
 
     def even_leaders(self) -> None:
-        """Reorder replicas until no broker is the preferred leader of two more than another."""
+        """Reorder replicas so that, where possible, the brokers' numbers of preferred leaderships
+        differ by at most one."""
         leads = dict.fromkeys(self._domains, 0)
         followers: dict[tuple[int, int], dict[TopicAndPartition, None]] = defaultdict(dict)
         """The partitions by preferred leader and follower."""
@@ -437,14 +449,15 @@ def _mixed(partition: TopicAndPartition) -> tuple[int, TopicAndPartition]:
 
 
 def _excess(load: int, mean: float) -> float:
-    """How far a load is outside of the tolerated range, squared. The mean is 1."""
+    """Return the squared distance of a load from the tolerated range, relative to the mean."""
     return max(0.0, abs(load / mean - 1) - TOLERANCE) ** 2 if mean else 0.0
 
 
 def _best_first(
     given: list[_Weighed], wanted: float, taken: list[_Weighed]
 ) -> Iterator[tuple[int, TopicAndPartition]]:
-    """First replicas that can go for the smallest one in return, which copies the least."""
+    """Yield the replicas of `given`, beginning with those that shift at most `wanted` in exchange
+    for the lightest of `taken`. Such exchanges copy the least."""
     smallest = taken[0][0] if taken else 0
     middle = bisect_right(given, wanted + smallest, key=itemgetter(0))
     yield from reversed(given[:middle])
@@ -457,8 +470,10 @@ def _even_out(
     may_give: Callable[[int, int], bool],
     give: Callable[[int, int], bool],
 ) -> bool:
-    """Let brokers give to others that have at least two fewer, perhaps by way of others, until that
-    is not possible any more. Whether any has."""
+    """Even out `count` by calling `give`, and return whether anything changed.
+
+    A broker gives to one that has at least two fewer, directly or along a chain of brokers.
+    """
     has_changed, goes_on = False, True
     while goes_on:
         goes_on = False
@@ -480,9 +495,10 @@ def _way_out(
     may_give: Callable[[int, int], bool],
     stuck: set[int],
 ) -> list[tuple[int, int]]:
-    """Who gives to whom, the last one first, so that a broker with two fewer gets one more.
+    """Search breadth first for a chain from `source` to a broker whose count is at least two lower.
 
-    Without such a broker, `stuck` gets all that can be reached: they have no way out either.
+    Return its (giver, taker) steps, the last one first. If there is no chain, add every broker that
+    was reached to `stuck`, since none of them has a chain either.
     """
     givers = {source: source}
     queue = [source] if min(map(count, nodes)) + 2 <= count(source) else []

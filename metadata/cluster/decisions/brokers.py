@@ -1,8 +1,8 @@
-"""Brokers: registration, liveness, fencing, removal (after KIP-631).
+"""Decides on the registration, heartbeats, fencing and removal of brokers (after KIP-631).
 
 A fenced broker only gets new replicas that the live ones cannot take. Fencing takes no leadership
-away, which only Raft can. A registration fences requests of earlier processes of the node through
-its epoch.
+away; only Raft can do that. Each registration gets a new epoch, which fences the requests of the
+node's earlier processes.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ from raftlog.addresses import InvalidAddress, join, split
 from raftlog.types import ReplicaId
 
 BROKERS_MAX = 255
-"""All are members of the metadata group, whose configuration has no space for more."""
+"""Every broker is a member of the metadata's Raft group, whose configuration holds no more."""
 _WILDCARDS = ("", "0.0.0.0", "::")
 
 
@@ -52,7 +52,7 @@ class BrokerRegistration(NamedTuple):
 
 
 class RegistrationResult(NamedTuple):
-    """The answer to a registration."""
+    """The response to a broker's registration, with its new broker epoch."""
 
     epoch: int
 
@@ -63,7 +63,7 @@ class BrokerHeartbeat(NamedTuple):
     node: int
     epoch: int
     caught_up: bool
-    """The broker's own image holds its registration with this epoch."""
+    """True if the broker has applied its own registration with this epoch."""
 
 
 class BrokerHeartbeatReply(NamedTuple):
@@ -78,7 +78,7 @@ def create_cluster(
     feature_level: int,
     users: tuple[FirstUser, ...] = (),
 ) -> Decision[Cluster]:
-    """The first decision of a cluster; without records when it exists under the same id."""
+    """Create the cluster and its first users. Nothing changes if it already exists with this id."""
     if image.cluster is None:
         record = ClusterCreated(cluster_id, feature_level)
         no_store = [StoreFoundersSet(())] if feature_level >= STORE_MEMBERS else []
@@ -90,12 +90,12 @@ def create_cluster(
 def register_broker(
     image: MetadataImage, request: BrokerRegistration, sessions: BrokerSessions, now_us: int
 ) -> Decision[RegistrationResult]:
-    """Register a process; it starts fenced. The same process asking again gets its epoch.
+    """Register a broker's process, which starts fenced. A repeated request gets the same epoch.
 
-    A node that was heard from within its session cannot be taken over by a process with
-    another directory: DUPLICATE_BROKER_REGISTRATION. With the same directory it can, at once:
-    a directory is locked by the process that uses it, so the earlier process is dead. If it is
-    not (someone copied the directory), its next heartbeat gets STALE_BROKER_EPOCH.
+    While a node's session is live, a process with another data directory cannot take over its node
+    id: DUPLICATE_BROKER_REGISTRATION. A process with the same directory can, at once: directories
+    are locked, so the earlier process is dead. If it is not, because someone copied the directory,
+    its next heartbeat gets STALE_BROKER_EPOCH.
     """
     _require_cluster(image, request.cluster_id)
     record = _record(image, request)
@@ -122,7 +122,7 @@ def register_broker(
 def heartbeat(
     image: MetadataImage, request: BrokerHeartbeat, sessions: BrokerSessions, now_us: int
 ) -> Decision[BrokerHeartbeatReply]:
-    """Renew the session; fence or unfence when that is due. Changes `sessions`."""
+    """Renew the broker's session in `sessions`, and unfence the broker if it has caught up."""
     broker = _current(image, request.node, request.epoch)
     sessions.touch(request.node, now_us)
     if broker.fenced and request.caught_up:
@@ -134,10 +134,11 @@ def heartbeat(
 def fence_expired(
     image: MetadataImage, sessions: BrokerSessions, now_us: int
 ) -> Decision[tuple[int, ...]]:
-    """Fence the brokers whose sessions are over; their nodes. Changes `sessions`.
+    """Fence the brokers whose sessions have expired. The result has their node ids.
 
-    A broker that is to be fenced keeps an inactive session, so that it is tried again a session
-    later should these records not be proposed; once the image shows it fenced the session ends.
+    Such a broker keeps an inactive session in `sessions`, so that fencing is retried one timeout
+    later if these records are not proposed. The session is dropped once the image shows the broker
+    as fenced.
     """
     records = []
     for node in sessions.expired(now_us):
@@ -151,9 +152,9 @@ def fence_expired(
 
 
 def fence_lost(image: MetadataImage, lost: Collection[ReplicaId]) -> Decision[tuple[int, ...]]:
-    """Fence the brokers that are registered with directories that will never be back; their nodes.
+    """Fence the brokers whose registered directories are lost for good. The result has their ids.
 
-    Until their sessions expire, new partitions would be placed on them.
+    Otherwise new partitions would be placed on them until their sessions expire.
     """
     gone = [broker for broker in image.unfenced() if broker.replica in lost]
     records = tuple([BrokerFenced(broker.node, broker.epoch) for broker in gone])
@@ -161,7 +162,8 @@ def fence_lost(image: MetadataImage, lost: Collection[ReplicaId]) -> Decision[tu
 
 
 def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> Decision[int]:
-    """Remove a fenced broker without replicas, which is none of the `voters`; its node id."""
+    """Unregister a broker. Raises POLICY_VIOLATION unless it is fenced, has no replicas, and is not
+    one of the metadata quorum's `voters`."""
     broker = image.brokers.get(node)
     if broker is None:
         raise MetadataError(
@@ -196,7 +198,7 @@ def remove_broker(image: MetadataImage, node: int, voters: Collection[int]) -> D
 
 
 def require_broker(image: MetadataImage, node: int, epoch: int) -> BrokerImage:
-    """The broker, registered with this epoch; else BROKER_ID_NOT_REGISTERED or
+    """Return the broker that is registered with this epoch, or raise BROKER_ID_NOT_REGISTERED or
     STALE_BROKER_EPOCH."""
     return _current(image, node, epoch)
 
@@ -216,7 +218,7 @@ def _current(image: MetadataImage, node: int, epoch: int) -> BrokerImage:
 
 
 def _record(image: MetadataImage, request: BrokerRegistration) -> BrokerRegistered:
-    """The record, its fields within the bounds of what can be written."""
+    """Build the registration's record. Raises INVALID_REGISTRATION if a field cannot be encoded."""
     record = BrokerRegistered(*request[1:], epoch=image.next_broker_epoch)
     try:
         check_record(record)

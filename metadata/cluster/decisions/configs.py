@@ -37,7 +37,7 @@ from metadata.settings.table import broker_definition, group_definition, topic_d
 
 GROUP_CHARACTERS_MAX = 249
 GROUPS_MAX = 10_000
-"""Groups with settings of their own."""
+"""At most this many consumer, share or streams groups can have settings of their own."""
 
 
 class ConfigOperation(Enum):
@@ -68,11 +68,11 @@ def alter_configs(
     validate_only: bool = False,
     broker: BrokerLayers = NO_LAYERS,
 ) -> Decision[ConfigResource]:
-    """Change some settings of a topic, a group or of brokers; with `replace`, delete all others.
-    `broker`: the settings of the controller, which limit those of groups.
+    """Change settings of a topic, a group or brokers. With `replace`, delete its other settings.
 
-    Records are only written for what changes. Raises UNKNOWN_TOPIC_OR_PARTITION,
-    INVALID_TOPIC_EXCEPTION, INVALID_REQUEST or INVALID_CONFIG; then nothing of the request is done.
+    `broker` has the controller's own settings, which limit those of groups. Records are only
+    written for values that change. Raises UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC_EXCEPTION,
+    INVALID_REQUEST or INVALID_CONFIG; then nothing of the request takes effect.
     """
     _check_resource(image, resource)
     if len(changes) > CONFIGS_PER_REQUEST_MAX:
@@ -137,7 +137,7 @@ def _check_resource(image: MetadataImage, resource: ConfigResource) -> None:
 
 
 def _check_group(image: MetadataImage, resource: ConfigResource) -> None:
-    """The group need not exist."""
+    """Check that the group may have settings. It does not have to exist yet."""
     require_level(image, CONSUMER_GROUPS, "settings of groups")
     if not 0 < len(resource.name) <= GROUP_CHARACTERS_MAX:
         text = f"only groups with ids of 1 to {GROUP_CHARACTERS_MAX} characters can have settings"
@@ -154,7 +154,7 @@ def _is_broker(image: MetadataImage, name: str) -> bool:
 def _checked(
     resource: ConfigResource, change: ConfigChange, present: Mapping[str, str]
 ) -> str | None:
-    """The new value of the resource's setting; None removes it."""
+    """Validate a change, and return the setting's new value, or None to remove it."""
     deletion = change.operation is ConfigOperation.DELETE
     if deletion and change.name in present:
         return None  # also settings that only an earlier release allowed
@@ -171,7 +171,7 @@ def _checked(
 
 
 def _edited(definition: ConfigDef, change: ConfigChange, present: str | None) -> str:
-    """A list with the items of `change` added or removed."""
+    """Return the value of a list setting after appending or subtracting the items of `change`."""
     if definition.type is not ConfigType.LIST:
         raise InvalidConfig(
             change.name,

@@ -20,7 +20,7 @@ from metadata.cluster.scram_credentials import (
 
 NAME_CHARACTERS_MAX: Final = 1_000
 CREDENTIALS_MAX: Final = 100_000
-"""In a cluster. Every broker has all of them in memory."""
+"""A cluster has at most this many credentials, because every broker keeps them in memory."""
 
 
 def alter_credentials(
@@ -29,10 +29,11 @@ def alter_credentials(
     changes: Mapping[int, ScramCredential | None],
     secret: bytes,
 ) -> Decision[str]:
-    """Set or delete (None) a user's credentials by mechanism; all of them, or none.
+    """Set a user's SCRAM credentials atomically, by mechanism. None deletes a credential.
 
-    `secret`: 32 random bytes, used with the first user of a cluster (`NOBODY`). Raises
-    RESOURCE_NOT_FOUND, UNSUPPORTED_SASL_MECHANISM or UNACCEPTABLE_CREDENTIAL.
+    `secret` is 32 random bytes. With the cluster's first user, they become the keys of the
+    placeholder credential `NOBODY`. Raises RESOURCE_NOT_FOUND, UNSUPPORTED_SASL_MECHANISM or
+    UNACCEPTABLE_CREDENTIAL.
     """
     require_level(image, SECURITY, "SCRAM credentials")
     added = 0
@@ -69,7 +70,8 @@ def _check(user: str, credential: ScramCredential) -> None:
 def _nobody(
     image: MetadataImage, changes: Mapping[int, ScramCredential | None], secret: bytes
 ) -> tuple[ScramCredentialSet, ...]:
-    """The record of NOBODY, if this is the first user. It looks like the user's own credential."""
+    """Return the record for the placeholder `NOBODY` if the cluster has none yet. It has the salt
+    and iterations of the user's credential, so that it looks real."""
     given = [credential for credential in changes.values() if credential is not None]
     if not given or NOBODY in image.credentials:
         return ()

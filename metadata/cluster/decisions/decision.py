@@ -24,14 +24,15 @@ class Decision(NamedTuple, Generic[T]):
 
 
 class Pipeline:
-    """The image as it will be once everything proposed is committed.
+    """Tracks the image as it will be once all entries that the controller has proposed are
+    committed.
 
-    For the leader only: `start` when its no-op is committed *and applied to the image given*,
-    `proposed` with each decision's records in the order they are proposed to Raft, `start`
-    again after leadership was lost and won. Entries of one leader commit in order or not at
-    all, so what is decided on this image is never applied to another one. Starting from an
-    image that lacks committed entries would write records that contradict them, and every
-    replica would stop with ImageError.
+    Call `start` in each new leadership, after the leader's no-op is committed *and applied to the
+    image given*. Then call `proposed` for each decision, in the order of the log.
+
+    One leader's entries commit in order or not at all, so a decision is never applied to another
+    image than the one it was based on. If the starting image lacked committed entries, new records
+    could contradict them, and every replica would stop with ImageError.
     """
 
     __slots__ = ("_image",)
@@ -50,9 +51,11 @@ class Pipeline:
         self._image = image
 
     def proposed(self, decision: Decision[T], propose: Callable[[bytes], object] = len) -> T:
-        """Validate a decision's records, give their entry to `propose`, and take them into account.
-        Returns the decision's result. After an exception, such as MetadataError, nothing has
-        changed."""
+        """Validate a decision's records, pass their entry to `propose`, and apply them to `image`.
+
+        Return the decision's result. After an exception, such as MetadataError, nothing has
+        changed.
+        """
         if decision.records:
             payload, image = validated(self._image, decision.records)
             propose(payload)

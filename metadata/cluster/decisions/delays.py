@@ -18,12 +18,14 @@ from metadata.settings.topics import IMPORT_SOURCE
 
 
 def target_of(image: MetadataImage, configs: Mapping[str, str]) -> Topic | None:
-    """The topic to which these settings are bound, if it exists."""
+    """Return the target of the delay topic with these settings, or None if there is no such
+    topic."""
     return image.topics.get(bytes.fromhex(configs.get(DELAY_TARGET_ID, "")))
 
 
 def bound_id(image: MetadataImage, target: str) -> str:
-    """The value of `delay.target.id` for a target's name. Raises INVALID_CONFIG."""
+    """Return the value of `delay.target.id` for the named target. Raises INVALID_CONFIG if that
+    topic does not exist, or cannot be a target."""
     found = image.topic(target)
     if found is None:
         raise _invalid(f"there is no topic {target}: create it first")
@@ -36,9 +38,12 @@ def bound_id(image: MetadataImage, target: str) -> str:
 def is_copy(
     image: MetadataImage, present: Mapping[str, str], changes: Mapping[str, str | None]
 ) -> bool:
-    """Is a delay topic being filled after these changes? Then it is not bound to its target, which
-    need not exist yet. Raises UNSUPPORTED_VERSION if the cluster cannot have copies of delay
-    topics."""
+    """Return whether, after these changes, the delay topic is being filled by a restore or a
+    mirror.
+
+    Such a copy is not bound to its target, which need not exist yet. Raises UNSUPPORTED_VERSION if
+    the feature level does not allow copies of delay topics.
+    """
     if present.get(IMPORT_SOURCE) or changes.get(IMPORT_SOURCE):
         require_level(image, DELAY_TOPIC_STATE, "copies of delay topics")
     return bool(changes.get(IMPORT_SOURCE, present.get(IMPORT_SOURCE)))
@@ -60,7 +65,7 @@ def check_delay_topic(
 def check_delay_topic_partitions(
     image: MetadataImage, configs: Mapping[str, str], count: int, code: ErrorCode
 ) -> None:
-    """Raise `code` if a topic with these settings cannot have `count` partitions."""
+    """Raise `code` if a delay topic with `count` partitions would have more than its target."""
     target = target_of(image, configs)
     if target is not None and count > len(target.partitions):
         raise MetadataError(
@@ -71,7 +76,8 @@ def check_delay_topic_partitions(
 
 
 def _check_no_circle(image: MetadataImage, name: str, configs: Mapping[str, str]) -> None:
-    """The other delay topics form no circle, so the walk ends."""
+    """Raise INVALID_CONFIG if the chain of targets leads back to topic `name`. The existing delay
+    topics form no cycle, so the loop terminates."""
     path = [name]
     while (target := target_of(image, configs)) is not None:
         path.append(target.name)

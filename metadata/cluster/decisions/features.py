@@ -42,11 +42,11 @@ def raise_feature_level(
     *,
     validate_only: bool = False,
 ) -> Decision[int]:
-    """Raise the level if every registered broker supports it; the level.
+    """Raise the cluster's feature level, if every registered broker supports the new one.
 
-    `confirmed`: epochs of brokers that have said so since they registered. Raises
-    INVALID_UPDATE_VERSION when it would fall, UNSUPPORTED_VERSION when a broker (fenced ones too:
-    they come back) does not support it.
+    `confirmed` has the epochs, by node id, of brokers that have confirmed their support since they
+    registered. Raises INVALID_UPDATE_VERSION for a lower level, and UNSUPPORTED_VERSION if a broker
+    lacks support. Fenced brokers count too, because they may come back.
     """
     present = image.feature_level
     if level == present:

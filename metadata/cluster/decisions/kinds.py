@@ -79,8 +79,11 @@ def _check_storage(
 def _check_state(
     name: str, kind: TopicKind, before: Mapping[str, str] | None, after: Mapping[str, str]
 ) -> None:
-    """A topic is created in its state. So one that is being filled has no records of producers and
-    no open transaction, and no broker knows it without knowing that it refuses producers."""
+    """Check that a state of a topic, such as being imported, is only entered when it is created.
+
+    So a topic that is being filled has no records of producers and no open transaction, and every
+    broker that knows the topic also knows that it refuses producers.
+    """
     states = [state for state in STATES if state.is_selected_by(after)]
     for state in states:
         if before is not None and not state.is_selected_by(before):

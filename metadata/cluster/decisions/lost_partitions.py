@@ -1,6 +1,6 @@
-"""Begins a partition anew, empty, when its only replica was lost with a broker's directory.
+"""Recreates a partition, empty, when its only replica was lost with a broker's directory.
 
-Only an operator asks for this: the directory may still exist somewhere.
+This only happens at an operator's request, because the directory may still exist somewhere.
 """
 
 from __future__ import annotations
@@ -14,17 +14,23 @@ from raftlog.disk.forced_recovery import TERM_JUMP
 from raftlog.types import MAX_TERM
 
 RECREATED_MAX = 5_000
-"""So many partitions fit in one entry."""
+"""At most this many partitions are recreated at once, so that their records fit in one entry."""
 SKIPPED_TERMS = 4 * TERM_JUMP
-"""Clients ignore a leader epoch below one that they have seen. The lost replica's term is not
-known, and forced recoveries may have raised it. The jump also tells groups that their offsets are
-of an earlier history (`partitions.storage.histories`)."""
+"""A recreated partition skips this many Raft terms, because clients ignore a leader epoch below one
+that they have seen.
+
+The lost replica's term is unknown, and forced recoveries may have raised it. The jump also tells
+consumer groups that their offsets belong to an earlier history of the log
+(`partitions.storage.histories`).
+"""
 
 
 def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
-    """The broker's present directory bootstraps these partitions again. Those that are moving or
-    were ever tiered are left out, because their records may be elsewhere. A move that was
-    cancelled does not count: without a leader it would never end."""
+    """Recreate, empty, the partitions whose only replica was in a former directory of this broker.
+
+    Partitions that are moving or were ever tiered are skipped, because their records may exist
+    elsewhere. A cancelled move does not count: without a leader it would never complete.
+    """
     require_level(image, PENDING_OPERATIONS, "new beginnings of lost partitions")
     broker = image.brokers.get(node)
     if broker is None or broker.fenced:
@@ -46,6 +52,8 @@ def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
         term = max(each.settled_term, each.first_term, restored) + SKIPPED_TERMS
         if term + TERM_JUMP <= MAX_TERM:
             records += [
+                # The three records assign the new directory, declare the partition not moving and
+                # never reassigned, so that the broker may bootstrap it, and set its first term.
                 PartitionAssigned(topic_id, number, each.group, (broker.replica,), epoch),
                 PartitionHistory(topic_id, number, epoch, (), 0),
                 PartitionRecreated(topic_id, number, term),

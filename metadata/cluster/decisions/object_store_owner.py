@@ -11,7 +11,8 @@ from metadata.cluster.records import OwnerTokenSet
 def set_owner_token(
     image: MetadataImage, seen: bytes | None, record: OwnerTokenSet
 ) -> Decision[bool]:
-    """Replace the token `seen`. If the cluster has another one by now, the result is False."""
+    """Replace the cluster's owner token if it still equals `seen` (compare and swap). The result
+    says whether it was replaced."""
     require_level(image, OBJECT_STORE_OWNER, "tokens for the owner of the object store")
     present = image.owner_token
     if seen != (None if present is None else present.token):

@@ -1,4 +1,4 @@
-"""More partitions for a topic, and new target assignments for those it has."""
+"""Adds partitions to topics, and starts, cancels and completes reassignments."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class NewPartitions(NamedTuple):
     topic: str
     total: int
     assignments: Mapping[int, tuple[int, ...]] = _NO_ASSIGNMENTS
-    """Node ids for each of the new partitions; empty: the controller places."""
+    """This has the node ids for each new partition. If it is empty, the controller chooses them."""
 
 
 def create_partitions(
@@ -44,7 +44,7 @@ def create_partitions(
     capacity: Capacity | None = None,
     full: Collection[int] = (),
 ) -> Decision[int]:
-    """Add partitions, with as many replicas as partition 0 has; the new total.
+    """Add partitions with the replication factor of partition 0. The result is the new total.
 
     Raises UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS, INVALID_REPLICA_ASSIGNMENT,
     INVALID_REPLICATION_FACTOR or POLICY_VIOLATION.
@@ -100,7 +100,7 @@ def reassign(
 
 
 def require_partition(image: MetadataImage, topic: Topic, number: int) -> Partition:
-    """The partition of this number, or UNKNOWN_TOPIC_OR_PARTITION."""
+    """Return the topic's partition with this number, or raise UNKNOWN_TOPIC_OR_PARTITION."""
     found = image.partition(topic.topic_id, number)
     if found is None:
         raise MetadataError(
@@ -130,7 +130,8 @@ def _on(image: MetadataImage, partition: int, nodes: tuple[int, ...]) -> Replica
 def settle(
     image: MetadataImage, topic_id: bytes, partition: int, epoch: int, term: int
 ) -> Decision[None]:
-    """The group's leader of `term` has completed the reassignment with this epoch."""
+    """Record that the partition's leader has completed the reassignment with this epoch in `term`.
+    From then on, the replicas that were removed may be deleted."""
     present = image.partition(topic_id, partition)
     if present is None or present.assignment_epoch != epoch or not present.former:
         return Decision((), None)  # there is a newer one, or the leader repeats this

@@ -1,7 +1,8 @@
-"""Operators request pending operations, cancel them, or replace them by reassignments.
+"""Decides on operators' requests to start or cancel pending operations, and on reassignments that
+override them.
 
-A broker that is to leave is drained by the same entry, and its operation only holds while it is
-drained.
+The entry that records a broker's decommission or replacement also sets the broker to drain. The
+operation only stays in effect while the broker drains.
 """
 
 from __future__ import annotations
@@ -20,11 +21,13 @@ from metadata.cluster.records import ConfigResourceType, ConfigSet, OperationKin
 
 LEAVING = (OperationKind.DECOMMISSION, OperationKind.REPLACE)
 CANCELLED_MAX = 1_000
-"""Cancelling an operation cancels so many moves. The reconciler begins far fewer at a time."""
+"""Cancelling an operation cancels at most this many moves. The reconciler runs far fewer at
+once."""
 
 
 def is_void(image: MetadataImage, kind: OperationKind, subject: int) -> bool:
-    """Has a recorded pending operation lost its meaning?"""
+    """Return whether a recorded operation is obsolete: its partition was deleted, its leaving
+    broker no longer drains, or its broker was removed and has no registered successor."""
     if kind is OperationKind.REPLICAS:
         return subject not in image.groups
     if subject in image.brokers:
@@ -33,7 +36,8 @@ def is_void(image: MetadataImage, kind: OperationKind, subject: int) -> bool:
 
 
 def leaving_brokers(image: MetadataImage) -> dict[int, int | None]:
-    """The brokers that operators want empty, each with its successor if one was named."""
+    """Return the brokers that are being decommissioned or replaced, each with its successor or
+    None."""
     return {
         node: next(iter(successors), None)
         for (kind, node), successors in image.wishes.items()
@@ -44,7 +48,7 @@ def leaving_brokers(image: MetadataImage) -> dict[int, int | None]:
 def request_operation(
     image: MetadataImage, kind: OperationKind, node: int, successor: int
 ) -> Decision[None]:
-    """Record a operation for a broker, unless it is there already. Only REPLACE has a successor."""
+    """Record an operation for a broker, unless it exists already. Only REPLACE uses `successor`."""
     require_level(image, REASSIGNMENTS, "reassignments of partitions")
     nodes = (successor,) if kind is OperationKind.REPLACE else ()
     if image.wishes.get((kind, node)) == nodes and not is_void(image, kind, node):
@@ -67,7 +71,8 @@ def request_operation(
 
 
 def cancel_for_broker(image: MetadataImage, node: int) -> Decision[None]:
-    """Cancel a broker's operations. If it was leaving and runs, it keeps what it still has."""
+    """Cancel a broker's pending operations. A leaving broker stops draining and, if it is running,
+    keeps the replicas that it still has."""
     records: list[Record] = [*_ended(image, (*LEAVING, OperationKind.REFILL), node)]
     if not records:
         raise MetadataError(
@@ -106,8 +111,8 @@ def reassign_all(
     full: Collection[int] = (),
     sizes: Sizes | None = None,
 ) -> Decision[list[MetadataError | None]]:
-    """An operator's reassignments, with one entry; the error of each. `full` are the brokers
-    whose disks take nothing."""
+    """Start or cancel an operator's reassignments in one entry. The result has an error or None for
+    each. `full` has the brokers whose disks are full."""
     records: list[Record] = []
     errors: list[MetadataError | None] = []
     space = Space(image, full, sizes)
@@ -124,9 +129,12 @@ def reassign_all(
 
 
 def _replaced(image: MetadataImage, partition: Partition, nodes: Nodes | None) -> Iterator[Record]:
-    """End the partition's pending operation, and those of the brokers that would undo the
-    reassignment. A broker that stays after all is no longer drained, or it would never lead
-    again."""
+    """Yield the records that end the pending operations which would undo an operator's
+    reassignment.
+
+    A leaving broker that gets a replica stays after all. It stops draining, or it would never lead
+    again.
+    """
     own = [*_ended(image, [OperationKind.REPLICAS], partition.group)]
     yield from own
     for node in nodes or [each.node for each in partition.former]:

@@ -40,7 +40,7 @@ class PlacementCandidate(NamedTuple):
     machine: str
     """The host in the broker's peer address: all brokers of a machine have the same."""
     rack: str | None
-    """None: the machine is a separate rack."""
+    """If the rack is None, the broker's machine counts as a rack of its own."""
 
 
 Replicas = tuple[ReplicaId, ...]
@@ -86,8 +86,8 @@ def extend(
     count: int,
     start: int,
 ) -> list[Replicas]:
-    """A `layout` on `live` brokers, with `count` more replicas of each partition on those that are
-    `down`: on other machines and in other racks if possible, and evenly."""
+    """Add `count` replicas on brokers that are `down` to each partition of a `layout` on `live`
+    brokers. They are spread evenly, and over other machines and racks if possible."""
     members = {member.replica: member for member in _ring([*live, *down])[0]}
     ring = _ring(down)[0]
     load = {each.replica: 0 for each in ring}
@@ -98,12 +98,14 @@ def extend(
 
 
 def rack_label(machine: str, rack: str | None) -> str:
-    """The same for all brokers of a rack."""
+    """Return a label that is equal for all brokers of a rack. A machine without one is its own
+    rack."""
     return f"machine {machine}" if rack is None else f"rack {rack}"
 
 
 def _ring(candidates: Sequence[PlacementCandidate]) -> tuple[_Ring, bool]:
-    """The ring; and whether all racks are equally large, and all machines."""
+    """Order the brokers so that neighbours differ in rack and machine. Also return whether all
+    racks, and all machines, have equally many brokers."""
     racks: dict[str, dict[str, list[_RingMember]]] = {}
     for replica, machine, rack in sorted(candidates, key=lambda candidate: candidate.replica):
         label = rack_label(machine, rack)
@@ -115,7 +117,7 @@ def _ring(candidates: Sequence[PlacementCandidate]) -> tuple[_Ring, bool]:
 
 
 def _alternating(groups: Sequence[_Ring]) -> _Ring:
-    """The first of each group, then the second of each, and so on."""
+    """Interleave the lists: the first item of each, then the second of each, and so on."""
     rows = range(max(map(len, groups)))
     return [members[row] for row in rows for members in groups if row < len(members)]
 

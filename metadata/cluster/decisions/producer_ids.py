@@ -26,14 +26,14 @@ class ProducerIdBlock:
 def allot_producer_ids(
     image: MetadataImage, node: int, epoch: int, wall_ms: int = 0
 ) -> Decision[ProducerIdBlock]:
-    """The next block for a registered broker.
+    """Allot the next block of producer ids to a registered broker.
 
-    The time is a second lower bound. Metadata that has gone back in time has forgotten some blocks,
-    while their producers still run and partitions still know their sequence numbers: a new producer
-    with such an id would have its records dropped as duplicates.
+    The wall clock is a second lower bound for the ids. Metadata that was rolled back has forgotten
+    some blocks, while their producers still run and partitions still know their sequence numbers. A
+    new producer with such an id would have its records dropped as duplicates.
 
-    Raises BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH, or POLICY_VIOLATION once all 2**63
-    ids are used.
+    Raises BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH, or POLICY_VIOLATION once all 2**63 ids are
+    used.
     """
     require_broker(image, node, epoch)
     first = max(image.next_producer_id, wall_ms * BLOCK_SIZE)

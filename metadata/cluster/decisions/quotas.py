@@ -14,7 +14,7 @@ from metadata.cluster.records import QuotaEntity, QuotaSet
 from raftlog.addresses import normal_host
 
 QUOTAS_MAX: Final = 10_000
-"""Quotas of a cluster. Every broker has all of them in memory."""
+"""A cluster has at most this many quotas, because every broker keeps them in memory."""
 NAME_CHARACTERS_MAX: Final = 255
 
 PRODUCER_BYTE_RATE: Final = "producer_byte_rate"
@@ -29,12 +29,12 @@ CLIENT_KEYS: Final[Mapping[str, bool]] = {
     REQUEST_PERCENTAGE: False,
     CONTROLLER_MUTATION_RATE: False,
 }
-"""The keys of users and client ids, and whether a value must be a whole number."""
+"""This maps each quota of users and client ids to whether its value must be a whole number."""
 ADDRESS_KEYS: Final[Mapping[str, bool]] = {CONNECTION_CREATION_RATE: True}
-"""The same for addresses."""
+"""This maps each quota of IP addresses to whether its value must be a whole number."""
 VALUE_MIN: Final = 0.001
 VALUE_MAX: Final = 2**63
-"""Java's largest long as the protocol's float: operators give it to lift a default quota."""
+"""This is Java's largest long, rounded to a float. Operators use it to lift a default quota."""
 
 Change = tuple[str, str | None]
 """A key and its new value, a decimal number; None removes the quota."""
@@ -98,7 +98,7 @@ def _checked_entity(entity: QuotaEntity) -> QuotaEntity:
 
 
 def _normal(key: str, text: str, *, whole: bool) -> str:
-    """The value as it is stored."""
+    """Validate a quota's value, and return the normalized text that is stored."""
     try:
         value = float(text)
     except ValueError:

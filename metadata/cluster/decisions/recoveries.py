@@ -11,10 +11,11 @@ GROUPS_PER_RECOVERY = 1_000_000_000
 
 
 def skip_forgotten_groups(image: MetadataImage, term: int) -> Decision[None]:
-    """Continue the group ids above all that the metadata may have given out and forgotten.
+    """Advance the next Raft group id past all ids that rolled-back metadata may have given out.
 
     A broker may still have a replica under such an id, and would run it in the group of a new
-    partition. Each recovery makes the controller's `term` jump, so that tells how many there were.
+    partition. Each recovery raises the controller's `term` by TERM_JUMP, so the term shows how many
+    recoveries there were.
     """
     lowest = term // TERM_JUMP * GROUPS_PER_RECOVERY
     if image.next_group_id >= lowest:

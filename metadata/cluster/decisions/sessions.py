@@ -1,4 +1,4 @@
-"""When brokers were last heard from: soft state of the leading controller."""
+"""Tracks the brokers' heartbeat sessions, which exist only in the controller's memory."""
 
 from __future__ import annotations
 
@@ -6,19 +6,23 @@ from metadata.cluster.image import MetadataImage
 
 
 class BrokerSessions:
-    """Node -> time of the last heartbeat. All sessions have one length, so the order of
-    heartbeats is the order of expiry, and every operation is O(1) per broker."""
+    """Keeps the time of each broker's last heartbeat.
+
+    All sessions have the same timeout, so they expire in the order of their heartbeats, and every
+    operation is O(1) per broker.
+    """
 
     __slots__ = ("_heard", "_silent", "timeout_us")
 
     def __init__(self, timeout_us: int) -> None:
-        """`timeout_us`: silence after which a broker is expired; > 0."""
+        """A session expires after `timeout_us` without a heartbeat. The timeout must be
+        positive."""
         if timeout_us <= 0:
             raise ValueError(f"session timeout must be positive, not {timeout_us} us")
         self.timeout_us = timeout_us
         self._heard: dict[int, int] = {}  # oldest first
         self._silent: set[int] = set()
-        """Brokers that are being fenced."""
+        """The sessions of these brokers have expired, and the brokers are being fenced."""
 
     def start(self, image: MetadataImage, now_us: int) -> None:
         """Start as a new leader, with a full session for every unfenced broker."""
@@ -46,7 +50,7 @@ class BrokerSessions:
         return heard is not None and now_us - heard < self.timeout_us
 
     def expired(self, now_us: int) -> list[int]:
-        """Brokers silent for the time-out or longer, the longest first."""
+        """Return the brokers whose sessions have expired, the oldest first."""
         nodes = []
         for node, heard in self._heard.items():
             if now_us - heard < self.timeout_us:

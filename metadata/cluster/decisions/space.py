@@ -10,16 +10,18 @@ from metadata.cluster.image import MetadataImage, Partition
 
 
 class Sizes(NamedTuple):
-    """What the brokers have reported, in bytes."""
+    """The free disk space and the partition sizes that the brokers have reported, in bytes."""
 
     available_bytes: Mapping[int, int]
-    """What each broker's disk can take, with what it has of the replicas that are arriving."""
+    """Each broker's disk can take this much, counting partial copies of new replicas as free
+    space."""
     partitions: Mapping[int, int]
-    """The size of each group."""
+    """This has each partition's size, by Raft group id."""
 
 
 class Space:
-    """Counts what is left of each disk when all moves have ended."""
+    """Tracks how much space each broker's disk will have left once all reassignments are
+    complete."""
 
     def __init__(self, image: MetadataImage, full: Collection[int], sizes: Sizes | None) -> None:
         """Without `sizes`, only the brokers that are `full` lack space."""
@@ -32,7 +34,7 @@ class Space:
                     self._subtract(partition, [each.node for each in partition.adding])
 
     def take(self, partition: Partition, nodes: Iterable[int]) -> None:
-        """Count the partition's new replicas, or raise INVALID_REPLICA_ASSIGNMENT."""
+        """Reserve space for the partition's new replicas, or raise INVALID_REPLICA_ASSIGNMENT."""
         held = {each.node for each in partition.replicas + partition.former}
         new, size = sorted(set(nodes) - held), self._sizes.get(partition.group, 0)
         for node in new:

@@ -1,4 +1,4 @@
-"""The reservation for stopping, which one container holds at a time."""
+"""Decides on the stop reservation: a lock that lets only one container's brokers stop at a time."""
 
 from __future__ import annotations
 
@@ -16,9 +16,11 @@ def others_stopping(image: MetadataImage, nodes: Collection[int]) -> tuple[int, 
 
 
 def reserve_stop(image: MetadataImage, nodes: Collection[int], seen: int) -> Decision[bool]:
-    """Give the reservation to these brokers, or renew it. They have found a stop safe after they
-    saw the reservation with the number `seen`. With a later one, somebody may have stopped
-    since."""
+    """Give the stop reservation to these brokers, or renew it. The result says whether they got it.
+
+    The brokers have checked that stopping is safe after they saw reservation number `seen`. If the
+    number has changed, another broker may have stopped since, so the request fails.
+    """
     require_level(image, STOP_RESERVATIONS, "reservations for stopping")
     if image.stop_reservation.number != seen or others_stopping(image, nodes):
         return Decision((), False)
@@ -28,7 +30,7 @@ def reserve_stop(image: MetadataImage, nodes: Collection[int], seen: int) -> Dec
 
 
 def release_stop(image: MetadataImage, number: int) -> Decision[None]:
-    """End the reservation with this number, unless it was renewed or has ended."""
+    """Release the stop reservation with this number, unless it was already renewed or released."""
     is_held = image.stop_reservation.number == number
     return Decision((StopReserved(number + 1, ()),) if is_held else (), None)
 

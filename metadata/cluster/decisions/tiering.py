@@ -1,5 +1,5 @@
-"""The rules of tiered storage's settings. Where Kafka has the rule, a message begins with its
-words, for which tools and people search."""
+"""Validates the settings of tiered storage. Where Kafka has the same rule, the error begins with
+Kafka's wording, because tools and people search for it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from metadata.settings.tiering.url import plain_url
 
 OF_A_RESTORE = (RESTORE_FROM, RESTORE_OFFSETS, RESTORE_INTO)
 _OURS = frozenset([each.name for each in TIERING if not each.kafka])
-"""Earlier releases do not know these names."""
+"""These tiering settings are not Kafka's, so earlier releases do not know their names."""
 _NAMES_SHOWN = 5
 
 
@@ -37,7 +37,8 @@ def is_tiered(configs: Mapping[str, str | None]) -> bool:
 
 
 def store_url(image: MetadataImage, broker: BrokerLayers) -> str | None:
-    """The cluster's URL; before it has one, that in the file of the broker."""
+    """Return the object store's URL: the cluster's, or else the one in the broker's file, or
+    None."""
     return plain_url(image.config(ALL_BROKERS).get(URL) or broker.static.get(URL, ""))
 
 
@@ -57,10 +58,10 @@ def tier_topic(
     after: Mapping[str, str],
     broker: BrokerLayers,
 ) -> list[ConfigSet]:
-    """Check a topic's own settings; `before` is None for a new topic. Raises INVALID_CONFIG.
+    """Validate a topic's tiering settings. `before` is None for a new topic. Raises INVALID_CONFIG.
 
-    The first tiered topic makes the URL in the controller's file that of the cluster, with the
-    record that is returned. So no later edit of a file moves a broker to another store.
+    For the first tiered topic, return a record that makes the URL in the controller's file the
+    cluster's URL. So no later edit of a file can point a broker at another object store.
     """
     _check_restore(name, before, after)
     if not is_tiered(after):
@@ -90,7 +91,8 @@ def tier_topic(
 
 
 def _check_restore(topic: str, before: Mapping[str, str] | None, after: Mapping[str, str]) -> None:
-    """Every replica that is ever made of a partition begins at the same offset."""
+    """Check that the settings of a restore are complete and never change, so that every replica of
+    a partition begins at the same offset, whenever it is created."""
     given = [after.get(name, "") for name in OF_A_RESTORE]
     if before is not None and given != [before.get(name, "") for name in OF_A_RESTORE]:
         raise _invalid(
@@ -130,7 +132,8 @@ def _check_retention(config: TopicConfig) -> None:
 def check_store(
     image: MetadataImage, resource: ConfigResource, changed: Mapping[str, str | None]
 ) -> None:
-    """Check changes of brokers' settings. Raises INVALID_CONFIG."""
+    """Raise INVALID_CONFIG if the object store's URL is set for a single broker, or changed while
+    topics have objects there that are not declared as moved."""
     if resource != ALL_BROKERS:
         if changed.get(URL) is not None or changed.get(MOVED_FROM) is not None:
             raise _invalid(f"a cluster has one {URL}: set it for all brokers")

@@ -78,7 +78,8 @@ class NewTopic(NamedTuple):
     partitions: int = -1
     replication_factor: int = -1
     assignments: Mapping[int, tuple[int, ...]] = _NO_ASSIGNMENTS
-    """Node ids by partition, preferred leader first; empty: the controller places."""
+    """This has node ids by partition, preferred leader first. If empty, the controller chooses
+    them."""
     configs: Mapping[str, str | None] = _NO_CONFIGS
 
 
@@ -90,14 +91,15 @@ class TopicDefaults(NamedTuple):
 
 
 class Capacity(NamedTuple):
-    """The replicas that a broker has memory for, and the limit that this follows from."""
+    """How many replicas a broker has memory for. `limit` describes the memory limit, for errors."""
 
     replicas: int
     limit: str
 
 
 class CreatedTopic(NamedTuple):
-    """The answer to a creation (or to `validate_only`, with the id it would have had)."""
+    """The result of creating a topic. With `validate_only`, it has the id that the topic would
+    get."""
 
     topic_id: bytes
     name: str
@@ -118,8 +120,8 @@ def create_topic(
     broker: BrokerLayers = NO_LAYERS,
     full: Collection[int] = (),
 ) -> Decision[CreatedTopic]:
-    """Create a topic with `topic_id`, 16 random bytes that the caller drew. `broker`: the settings
-    of the controller. `full` are the brokers whose disks take nothing.
+    """Create a topic. `topic_id` is 16 random bytes, `broker` has the controller's own settings,
+    and `full` has the brokers whose disks are full.
 
     Raises INVALID_TOPIC_EXCEPTION, TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS,
     INVALID_REPLICATION_FACTOR, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG, INVALID_REQUEST or
@@ -157,7 +159,7 @@ def create_topic(
 
 
 def delete_topic(image: MetadataImage, topic: str | bytes) -> Decision[Topic]:
-    """Delete a topic by name (str) or id (bytes); the topic as it was.
+    """Delete a topic by name (str) or id (bytes). The result is the topic as it was.
 
     Raises UNKNOWN_TOPIC_OR_PARTITION or UNKNOWN_TOPIC_ID.
     """
@@ -166,7 +168,8 @@ def delete_topic(image: MetadataImage, topic: str | bytes) -> Decision[Topic]:
 
 
 def forget_remote_topic(image: MetadataImage, topic_id: bytes) -> Decision[None]:
-    """The objects of a deleted topic are gone. A topic that exists may get new ones."""
+    """Record that a deleted topic's objects have been removed from the object store. An existing
+    topic is not forgotten, because it may upload more."""
     name = image.remote_topics.get(topic_id)
     if name is None or topic_id in image.topics:
         return Decision((), None)
@@ -174,7 +177,7 @@ def forget_remote_topic(image: MetadataImage, topic_id: bytes) -> Decision[None]
 
 
 def require_topic(image: MetadataImage, topic: str | bytes) -> Topic:
-    """The topic by name (str) or id (bytes)."""
+    """Return the topic with this name (str) or id (bytes), or raise MetadataError."""
     if isinstance(topic, str):
         found = image.topic(topic)
         if found is None:
@@ -250,7 +253,8 @@ def placed(
 
 
 def check_disks(layout: list[Replicas], full: Collection[int]) -> None:
-    """INVALID_REPLICA_ASSIGNMENT unless a majority of each partition's replicas has space."""
+    """Raise INVALID_REPLICA_ASSIGNMENT unless a majority of each partition's brokers has disk
+    space."""
     for replicas in layout if full else ():
         nodes = [replica.node for replica in replicas if replica.node in full]
         if 2 * len(nodes) >= len(replicas):
@@ -264,7 +268,8 @@ def _full_disks(nodes: Collection[int]) -> str:
 def _staying(
     image: MetadataImage, brokers: list[PlacementCandidate], count: int, machines: int
 ) -> list[PlacementCandidate]:
-    """The brokers that do not drain, if they are `count` on so many `machines`; else all."""
+    """Return the brokers that are not draining, if at least `count` remain on at least `machines`
+    machines. Otherwise return all brokers."""
     staying = [each for each in brokers if not is_draining(image, each.replica.node)]
     return staying if len(staying) >= count and _machines(staying) >= machines else brokers
 
@@ -283,8 +288,12 @@ def is_draining(image: MetadataImage, node: int) -> bool:
 def explicit(
     image: MetadataImage, assignments: Mapping[int, tuple[int, ...]], first: int
 ) -> list[Replicas]:
-    """An operator's assignment, checked: partitions `first`, `first + 1`, ..., equally many
-    different nodes each, all registered. Raises INVALID_REPLICA_ASSIGNMENT."""
+    """Validate an operator's assignment, and return its replicas. Raises
+    INVALID_REPLICA_ASSIGNMENT.
+
+    The partitions must be numbered from `first` without gaps, and each must have the same number of
+    distinct, registered brokers.
+    """
     numbers = sorted(assignments)
     if numbers != list(range(first, first + len(numbers))):
         raise _misassigned(f"partitions must be {first}, {first + 1}, ... without a gap")
@@ -306,7 +315,8 @@ def replicas_on(image: MetadataImage, number: int, nodes: tuple[int, ...]) -> Re
 
 
 def check_capacity(image: MetadataImage, layout: list[Replicas], capacity: Capacity | None) -> None:
-    """POLICY_VIOLATION if the average broker would have more replicas than `capacity`."""
+    """Raise POLICY_VIOLATION if the average broker would have more replicas than `capacity`
+    allows."""
     if capacity is None:
         return
     added, most = sum(map(len, layout)), capacity.replicas * len(image.brokers)
@@ -324,8 +334,8 @@ def check_capacity(image: MetadataImage, layout: list[Replicas], capacity: Capac
 
 
 def check_amount(image: MetadataImage, partitions: int) -> None:
-    """POLICY_VIOLATION when one request would create more partitions than fit in an entry, or
-    more than the cluster can have."""
+    """Raise POLICY_VIOLATION if the new partitions exceed the limit of one request, or of the
+    cluster."""
     if partitions > PARTITIONS_PER_REQUEST_MAX:
         raise MetadataError(
             ErrorCode.POLICY_VIOLATION,

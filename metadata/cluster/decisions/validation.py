@@ -1,8 +1,8 @@
-"""The one check of every entry before it is proposed, by an API or by a periodic task.
+"""Validates every entry of the metadata log before the controller proposes it.
 
-A committed entry that cannot be applied, saved in a snapshot or loaded from one would end every
-broker, at every start. So the controller does all that depends on the entry's content first.
-The decisions have their own rules, with Kafka's errors; this is what remains if one is missing.
+A committed entry that cannot be applied, saved in a snapshot or loaded from one would crash every
+broker, at every start. So the controller first encodes the entry and applies it on trial. Each
+decision has its own checks, with Kafka's errors; this is the safety net for a missing one.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Validated(NamedTuple):
 
     payload: bytes
     image: MetadataImage
-    """The state after it."""
+    """This is the metadata after the entry has been applied."""
 
 
 def validated(image: MetadataImage, records: Sequence[Record]) -> Validated:

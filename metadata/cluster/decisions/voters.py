@@ -24,8 +24,7 @@ class BrokerLocation(NamedTuple):
 
 
 def record_voters(image: MetadataImage, present: Collection[int]) -> Decision[Voters]:
-    """Record the voters of a quorum that has never changed; not before the feature level allows
-    it."""
+    """Record the `present` voters if the metadata has none yet, and the feature level allows it."""
     if image.feature_level < VOTERS:
         return Decision((), image.voters)
     return _set(image, image.voters or tuple(sorted(present)))
@@ -51,10 +50,11 @@ def add_voter(image: MetadataImage, node: int, directory: bytes) -> Decision[Vot
 def remove_voter(
     image: MetadataImage, node: int, directory: bytes, down: Collection[int] = ()
 ) -> Decision[Voters]:
-    """Take the vote from a broker. It may be gone for good, and not be registered any more.
+    """Remove a broker from the metadata quorum's voters, even if it is no longer registered.
 
-    The others need a majority without those that are `down`. Otherwise the change would wait, and
-    take effect when nobody expects it."""
+    The remaining voters need a majority without those that are `down`. Otherwise the change would
+    wait, and take effect when nobody expects it.
+    """
     require_level(image, VOTERS, "changes of the voters")
     if node not in image.voters or _directory(image, node) not in (None, directory):
         raise MetadataError(
@@ -80,8 +80,8 @@ def replace_voter(image: MetadataImage, lost: int, successor: int) -> Decision[V
 
 
 def bootstrap_store(image: MetadataImage, voters: Collection[ReplicaId]) -> Decision[None]:
-    """Make the present voters the initial voters of the store, if it is certain that there is
-    none."""
+    """Make these voters the initial voters of the key-value store, but only if it is certain that
+    the cluster has no store yet."""
     is_new = image.store_founders == ()
     return Decision((StoreFoundersSet(tuple(sorted(voters))),) if is_new else (), None)
 
@@ -89,9 +89,10 @@ def bootstrap_store(image: MetadataImage, voters: Collection[ReplicaId]) -> Deci
 def choose_voter(
     voters: Collection[int], live: Mapping[int, BrokerLocation], candidates: Collection[int]
 ) -> int | None:
-    """The candidate that should get a vote: on a machine and in a rack without one, if any.
+    """Choose the next voter among `candidates`, preferably on a machine and in a rack without one.
 
-    `live` has all brokers that count, also voters that are no candidates, because they are drained.
+    `live` has the locations of the candidates and of the live voters, including drained voters.
+    Return None if every candidate votes already.
     """
     machines = {live[node].machine for node in voters if node in live}
     racks = {live[node].rack for node in voters if node in live} - {None}

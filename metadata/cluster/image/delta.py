@@ -1,4 +1,4 @@
-"""What changed between two images, in an order that only the images decide."""
+"""Computes the changes between two images of the metadata, in a deterministic order."""
 
 from __future__ import annotations
 
@@ -41,11 +41,12 @@ class ImageDelta:
     brokers: tuple[ValueChange[BrokerImage], ...]
     topics_created: tuple[Topic, ...]
     topics_deleted: tuple[Topic, ...]
-    """As they were, with the partitions whose groups must stop."""
+    """These are the deleted topics as they last were, with the partitions whose Raft groups must
+    stop."""
     partitions_assigned: tuple[PartitionChange, ...]
-    """Includes the partitions of `topics_created`."""
+    """These partitions are new or reassigned. The partitions of `topics_created` are included."""
     configs_changed: tuple[ConfigResource, ...]
-    """Includes the resources of deleted topics that had a configuration."""
+    """The settings of these resources changed. Deleted topics that had settings are included."""
     security: bool = False
     """ACLs, credentials or quotas changed. Compare the images' mappings by identity."""
     owner_token: bool = False
@@ -84,7 +85,7 @@ def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
 
 
 def compare(old: MetadataImage, new: MetadataImage, touched: Touched) -> ImageDelta:
-    """The delta, looking at the touched keys only."""
+    """Return the changes between two images, comparing only the `touched` keys."""
     topics = [
         (old.topics.get(key), new.topics.get(key)) for key in sorted(touched.topics)
     ]  # a topic that came and went within the entry is (None, None): no change

@@ -24,7 +24,8 @@ from raftlog.types import LogPosition
 
 
 def collision_name(name: str) -> str:
-    """Topic names that differ only in '.' and '_' share this (Kafka's metric names collide)."""
+    """Return the name with '.' replaced by '_'. As in Kafka, whose metric names would collide, two
+    topics must not have the same result."""
     return name.replace(".", "_")
 
 
@@ -43,7 +44,7 @@ def apply_records(
 
 
 class _DraftMap(Generic[K, V]):
-    """A mapping under change: the old one until the first write, then one copy of it."""
+    """A copy-on-write mapping, which copies its base at the first change."""
 
     __slots__ = ("_base", "_copy", "touched")
 
@@ -88,7 +89,8 @@ class _Draft:
         self._pending_operations = _DraftMap(image.wishes)
         self._remote_topics = _DraftMap(image.remote_topics)
         self._partitions: dict[bytes, list[Partition]] = {}
-        """Partitions of topics touched; folded into tuples once, at the end."""
+        """This has the partitions of each changed topic as a list, which `finish` turns into a
+        tuple."""
         self._settings: dict[r.ConfigResource, dict[str, str]] = {}
         self._configured_groups = image.configured_groups
         self._users_bytes = image.users_bytes
@@ -245,6 +247,8 @@ class _Draft:
         present = partitions[record.partition]
         if present.group != record.group or present.assignment_epoch >= record.assignment_epoch:
             raise ImageError(f"the group is fixed and the epoch rises from {present}: {record}")
+        # A mere reordering changes the preferred leader, and is no move. A move that is redirected
+        # keeps `former`, which is always the last assignment that was complete.
         moves = present.former or set(present.replicas) != set(record.replicas)
         partitions[record.partition] = replace(
             present,
@@ -340,13 +344,14 @@ class _Draft:
 
 
 def _settings_bytes(resource: r.ConfigResource, settings: Mapping[str, str]) -> int:
-    """A snapshot has the resource's name with each setting."""
+    """Count the bytes of a resource's settings in a snapshot, which repeats its name for each
+    one."""
     texts = "".join([*settings, *settings.values()])
     return len(settings) * _bytes_in(resource.name) + _bytes_in(texts)
 
 
 def _bytes_in(value: object) -> int:
-    """Of text and byte strings, also in nested tuples."""
+    """Count the bytes of the strings and byte strings in a value, including nested tuples."""
     if isinstance(value, str):
         return len(value if value.isascii() else value.encode())
     if isinstance(value, tuple):

@@ -35,7 +35,7 @@ VERSION = 1
 HEADER_BYTES_MAX = 256
 RECORDS_PER_FRAME = 2_000
 FRAME_BYTES = 256 * 1024
-"""Of the encoded records in one frame. The largest record has about half of it."""
+"""This limits the encoded records in one frame. The largest record needs about half of it."""
 _LENGTH = Struct(">I")
 _SEALED = Struct(">QQQ")
 _POSITION = Fields(LogPosition, (("index", EPOCH), ("term", EPOCH), ("offset", EPOCH)))
@@ -48,8 +48,11 @@ def encode_snapshot(image: MetadataImage) -> bytes:
 
 
 def snapshot_parts(image: MetadataImage, position: LogPosition) -> Iterator[bytes]:
-    """The same in parts, each the work of a frame; `position` is that of the log, not below the
-    image's. The first are empty: what begins a snapshot is known when all frames are."""
+    """Yield the image's snapshot in pieces, each of which costs at most the work of one frame.
+
+    `position` is the log's position, which is not below the image's. The first pieces are empty,
+    because the header can only be written once all frames are encoded.
+    """
     frames = []
     for frame in _frames(image):
         frames.append(frame)
@@ -67,7 +70,7 @@ def state_hash(image: MetadataImage) -> bytes:
 
 
 def decode_snapshot(data: bytes) -> MetadataImage:
-    """The image; RecordError when the bytes are not a whole snapshot, ImageError when the
+    """Decode a snapshot. Raises RecordError if it is incomplete or damaged, and ImageError if its
     records contradict each other."""
     if data[: len(MAGIC)] != MAGIC:
         raise RecordError("not a metadata snapshot: it does not start with QRMI")

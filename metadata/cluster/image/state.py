@@ -1,4 +1,4 @@
-"""The values an image is made of."""
+"""Defines `MetadataImage`, a broker's immutable copy of the metadata, and the values in it."""
 
 from __future__ import annotations
 
@@ -53,7 +53,8 @@ class BrokerImage:
 
     @property
     def replica(self) -> ReplicaId:
-        """The (node, directory) that copies placed on this broker get."""
+        """Return the replica id, (node, directory), of any replica that is placed on this
+        broker."""
         return ReplicaId(self.registration.node, self.registration.directory)
 
 
@@ -74,12 +75,16 @@ class Partition:
     settled_term: int = 0
     """The term in which the last reassignment was completed; 0 if there was none."""
     first_term: int = 0
-    """The term with which its initial voters begin; above 0 if it was lost and created again."""
+    """The initial voters begin with this Raft term. It is above 0 if the partition was
+    recreated."""
 
     @property
     def initial_voters(self) -> tuple[ReplicaId, ...]:
-        """The first members of the group, until it has completed a reassignment: it certainly
-        exists then, and nobody may bootstrap a second one."""
+        """Return the replicas that may bootstrap the partition's Raft group.
+
+        There are none once a reassignment has completed: the group certainly exists then, and
+        nobody may bootstrap a second one.
+        """
         return () if self.settled_term else self.former or self.replicas
 
     @property
@@ -123,11 +128,12 @@ class MetadataImage:
     """None only before the log's first record."""
     brokers: Mapping[int, BrokerImage] = field(default_factory=dict)
     topics: Mapping[bytes, Topic] = field(default_factory=dict)
-    """By topic id."""
+    """This maps each topic id to its topic."""
     topic_ids: Mapping[str, bytes] = field(default_factory=dict)
     """Topic id by name."""
     collision_names: Mapping[str, str] = field(default_factory=dict)
-    """Topic name by its name with '.' replaced by '_'; derived, for the naming rule."""
+    """This maps `collision_name` of each topic to its real name, to reject names that differ only
+    in '.' and '_'."""
     groups: Mapping[int, PartitionRef] = field(default_factory=dict)
     """Partition by Raft group id."""
     configs: Mapping[ConfigResource, Mapping[str, str]] = field(default_factory=dict)
@@ -136,23 +142,24 @@ class MetadataImage:
     next_producer_id: int = 0
     next_broker_epoch: int = 0
     configured_groups: int = 0
-    """Groups in `configs`; derived, for their limit."""
+    """This counts the groups that have settings in `configs`, to enforce their limit."""
     acls: Mapping[Acl, bool] = field(default_factory=dict)
-    """ACLs; the value is always True."""
+    """The keys are the cluster's ACLs. The value is always True."""
     credentials: Mapping[tuple[str, int], ScramCredential] = field(default_factory=dict)
-    """By user and number of the mechanism."""
+    """This maps (user, number of the SCRAM mechanism) to the credential."""
     quotas: Mapping[tuple[QuotaEntity, str], str] = field(default_factory=dict)
-    """By entity and key."""
+    """This maps (entity, name of the quota) to the quota's value as text."""
     voters: tuple[int, ...] = ()
     """The brokers that are to vote in the metadata quorum; empty if that was never recorded."""
     store_founders: tuple[ReplicaId, ...] | None = None
-    """Empty until a store is wanted; None in a cluster that an earlier release has created."""
+    """These are the initial voters of the key-value store. The tuple is empty until a store is
+    wanted, and None in a cluster that an earlier release created."""
     remote_topics: Mapping[bytes, str] = field(default_factory=dict)
     """Names by id of the topics that were ever tiered. A deleted one stays until the controller has
     removed its objects."""
     users_bytes: int = 0
-    """Bytes of the text and keys in `configs`, `acls`, `credentials` and `quotas`; derived, for
-    their limit."""
+    """This counts the bytes of text and keys in `configs`, `acls`, `credentials` and `quotas`, to
+    enforce their limit."""
     wishes: Mapping[OperationKey, tuple[int, ...]] = field(default_factory=dict)
     """The `nodes` of each pending operation of the controller. The field's name is released."""
     stop_reservation: StopReserved = field(default_factory=StopReserved)
@@ -184,7 +191,8 @@ class MetadataImage:
         return topic, ref.partition, topic.partitions[ref.partition]
 
     def wanted_replicas(self, partition: Partition) -> int:
-        """How many replicas it is to have. It has fewer while a damaged one is replaced."""
+        """Return the partition's intended number of replicas. It has fewer while a damaged replica
+        is being replaced."""
         return len(self.wishes.get((OperationKind.REPLICAS, partition.group), partition.replicas))
 
     def config(self, resource: ConfigResource) -> Mapping[str, str]:

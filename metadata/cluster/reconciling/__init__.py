@@ -1,11 +1,14 @@
-"""Compares what is wanted with what is there, and plans the next steps. All of it is pure.
+"""Compares the wanted placement of replicas and votes with the actual one, and plans the next
+steps.
 
-- `situation`: the metadata, the brokers' reports and the settings that a plan is based on.
-- `moves`: the next changes of the partitions' replicas, and why others cannot be made.
-- `plan`: these with the votes and the ends of pending operations, as one decision.
-- `history`: what the controller remembers between plans.
-- `problems`: why a move cannot end, as a text with its cause.
-- `listing`: the pending operations and their problems, for operators.
+Nothing here does I/O. `metadata.quorum.reconciler` collects the brokers' reports, and proposes the
+decisions.
 
-`metadata.quorum.reconciler` collects the reports, and proposes the decisions.
+- `situation` holds the input of a plan: the metadata, the reports and the settings.
+- `moves` plans the next reassignments, and finds out why others are stuck.
+- `repair_space` limits the disk space that automatic moves may use.
+- `plan` combines moves, changes of voters and completed operations into one decision.
+- `history` keeps what the controller remembers between plans.
+- `problems` describes why a move is stuck.
+- `listing` lists the pending operations and their problems for operators.
 """

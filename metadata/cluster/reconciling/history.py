@@ -1,4 +1,5 @@
-"""What the controller remembers between its plans. The next controller begins without it."""
+"""Keeps what the controller remembers between plans. It is only in memory, so a new controller
+starts without it."""
 
 from __future__ import annotations
 
@@ -9,39 +10,44 @@ from typing import Generic, TypeVar
 K = TypeVar("K", bound=Hashable)
 
 STALLED_US = 120_000_000
-"""Copies that have not come closer to their end for so long are stalled."""
+"""The copies to a broker count as stalled after this long without progress."""
 RECENT_US = 600_000_000
-"""A re-replication counts as recent for so long."""
+"""A re-replication counts as recent for this long."""
 
 
 class Durations(Generic[K]):
-    """Tells for how long something has been true of each key, without a break."""
+    """Tracks for how long a condition has held for each key without interruption."""
 
     def __init__(self) -> None:
         self._since_us: dict[K, int] = {}
 
     def update(self, keys: Iterable[K], now_us: int) -> None:
-        """It is true of exactly these keys now."""
+        """Record that the condition now holds for exactly these keys."""
         self._since_us = {key: self._since_us.get(key, now_us) for key in keys}
 
     def at_least(self, duration_us: int, now_us: int) -> frozenset[K]:
-        """The keys of which it has been true for so long."""
+        """Return the keys for which the condition has held for at least `duration_us`."""
         return frozenset(k for k, since in self._since_us.items() if now_us - since >= duration_us)
 
 
 class ReconcilerHistory:
-    """Remembers fenced brokers, the pace of copies, and re-replications."""
+    """Remembers how long brokers are fenced, whether copies progress, and recent
+    re-replications."""
 
     def __init__(self) -> None:
         self.fenced = Durations[int]()
         self._standing = Durations[int]()
         self._least: dict[int, dict[int, int]] = {}
-        """The fewest bytes that each broker has ever lacked of each group."""
+        """This is the smallest backlog in bytes that each copy has had, by broker and Raft
+        group."""
         self._re_replications = deque[tuple[int, int]]()
         """The time and the group of each recent re-replication."""
 
     def note_copies(self, lacking: Mapping[int, Mapping[int, int]], now_us: int) -> None:
-        """A broker receives a few partitions at a time, so the progress of any of them counts."""
+        """Record the bytes that each broker still lacks, by Raft group, to detect stalled copies.
+
+        A broker receives only a few partitions at a time, so progress on any of them counts.
+        """
         standing = [
             node
             for node, least in self._least.items()
@@ -55,19 +61,19 @@ class ReconcilerHistory:
         }
 
     def stalled(self, now_us: int) -> frozenset[int]:
-        """The brokers whose copies do not come closer to their end."""
+        """Return the brokers whose copies have made no progress for STALLED_US."""
         return self._standing.at_least(STALLED_US, now_us)
 
     def note_re_replications(self, groups: Iterable[int], now_us: int) -> None:
-        """Damaged replicas of these groups are being deleted."""
+        """Record that damaged replicas of these Raft groups are being deleted."""
         self._re_replications.extend([(now_us, group) for group in groups])
 
     def forget_re_replications(self) -> None:
-        """An operator has asked for a re-replication, so it is tried again."""
+        """Reset the counts of re-replications, so that an operator's request gets a new attempt."""
         self._re_replications.clear()
 
     def recent_re_replications(self, now_us: int) -> Counter[int]:
-        """How often each group was re-replicated lately."""
+        """Count how often each Raft group was re-replicated within the last RECENT_US."""
         while self._re_replications and self._re_replications[0][0] + RECENT_US <= now_us:
             self._re_replications.popleft()
         return Counter(group for _, group in self._re_replications)

@@ -1,4 +1,4 @@
-"""The pending operations, and the moves that cannot end, as operators see them."""
+"""Lists pending operations and stuck moves for operators, as rows of the ListWishes response."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from metadata.cluster.reconciling.problems import Cause, Problem, problem_of_ear
 from metadata.cluster.records import OperationKind
 
 MOVE, SPACE = "move", "space"
-"""These kinds are no pending operations. They are only listed while they have a problem."""
+"""Rows of these two kinds are not pending operations. A move or a filling disk is only listed while
+it has a problem."""
 STOP = "stop"
-"""A broker holds the reservation for stopping."""
+"""A row of this kind shows that a broker holds the reservation for stopping."""
 
 
 def command_of(kind: str) -> str:
@@ -51,7 +52,7 @@ class ListedOperation(NamedTuple):
         return f"`broker {command_of(self.kind)} {self.broker_id}` cannot end: {why}"
 
     def fields(self) -> dict[str, Any]:
-        """Return the row as 0.4.0 knows it, with the problem as a sentence."""
+        """Return the row's fields as release 0.4.0 expects them, with the problem as a sentence."""
         return self._asdict() | {"problem": self.problem.sentence() if self.problem else ""}
 
 
@@ -66,7 +67,7 @@ def encode_rows(rows: Sequence[ListedOperation]) -> dict[str, Any]:
 
 
 def decode_rows(values: Mapping[str, Any]) -> Iterator[ListedOperation]:
-    """Read what `encode_rows` has written, or a controller of 0.4.0."""
+    """Decode the rows that `encode_rows`, or a controller of release 0.4.0, has written."""
     for fields, typed in zip_longest(values.get("wishes", ()), values.get("causes", ())):
         sentence, problem = fields["problem"], None
         if typed is not None:
@@ -80,7 +81,8 @@ def decode_rows(values: Mapping[str, Any]) -> Iterator[ListedOperation]:
 
 
 def listed(image: MetadataImage, plan: ReconcilerPlan | None) -> Iterator[ListedOperation]:
-    """The brokers come first, and then the partitions. `plan` is the latest one."""
+    """Yield the rows for brokers, and then those for partitions. `plan` is the reconciler's latest
+    plan, which supplies progress and problems."""
     problems = dict(plan.moves.problems) if plan else {}
     for node, text in sorted(plan.moves.disk_problems.items()) if plan else ():
         yield ListedOperation(SPACE, node, problem=Problem(text))
@@ -108,7 +110,8 @@ def listed(image: MetadataImage, plan: ReconcilerPlan | None) -> Iterator[Listed
 
 
 def too_few_replicas(image: MetadataImage) -> Iterator[tuple[str, str]]:
-    """A sentence and the topic for each partition whose damaged replica has no successor yet."""
+    """Yield a warning and the topic's name for each partition whose deleted, damaged replica has
+    not been replaced yet."""
     for (kind, group), nodes in image.wishes.items():
         if kind is OperationKind.REPLICAS and (found := image.group(group)):
             topic, number, partition = found

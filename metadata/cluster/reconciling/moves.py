@@ -1,15 +1,25 @@
-"""The next changes of the partitions' replicas, in this order:
+"""Plans the next reassignments of partitions ("moves"), in this order:
 
-1. Repairs. Replicas leave the brokers that are to have nothing, and lost or damaged ones are made
-   anew. A destination that has died or is full is replaced.
-2. Replicas leave the disks that are filling.
+1. Repairs. Replicas move off the brokers that are leaving, and lost or damaged replicas are copied
+   again. A move whose destination is down or full gets another destination.
+2. Replicas move off the disks that are filling.
 3. When nothing else moves, the brokers get equally many replicas and preferred leaders.
 
-A broker holds one replica of a partition, so a damaged one has to go before the new one can come.
-The entry that removes it also records the partition's brokers as a pending operation.
+A plan compares three lists of brokers for each partition:
 
-A move that cannot end has a problem, and takes none of the MOVES_MAX slots. One that no operator
-has asked for stays within `repair_space`.
+| List | Meaning |
+|---|---|
+| `partition.former` | the last complete assignment; empty unless a move is in progress |
+| `partition.replicas` | the assignment towards which the partition's leader works now |
+| `Moves.wanted` | the final goal: the partition's pending operation, or else `replicas` |
+
+A broker can hold only one replica of a partition, so a damaged replica must be deleted before its
+replacement is copied. Meanwhile the partition has an *interim* assignment, which differs from
+`wanted`. One entry records both, so a new controller continues where the old one stopped.
+`Moves._repair` has the table of cases, and an example.
+
+A move that cannot complete gets a `Problem`, and occupies none of the MOVES_MAX slots. A move that
+no operator has requested stays within the disk limits of `repair_space`.
 """
 
 from __future__ import annotations
@@ -38,15 +48,15 @@ from raftlog.thresholds import threshold
 from raftlog.types import ReplicaId
 
 MOVES_MAX = threshold(50, tiny=(1, 3))
-"""So many partitions are copied at the same time."""
+"""At most this many partitions are copied at the same time."""
 CHANGES_MAX = threshold(1_000, tiny=(3,))
-"""So many partitions change in one entry, also without copying."""
+"""At most this many partitions change in one entry, including those that need no copying."""
 GAP_PERCENT = 10
-"""A move that is not urgent leaves its destination so far below the limit of the disks. Otherwise
-the replica would soon have to leave again."""
+"""A move that is not urgent keeps its destination this many percentage points below the limit of
+disk usage. Otherwise the replica would soon have to move again."""
 RE_REPLICATIONS_MAX = 3
-"""After so many re-replications of a partition within a short time, the fault is not in the
-files."""
+"""A partition is re-replicated at most this often within `history.RECENT_US`. If its new replicas
+keep getting damaged, another copy will not cure the fault."""
 NO_TAKER = "every other broker has a replica, or is down, drained or too full"
 BLOCKED = (
     f"automatic repair is blocked, as it fills no disk beyond {TO_GO_ON.percent}%: "
@@ -55,17 +65,21 @@ BLOCKED = (
 
 
 def nodes_of(replicas: Iterable[ReplicaId]) -> Nodes:
-    """The brokers of these replicas, in their order."""
+    """Return the node ids of the replicas, in the same order."""
     return tuple([replica.node for replica in replicas])
 
 
 def may_delete_copy(led: LedPartition, damaged: Collection[int], replicas: int) -> bool:
-    """Is a majority of so many replicas healthy, and has it caught up?"""
+    """Return whether a replica may be deleted: the undamaged voters that have caught up must be a
+    majority of `replicas`, which is a number of replicas."""
     return 2 * len(set(led.in_sync).difference(damaged)) > replicas
 
 
 class Moves:
-    """Plans when it is made. The public attributes are the result."""
+    """One plan of reassignments. The constructor plans, and the public attributes are the result.
+
+    Nothing changes in the cluster until `ReconcilerPlan.decision` turns the result into records.
+    """
 
     def __init__(self, situation: ClusterSituation) -> None:
         self._situation, self._image = situation, situation.image
@@ -77,23 +91,28 @@ class Moves:
             for number, partition in enumerate(topic.partitions)
         }
         self.assignments: dict[TopicAndPartition, Nodes] = {}
+        """The new assignment of each partition that changes, with the preferred leader first."""
         self.pending_operations: dict[TopicAndPartition, Nodes | None] = {}
-        """The partitions' pending operations that change. None ends one."""
+        """The new pending operation of each partition whose operation changes. None ends it."""
         self.problems: dict[TopicAndPartition, Problem] = {}
         self.disk_problems: dict[int, str] = {}
         self.deletions: list[TopicAndPartition] = []
-        """The partitions that lose a damaged replica."""
+        """These partitions lose a damaged replica in this plan."""
         self.lacking = defaultdict[int, dict[int, int]](dict)
-        """The bytes that each broker has yet to receive, by group."""
+        """This has the bytes that each broker has yet to receive, by node id and then by Raft
+        group."""
         self._space = RepairSpace(situation, self.lacking)
         self._emptied = leaving_brokers(self._image)
-        """The brokers that operators want empty."""
+        """Operators have asked to decommission or replace these brokers."""
         self.is_even = not (self._settings.is_enabled and situation.may_be_uneven)
         self.has_work = False
-        """A later plan may differ, even if the metadata and the disks stay as they are."""
+        """True if a later plan may differ, even if the metadata and the disks stay as they are."""
         self._copying: set[TopicAndPartition] = set()
         self._own_copying: set[TopicAndPartition] = set()
-        """Moves through Kafka's API are not among these, so that they delay no repair."""
+        """The reconciler's own moves occupy the slots for repairs. Reassignments through Kafka's
+        API are left out, so that they delay no repair."""
+        # The order matters: each step counts the slots and the disk space that the earlier steps
+        # have taken, so moves in progress come first, and repairs before balancing.
         self._assess_moves()
         self._repair_all()
         for node in self._filling:
@@ -104,11 +123,13 @@ class Moves:
     # --- what is there
 
     def wanted(self, partition: Partition) -> Nodes:
-        """The brokers that are to have the partition."""
+        """Return the brokers that should finally hold the partition, also while it has an interim
+        assignment."""
         return self._pending_operation(partition) or nodes_of(partition.replicas)
 
     def lacks(self, node: int, partition: Partition) -> bool:
-        """Is this broker to have a replica, and has no complete and healthy one?"""
+        """Return whether the broker should hold the partition, but lacks a complete, healthy
+        replica."""
         return node in self.wanted(partition) and (
             node in self._damaged(partition) or not self._holds(node, partition)
         )
@@ -120,14 +141,17 @@ class Moves:
         return self._situation.damaged.get(partition.group, ())
 
     def _holds(self, node: int, partition: Partition) -> bool:
+        """Return whether the broker's current directory is in the last complete assignment."""
         broker = self._image.brokers.get(node)
         return broker is not None and broker.replica in (partition.former or partition.replicas)
 
     def _is_re_replicated(self, node: int) -> bool:
+        """Return whether an operator has requested `quorate broker re-replicate` for the broker."""
         return (OperationKind.REFILL, node) in self._image.wishes
 
     def _missing(self, partition: Partition) -> list[int]:
-        """The brokers of its last complete assignment whose replicas do not serve."""
+        """Return the brokers of the partition's last complete assignment that are down, have lost
+        their directory, or have a damaged replica."""
         return [
             each.node
             for each in partition.former or partition.replicas
@@ -139,7 +163,7 @@ class Moves:
         return has_majority(nodes, set(nodes).difference(self._missing(partition)))
 
     def _why_fixed(self, partition: Partition) -> Problem | None:
-        """Why the partition cannot change its replicas; None if it can."""
+        """Return why the partition cannot change its replicas now, or None if it can."""
         situation = self._situation
         led = situation.led.get(partition.group)
         if led is not None and has_majority(led.voters, situation.live):
@@ -148,6 +172,7 @@ class Moves:
             causes = [self._why_missing(node, partition) for node in self._missing(partition)]
             text = f"{NO_MAJORITY.text} ({', '.join(causes)}; see docs/operate/recovery.md)"
             return NO_MAJORITY._replace(text=text)
+        # A live broker that has sent no report may be the leader.
         unheard = situation.live.intersection(nodes_of(partition.replicas)) - set(situation.reports)
         return None if unheard else Problem("it has no leader")
 
@@ -159,13 +184,16 @@ class Moves:
         return f"broker {node} has lost its directory"
 
     def _awaited(self, partition: Partition) -> list[int]:
-        """The brokers that a moving partition waits for."""
+        """Return the brokers that a moving partition still waits for: the assigned ones that do not
+        vote yet or, without a leader's report, all that the move adds."""
         led = self._situation.led.get(partition.group)
         if led is None or not partition.former:
             return list(nodes_of(partition.adding))
         return [node for node in nodes_of(partition.replicas) if node not in led.voters]
 
     def _assess_moves(self) -> None:
+        """Record the bytes that each move in progress still needs, and either its problem or the
+        slot that it occupies."""
         situation = self._situation
         copied = {node: dict(report.arriving) for node, report in situation.reports.items()}
         for topic_partition, partition in self.partitions.items():
@@ -194,8 +222,11 @@ class Moves:
         return ""
 
     def _is_own(self, partition: Partition) -> bool:
-        """Does its move serve a pending operation or automatic balancing, so that any destination
-        will do?"""
+        """Return whether the reconciler may redirect the partition's move to another broker.
+
+        It may if the move serves a pending operation, relieves a leaving or filling broker, or
+        replaces a broker's lost directory. Otherwise an operator has chosen the destination.
+        """
         return self._pending_operation(partition) is not None or any(
             node in self._situation.leaving
             or node in self._filling
@@ -204,7 +235,11 @@ class Moves:
         )
 
     def _is_asked(self, partition: Partition) -> bool:
-        """Does an operator want its replicas changed? An automatic move has a pending operation."""
+        """Return whether an operator has requested the change of this partition's replicas.
+
+        Automatic moves record a pending operation for the partition, so a move without one is an
+        operator's. So is a move that serves a decommission, replace or re-replicate command.
+        """
         if partition.former and self._pending_operation(partition) is None:
             return True
         return any(
@@ -216,7 +251,8 @@ class Moves:
 
     @cached_property
     def _filling(self) -> list[int]:
-        """The brokers whose disks automatic balancing has to relieve, the fullest first."""
+        """Return the brokers whose disks are above the limit of automatic balancing, fullest
+        first."""
         if not self._settings.is_enabled:
             return []
         limit = self._settings.disk_percent_max
@@ -227,10 +263,12 @@ class Moves:
 
     @property
     def _easy_percent(self) -> int:
+        """Return the disk usage, in percent, up to which moves that are not urgent fill a disk."""
         return self._settings.disk_percent_max - GAP_PERCENT
 
     def _available_bytes(self, node: int, percent: int) -> int | None:
-        """What is left when all moves have ended; None if the disk is not known."""
+        """Return how many bytes the broker can take after all moves, before its disk is `percent`
+        full. Return None if the broker has not reported its disk."""
         disk = self._situation.disks.get(node)
         return (
             None
@@ -248,7 +286,8 @@ class Moves:
         return available is None or self._situation.size(partition.group) <= available
 
     def _leaves_space(self, node: int, partition: Partition) -> bool:
-        """May the partition be copied there, as far as the limits of automatic moves go?"""
+        """Return whether a copy to the broker respects the disk limits of automatic moves. A move
+        that an operator has requested is exempt."""
         if self._is_asked(partition):
             return True
         if partition.group in self.lacking[node]:
@@ -271,7 +310,8 @@ class Moves:
 
     @cached_property
     def _layout(self) -> ReplicaLayout:
-        """It ranks the brokers, and leaves their space to `_fits`."""
+        """Return the layout that ranks destinations. It ignores disk space, which `_fits`
+        checks."""
         loads = {partition: Load(self.wanted(each)) for partition, each in self.partitions.items()}
         members = [each._replace(available_bytes=None) for each in self._members(100)]
         removed = {n for load in loads.values() for n in load.replicas} - set(self._image.brokers)
@@ -283,7 +323,11 @@ class Moves:
     def _choose(
         self, topic_partition: TopicAndPartition, source: int, takers: Iterable[int]
     ) -> int | None:
-        """The best of these brokers that has space. Machines and racks count most."""
+        """Choose a broker with enough space among `takers` for the replica on `source`, or None.
+
+        Spreading over machines and racks counts most. Next come brokers that respond and are not
+        stalled, and then those whose disks stay well below the limit.
+        """
         partition = self.partitions[topic_partition]
         return min(
             (n for n in takers if self._fits(n, partition) and n not in self._damaged(partition)),
@@ -307,20 +351,26 @@ class Moves:
                 self.lacking[node].setdefault(partition.group, size)
 
     def _move_unasked(self, partition: TopicAndPartition, nodes: Nodes) -> None:
-        """Mark the move as automatic by an operation, so that its destination can be replaced. A
-        controller of an earlier release would not end that operation."""
+        """Plan a move, and mark it as automatic by a pending operation, so that it can be
+        retargeted.
+
+        The mark is left out while some broker runs an earlier release, which as the controller
+        would never end that operation.
+        """
         self._assign(partition, nodes)
         is_copied = set(nodes) != set(nodes_of(self.partitions[partition].replicas))
         if is_copied and not self._situation.earlier:
             self.pending_operations[partition] = nodes
 
     def _is_crowded(self, node: int) -> bool:
-        """Stalled moves take no slots, so they have a limit of their own."""
+        """Return whether a stalled broker already receives MOVES_MAX copies. Stalled moves occupy
+        no slots, so they need this limit of their own."""
         return node in self._situation.stalled and len(self.lacking[node]) >= MOVES_MAX
 
     # --- 1. repairs
 
     def _repair_all(self) -> None:
+        # Work that has begun comes first, then the partitions that miss the most replicas.
         def urgency(topic_partition: TopicAndPartition) -> tuple[bool, int]:
             partition = self.partitions[topic_partition]
             return self._pending_operation(partition) is None, -len(self._missing(partition))
@@ -345,7 +395,11 @@ class Moves:
         )
 
     def _to_delete(self, partition: Partition) -> set[int]:
-        """The brokers whose damaged replicas are to be made anew."""
+        """Return the brokers whose damaged replicas should be deleted and copied again.
+
+        That needs an operator's request or automatic balancing, unless the replica is only being
+        added. A leaving broker gets no new copy: its replica moves elsewhere.
+        """
         situation = self._situation
         return {
             node
@@ -370,24 +424,60 @@ class Moves:
         )
 
     def _repair(self, topic_partition: TopicAndPartition, partition: Partition) -> None:
+        """Plan the next step for one partition. The first case that matches applies.
+
+        "Moving" means that `partition.former` is set. "Interim" means that the assignment differs
+        from the wanted one. The "operation" is the partition's pending operation.
+
+        | Case | State | Step |
+        |---|---|---|
+        | A blocked | no leader, or no majority | report the problem |
+        | B damaged | a replica is to be deleted | assign the healthy voters for now |
+        | C shrinking | interim, moving | wait; if stuck, assign the present voters |
+        | D done | operation, not interim, at rest | end the operation |
+        | E placing | any other | assign the wanted brokers, or substitutes |
+
+        In case E, a new move needs a free slot. A move in progress can always be redirected.
+
+        For example, a partition is on brokers 1, 2 and 3, and the replica on 3 is damaged:
+
+        | `former` | `replicas` | Operation | Case | What happens next |
+        |---|---|---|---|---|
+        | none | 1 2 3 | none | B | 1 2 is assigned, and 1 2 3 recorded as the operation |
+        | 1 2 3 | 1 2 | 1 2 3 | C | the leader removes 3, which deletes its files |
+        | none | 1 2 | 1 2 3 | E | 1 2 3 is assigned |
+        | 1 2 | 1 2 3 | 1 2 3 | E | broker 3 copies the partition; the plan is empty |
+        | none | 1 2 3 | 1 2 3 | D | the operation ends |
+        """
         is_interim = self.wanted(partition) != nodes_of(partition.replicas)
         if problem := self._why_fixed(partition):
+            # Case A: only a leader with a majority can change the members of a Raft group.
             self.problems[topic_partition] = problem
         elif damaged := self._to_delete(partition):
+            # Case B: the damaged replica must go before its broker can get a new one.
             self._delete_damaged(topic_partition, partition, damaged)
         elif is_interim and partition.former:
+            # Case C: the interim assignment must be complete before the wanted one follows.
+            # Otherwise the damaged replica would be assigned again without having been deleted.
             if topic_partition in self.problems and self._awaited(partition):
-                # Its voters have changed since.
+                # The interim assignment waits for a broker that no longer votes and cannot catch
+                # up. Derive it again from the present voters.
                 self._delete_damaged(topic_partition, partition, set())
         elif self._pending_operation(partition) and not is_interim and not partition.former:
+            # Case D: the partition has arrived where it is wanted.
             self.pending_operations[topic_partition] = None
         elif partition.former or len(self._own_copying) < MOVES_MAX:
+            # Case E: grow back after an interim assignment, or leave an unfit broker.
             self._replace_brokers(topic_partition, partition)
 
     def _delete_damaged(
         self, topic_partition: TopicAndPartition, partition: Partition, damaged: set[int]
     ) -> None:
-        """Assign the partition to its other voters for now, and leave the rest as an operation."""
+        """Give the partition an interim assignment: its voters, without the `damaged` brokers.
+
+        The wanted brokers are recorded as its pending operation, from which a later plan restores
+        the number of replicas. If deleting is not safe yet, the partition gets a problem instead.
+        """
         led = self._situation.led.get(partition.group)
         if led is None:
             self.problems[topic_partition] = Problem(
@@ -399,6 +489,8 @@ class Moves:
             self.problems[topic_partition] = Problem(text)
         elif is_asked or partition.former or len(self._own_copying) < MOVES_MAX:
             wanted = self.pending_operations[topic_partition] = self.wanted(partition)
+            # Only brokers that vote already are assigned, so this step copies nothing. They keep
+            # the wanted order, and with it the preferred leader.
             ordered = dict.fromkeys([*wanted, *led.voters])
             self._assign(
                 topic_partition, tuple([n for n in ordered if n in led.voters and n not in damaged])
@@ -408,13 +500,20 @@ class Moves:
     def _why_kept(
         self, partition: Partition, led: LedPartition, damaged: set[int], *, is_asked: bool
     ) -> str:
-        """A forced recovery leaves fewer voters than replicas. The others may have records that it
-        gave up, so only an operator has them deleted."""
+        """Return why the damaged replicas must not be deleted yet, or an empty string if they may.
+
+        The healthy voters that have caught up must be a majority. A forced recovery leaves fewer
+        voters than replicas, and the other replicas may have records that the recovery gave up. So
+        an automatic deletion needs a majority of all replicas, and an operator's only one of the
+        voters. With three replicas and one voter, for example, only an operator can delete.
+        """
         held = nodes_of(partition.former or partition.replicas)
         is_copy = not is_asked and any(self._holds(node, partition) for node in damaged)
         replicas = max(len(led.voters), len(held) if is_copy else 0)
         if not may_delete_copy(led, self._damaged(partition), replicas):
             return "its damaged replica is kept until a majority is healthy and has caught up"
+        # The interim assignment has only voters, so it would also delete a damaged replica that
+        # does not vote, although nobody has asked for that.
         for node in sorted(set(self._damaged(partition)) - damaged - set(led.voters)):
             if node in nodes_of(partition.replicas) and node not in self._situation.leaving:
                 return (
@@ -425,9 +524,11 @@ class Moves:
         return ""
 
     def _replace_brokers(self, topic_partition: TopicAndPartition, partition: Partition) -> None:
-        """Assign the wanted brokers, with others for those that cannot have the partition."""
+        """Assign the wanted brokers, with a substitute for each one that cannot hold the
+        partition."""
         nodes = list(self.wanted(partition))
         is_asked = self._is_asked(partition)
+        # Brokers that are down get their substitutes first, in case there are too few for all.
         for node in sorted(nodes, key=self._situation.live.__contains__):  # The dead go first.
             if not (cause := self._why_unfit(node, partition)):
                 continue
@@ -451,18 +552,24 @@ class Moves:
             partition
         ):
             self._assign(topic_partition, tuple(nodes))
+            # Keep an existing operation in step with the assignment, or the next plan would take
+            # the assignment for an interim one. A new automatic move is marked as in
+            # `_move_unasked`.
             if self._pending_operation(partition) or not (is_asked or self._situation.earlier):
                 self.pending_operations[topic_partition] = tuple(nodes)
 
     def _overfills(self, node: int, partition: Partition) -> bool:
-        """Is an automatic copy under way that this disk has no space for any more?"""
+        """Return whether an automatic copy to this broker is in progress, and no longer fits its
+        disk."""
         is_copied = partition.group in self.lacking[node] and partition.group in self._situation.led
         return is_copied and not self._leaves_space(node, partition)
 
     def _give_up(self, topic_partition: TopicAndPartition, node: int) -> None:
-        """End the copy to `node`, which deletes what it has. The replica that was to leave stays
-        in its place. If there is none, the pending operation keeps the number of replicas for a
-        later try."""
+        """Abandon the copy to broker `node`, which then deletes what it has received.
+
+        The replica that was to be replaced stays assigned instead. If there is none, the assignment
+        shrinks, and the pending operation remembers the number of replicas for a later attempt.
+        """
         partition = self.partitions[topic_partition]
         nodes = list(nodes_of(partition.replicas))
         left = [
@@ -481,7 +588,7 @@ class Moves:
         return node in self._image.brokers and self._fits(node, partition)
 
     def _why_unfit(self, node: int, partition: Partition) -> str:
-        """Why another broker has to take the place of this one; empty if none has to."""
+        """Return why another broker must take this one's place, or an empty string if none must."""
         situation = self._situation
         if node in situation.leaving or node not in self._image.brokers:
             return f"it has to leave broker {node}"
@@ -500,7 +607,11 @@ class Moves:
     def _successor(
         self, partition: TopicAndPartition, node: int, nodes: list[int], cause: str
     ) -> int | None:
-        """The broker that gets the replica of `node`. Without one, the partition has a problem."""
+        """Choose the broker that takes over the replica of `node`.
+
+        A successor that the operator has named is preferred, and is waited for while it restarts.
+        If there is no broker to choose, record the partition's problem and return None.
+        """
         situation = self._situation
         named, takers = situation.leaving.get(node), self._layout.takers(partition, node)
         if named is not None and named in self._image.brokers and named not in nodes:
@@ -521,8 +632,8 @@ class Moves:
         return chosen
 
     def _damaged_source(self, partition: Partition, takers: Iterable[int]) -> int | None:
-        """A move without a destination goes back to this broker, whose replica is then
-        re-replicated."""
+        """Find a broker among `takers` whose own damaged replica can be re-replicated in place. A
+        move that has no other destination goes back to that broker."""
         for node in takers:
             is_damaged = node in self._damaged(partition) and self._holds(node, partition)
             if is_damaged and self._is_re_replicated_unasked(node) and self._fits(node, partition):
@@ -541,7 +652,7 @@ class Moves:
         return not is_busy and self._has_majority(partition)
 
     def _make_space(self, node: int) -> None:
-        """Move replicas away, the largest first, until the disk will be below its limit."""
+        """Move replicas off the broker, largest first, until its disk will be below the limit."""
         situation, disk = self._situation, self._situation.disks[node]
         missing = len(self._image.brokers) - len(situation.live)
         if missing > self._settings.missing_brokers_max:
@@ -549,6 +660,7 @@ class Moves:
                 f"{missing} brokers are down, more than auto.replica.rebalance.missing.brokers.max"
             )
             return
+        # Replicas that are already leaving count as freed, unless their move is stuck.
         excess, staying = (
             -disk.available_bytes(self._settings.disk_percent_max),
             Counter[TopicAndPartition](),
@@ -590,7 +702,11 @@ class Moves:
         return target is not None
 
     def _relieves(self, source: int, target: int, partition: Partition) -> bool:
-        """A full disk may also give to one that is filling, if that stays far from full."""
+        """Return whether `target` has enough space to take the partition from the filling `source`.
+
+        Normally the target must stay well below the limit of disk usage. If the source is full, it
+        is enough that the target stays far from full.
+        """
         disks, available = self._situation.disks, self._available_bytes(target, 100)
         if available is None or self._is_crowded(target):
             return False
@@ -603,8 +719,11 @@ class Moves:
     # --- 3. equal numbers
 
     def _even_out(self) -> None:
-        """A partition that lacks a replica keeps its healthy ones. Preferred leaders only change
-        when nothing is to be copied."""
+        """Plan moves that give all brokers equally many replicas and preferred leaders.
+
+        A partition that lacks a replica keeps its healthy ones where they are. Preferred leaders
+        only change when nothing needs copying.
+        """
         situation = self._situation
         loads = {
             topic_partition: Load(

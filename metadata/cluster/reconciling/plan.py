@@ -1,4 +1,5 @@
-"""One step of all pending operations: the moves, the votes, and the ends of those that are done."""
+"""Plans one step of all pending operations: partition moves, changes of the metadata quorum's
+voters, and the end of the operations that are done."""
 
 from __future__ import annotations
 
@@ -25,17 +26,18 @@ from metadata.cluster.records import (
 
 
 class OperationProgress(NamedTuple):
-    """How far the pending operation for a broker is."""
+    """How far a broker's decommission, replacement or re-replication has progressed."""
 
     partitions_left: int = -1
-    """It is -1 until a plan has counted them."""
+    """This is -1 until a plan has counted the partitions."""
     partitions_stuck: int = 0
     problem: Problem | None = None
     is_done: bool = False
 
 
 class ReconcilerPlan:
-    """Plans when it is made, which may take a second in a large cluster."""
+    """The reconciler's next step. The constructor plans, which may take a second in a large
+    cluster."""
 
     def __init__(self, situation: ClusterSituation) -> None:
         self._situation, self._image = situation, situation.image
@@ -51,7 +53,8 @@ class ReconcilerPlan:
 
     @property
     def has_work(self) -> bool:
-        """Is another plan needed, even if the metadata and the disks stay as they are?"""
+        """Return whether another plan is needed, even if the metadata and the disks do not
+        change."""
         is_waiting = not all(each.is_done for each in self.progress.values())
         has_votes = not self._situation.voters.isdisjoint(self._situation.leaving)
         return is_waiting or has_votes or self.moves.has_work or not self.moves.is_even
@@ -89,8 +92,12 @@ class ReconcilerPlan:
         )
 
     def decision(self, image: MetadataImage) -> Decision[list[TopicAndPartition] | None]:
-        """The steps that still fit the present image. The result has the partitions that change,
-        or is None if the whole plan is outdated."""
+        """Return the records for those steps of the plan that are still valid in the current
+        `image`.
+
+        The result lists the partitions that are reassigned. It is None if brokers, voters or
+        pending operations have changed since planning, which makes the whole plan outdated.
+        """
         if _basis(image) != _basis(self._image):
             return Decision((), None)
         moves, changed = self.moves, []
@@ -101,6 +108,7 @@ class ReconcilerPlan:
             planned = moves.partitions[partition]
             present = image.group(planned.group)
             if present is None or present[2] != planned:
+                # The partition was deleted or reassigned since it was planned.
                 continue
             if partition in moves.pending_operations:
                 records.append(
@@ -114,14 +122,18 @@ class ReconcilerPlan:
         return Decision(tuple(records), changed)
 
     def _endings(self, image: MetadataImage) -> Iterator[Record]:
-        """The pending operation for a broker that has left stays, so that a repeated command finds
-        it done."""
+        """Yield the records that end obsolete and completed operations, and remove replaced
+        brokers.
+
+        The operation of a broker that has left stays, so that a repeated command finds it done.
+        """
         void: list[OperationKey] = [key for key in image.wishes if is_void(image, *key)]
         yield from [WishSet(*key, None) for key in void[:CHANGES_MAX]]
         for (kind, node), progress in self.progress.items():
             if progress.is_done and kind is OperationKind.REFILL:
                 yield WishSet(kind, node, None)
             elif progress.is_done and kind is OperationKind.REPLACE and node in image.brokers:
+                # A topic that changed after planning may have put a replica on the broker.
                 if image.topics is self._image.topics:
                     yield BrokerRemoved(node, image.brokers[node].epoch)
 
@@ -131,10 +143,11 @@ def _basis(image: MetadataImage) -> tuple[object, ...]:
 
 
 def next_voters(situation: ClusterSituation) -> Nodes:
-    """The voters of the metadata quorum, without the brokers that are leaving.
+    """Return the next voters of the metadata quorum, with leaving brokers replaced or removed.
 
-    A lost broker only gives its vote to another one. One that an operator removes loses it anyway,
-    and has no successor if the number is even: the others tolerate as many losses without it.
+    A lost broker only loses its vote if another broker takes it. A broker that an operator removes
+    loses its vote anyway, and gets no successor if the number of voters is even: three voters
+    tolerate as many failures as four. No change is made that leaves no running majority.
     """
     image, voters = situation.image, situation.image.voters
     asked = leaving_brokers(image)

@@ -1,4 +1,5 @@
-"""Why a move or an operation on a broker cannot end: a text for people, a cause for programs."""
+"""Describes why a move or a broker's pending operation is stuck, with a text for people and a cause
+for programs."""
 
 from __future__ import annotations
 
@@ -9,19 +10,19 @@ from metadata.cluster.decisions.balance import TopicAndPartition
 
 
 class Cause(Enum):
-    """What a program may want to know of a problem. The values are sent to peers and clients."""
+    """The machine-readable cause of a `Problem`. The values are sent to peers and clients."""
 
     NO_MAJORITY = "no_majority"
     OTHER = "other"
 
     @classmethod
     def _missing_(cls, value: object) -> Cause:
-        """A later release may send further causes."""
+        """Map an unknown cause, which a later release may send, to OTHER."""
         return cls.OTHER
 
 
 class Problem(NamedTuple):
-    """What blocks a partition or a broker."""
+    """The reason why a partition's move or a broker's pending operation cannot complete."""
 
     text: str
     cause: Cause = Cause.OTHER
@@ -42,7 +43,7 @@ NO_MAJORITY = Problem(_NO_MAJORITY_TEXT, Cause.NO_MAJORITY)
 
 
 def problem_of_earlier_release(sentence: str, *, names_partition: bool) -> Problem:
-    """Read the sentence of 0.4.0, which sends no cause, and forwards none."""
+    """Parse a problem that release 0.4.0 has sent or forwarded as a sentence, without a cause."""
     cause = NO_MAJORITY.cause if NO_MAJORITY.text in sentence else Cause.OTHER
     if not names_partition:
         return Problem(sentence, cause)

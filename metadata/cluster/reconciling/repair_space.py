@@ -1,9 +1,9 @@
-"""The space that copies may take if no operator has asked for them.
+"""Limits the disk space that automatic repair and balancing may use for copies of partitions.
 
 A cluster that lacks replicas still serves its clients, and one with full disks does not. So
-automatic repair and balancing stop well before a disk refuses writes. They begin a copy at a lower
-limit than that at which they give it up, or the changing size of the write-ahead log would make
-them do both in turn.
+automatic copies stop well before a disk refuses writes. The limit for beginning a copy is lower
+than the limit for abandoning it. With a single limit, the changing size of the write-ahead log
+would make the controller begin and abandon the same copy again and again.
 """
 
 from __future__ import annotations
@@ -15,11 +15,12 @@ from metadata.cluster.reconciling.situation import ClusterSituation, DiskState
 
 
 class Limit(NamedTuple):
-    """How full a disk may be when all copies to it have ended."""
+    """A limit on how full a disk may be once all copies to it are complete."""
 
     percent: int
     minimums: float
-    """So many times `log.dirs.free.bytes.min` stay free. On a small disk, this comes first."""
+    """This multiple of `log.dirs.free.bytes.min` must stay free. A small disk reaches this limit
+    before `percent`."""
 
 
 TO_BEGIN: Final = Limit(88, 1.5)
@@ -27,12 +28,13 @@ TO_GO_ON: Final = Limit(90, 1.25)
 
 
 class RepairSpace:
-    """Compares the brokers' disks with the limits."""
+    """Computes how many bytes automatic copies may still add to each broker's disk."""
 
     def __init__(
         self, situation: ClusterSituation, lacking: Mapping[int, Mapping[int, int]]
     ) -> None:
-        """`lacking` has the bytes that each broker has yet to receive, by group. It may change."""
+        """`lacking` has the bytes that each broker has yet to receive, by Raft group. It is not
+        copied, so the caller's later changes count."""
         self._disks = situation.disks
         self._lacking = lacking
         brokers = situation.image.brokers
@@ -46,15 +48,18 @@ class RepairSpace:
             ]
             for node in hosts
         }
-        """For each broker, those that seem to write to its file system, itself among them."""
+        """This lists for each broker the brokers that seem to share its file system, itself
+        included."""
 
     def allows(self, node: int, size: int, limit: Limit) -> bool:
-        """Is there space for so many more bytes? A disk that is not known is judged later."""
+        """Return whether `size` more bytes fit on the broker's disk within `limit`. An unreported
+        disk passes, and a later plan checks it."""
         available = self.available_bytes(node, limit)
         return available is None or size <= available
 
     def available_bytes(self, node: int, limit: Limit) -> int | None:
-        """The bytes that are left when all copies have ended; None if the disk is not known."""
+        """Return the bytes left within `limit` once all copies are complete, or None if the broker
+        has not reported its disk."""
         if node not in self._sharing:
             return None
         disk = self._disks[node]

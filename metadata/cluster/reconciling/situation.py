@@ -1,4 +1,4 @@
-"""All that a plan is based on."""
+"""The input of the reconciler's plans: the metadata, the brokers' reports and the settings."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from metadata.cluster.image import MetadataImage
 
 
 class BalancingSettings(NamedTuple):
-    """What the controller may do without a pending operation."""
+    """The settings that say which moves the controller may start without an operator's request."""
 
     is_enabled: bool = False
     failure_threshold_us: int = -1
-    """If it is negative, the replicas of dead brokers stay where they are."""
+    """A broker that is fenced for this long loses its replicas. If negative, they never move."""
     re_replicates_directories: bool = False
     disk_percent_max: int = 80
     missing_brokers_max: int = 1
 
 
 class DiskState(NamedTuple):
-    """A broker's data directory. The sizes are bytes."""
+    """The state of the disk with a broker's data directory. All sizes are in bytes."""
 
     total: int
     free: int
@@ -38,62 +38,70 @@ class DiskState(NamedTuple):
     offline_replicas: int = 0
 
     def available_bytes(self, percent_max: int = 100) -> int:
-        """The bytes that may be added until so much is used; negative if more is used already.
-        Below 100 percent, the minimum gets the same share as a margin."""
+        """Return the bytes that can be added until the disk is `percent_max` full; negative if it
+        is fuller already.
+
+        The minimum of free bytes is always kept, with a margin: at 80 percent, 1.2 times the
+        minimum.
+        """
         share = 100 - percent_max
         kept = max(self.total * share // 100, self.minimum + self.minimum * share // 100)
         return min(self.free - kept, -1) if self.is_full else self.free - kept
 
 
 class LedPartition(NamedTuple):
-    """A partition as its leader sees it."""
+    """A partition's size and voters, as its leader reports them."""
 
     group: int
     size_bytes: int
     in_sync: Nodes
-    """The voters that have caught up."""
+    """These voters have caught up with the leader."""
     behind: Nodes = ()
-    """All the other voters."""
+    """These voters have not caught up with the leader."""
 
     @property
     def voters(self) -> Nodes:
-        """The brokers whose replicas vote now."""
+        """Return the brokers whose replicas vote now."""
         return self.in_sync + self.behind
 
 
 class BrokerReport(NamedTuple):
-    """What a broker tells the controller. The replicas are only listed on request."""
+    """A broker's report to the controller on its disk and, if requested, on its replicas."""
 
     disk: DiskState
     led: tuple[LedPartition, ...] = ()
     offline: tuple[int, ...] = ()
-    """The groups of its damaged replicas."""
+    """The broker's replicas of these Raft groups are damaged."""
     arriving: tuple[tuple[int, int], ...] = ()
-    """The group and the bytes of each replica that is being copied to it."""
+    """Each replica that is being copied to the broker is listed as (Raft group, bytes so far)."""
 
 
 @dataclass(frozen=True)
 class ClusterSituation:
-    """The reports were made when their brokers had this image or a later one."""
+    """Everything that one plan of the reconciler is based on.
+
+    Each broker had applied `image`, or a later image, when it made its report.
+    """
 
     image: MetadataImage
     settings: BalancingSettings
     reports: Mapping[int, BrokerReport]
-    """Brokers that are silent, or run an earlier release, have none."""
+    """The reports by node id. Brokers that did not respond, or run an earlier release, have
+    none."""
     earlier: frozenset[int] = frozenset()
-    """These have answered, but run an earlier release."""
+    """These brokers have responded, but run an earlier release that sends no report."""
     voters: frozenset[int] = frozenset()
     """The brokers that vote in the metadata quorum now."""
     absent: frozenset[int] = frozenset()
-    """These have been fenced for longer than a restart takes."""
+    """These brokers have been fenced for longer than a restart takes."""
     lost: frozenset[int] = frozenset()
-    """These have been fenced for so long that automatic balancing replaces them."""
+    """These brokers have been fenced for so long that automatic balancing replaces them."""
     stalled: frozenset[int] = frozenset()
-    """The copies to these brokers do not come closer to their end."""
+    """The copies of partitions to these brokers make no progress."""
     recent_re_replications: Mapping[int, int] = field(default_factory=dict)
-    """How often a damaged replica of each group was deleted lately."""
+    """This counts, by Raft group, how often a damaged replica was deleted recently."""
     may_be_uneven: bool = False
-    """Brokers or settings have changed, and the replicas were not evened out since."""
+    """True if brokers or settings have changed since the replicas were last balanced."""
 
     @cached_property
     def live(self) -> frozenset[int]:
@@ -112,12 +120,13 @@ class ClusterSituation:
 
     @cached_property
     def leaving(self) -> Mapping[int, int | None]:
-        """The brokers that are to have nothing, each with its successor if one was named."""
+        """Return the brokers that must give up all replicas, each with its named successor or
+        None."""
         return dict.fromkeys(sorted(self.lost)) | leaving_brokers(self.image)
 
     @cached_property
     def disks(self) -> Mapping[int, DiskState]:
-        """The known disks, by broker."""
+        """Return the reported state of each broker's disk, by node id."""
         return {node: report.disk for node, report in self.reports.items()}
 
     @cached_property
@@ -127,7 +136,7 @@ class ClusterSituation:
 
     @cached_property
     def damaged(self) -> Mapping[int, set[int]]:
-        """The brokers with an offline replica, by group."""
+        """Return the brokers that have reported an offline replica, by Raft group."""
         found: dict[int, set[int]] = {}
         for node, report in self.reports.items():
             for group in report.offline:
@@ -135,5 +144,5 @@ class ClusterSituation:
         return found
 
     def size(self, group: int) -> int:
-        """The bytes of a partition, or 0 if no leader has told them."""
+        """Return a partition's size in bytes, or 0 if no leader has reported it."""
         return self.led[group].size_bytes if group in self.led else 0
