@@ -18,7 +18,8 @@ from raftlog.types import ReplicaId
 
 
 class AdvertisedListener(NamedTuple):
-    """One advertised address of a broker, as clients of that listener are told."""
+    """One advertised address of a broker, as that listener's clients get it in Metadata
+    responses."""
 
     name: str
     host: str
@@ -28,7 +29,7 @@ class AdvertisedListener(NamedTuple):
 
 
 class FeatureRange(NamedTuple):
-    """The levels of a feature that a broker can work at, both ends included."""
+    """The range of a feature's levels that a broker supports, including both ends."""
 
     name: str
     low: int
@@ -44,8 +45,8 @@ class ConfigResourceType(IntEnum):
 
 
 class ConfigResource(NamedTuple):
-    """The owner of a configuration: a topic's name, a node id in decimal, "" for all brokers, or a
-    group's id."""
+    """Identifies whose settings are meant. The name is a topic's name, a group's id, a node id in
+    decimal, or "" for all brokers."""
 
     type: ConfigResourceType
     name: str
@@ -61,14 +62,16 @@ class ClusterCreated:
 
 @dataclass(frozen=True, slots=True)
 class FeatureLevelSet:
-    """From this record on, brokers may use the formats of `feature_level`. Never lowered."""
+    """From this record on, brokers may use the formats of `feature_level`. The level never
+    falls."""
 
     feature_level: int
 
 
 @dataclass(frozen=True, slots=True)
 class BrokerRegistered:
-    """A broker's process joined, fenced; replaces any earlier registration of the node."""
+    """A broker's process has registered, and starts fenced. This replaces any earlier registration
+    of the node."""
 
     node: int
     directory: bytes
@@ -81,12 +84,14 @@ class BrokerRegistered:
     rack: str | None
     features: tuple[FeatureRange, ...]
     epoch: int
-    """Unique in the cluster and rising: fences requests of earlier incarnations."""
+    """The broker epoch is unique in the cluster and only rises. It fences the requests of the
+    node's earlier processes."""
 
 
 @dataclass(frozen=True, slots=True)
 class BrokerFenced:
-    """The broker stopped sending heartbeats (or asked): nothing new is placed on it."""
+    """The broker is considered down, usually because its heartbeats stopped. It only gets new
+    replicas that the live brokers cannot take."""
 
     node: int
     epoch: int
@@ -94,7 +99,7 @@ class BrokerFenced:
 
 @dataclass(frozen=True, slots=True)
 class BrokerUnfenced:
-    """The broker is live and its image holds its own registration."""
+    """The broker is live, and has applied the metadata log up to its own registration."""
 
     node: int
     epoch: int
@@ -109,7 +114,7 @@ class BrokerRemoved:
 
 
 class StoppingBroker(NamedTuple):
-    """The process of a broker that was told that it may stop."""
+    """Identifies a broker's process that holds the stop reservation, and so may shut down."""
 
     node: int
     incarnation: bytes
@@ -117,10 +122,11 @@ class StoppingBroker(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StopReserved:
-    """Only these brokers, the workers of one container, may stop. Without holders, any may ask."""
+    """Only these brokers, the workers of one container, may stop now. Without holders, any broker
+    may request the reservation."""
 
     number: int = 0
-    """It rises with each of these records."""
+    """The number rises with each StopReserved record, so that stale requests can be detected."""
     holders: tuple[StoppingBroker, ...] = ()
 
 
@@ -137,33 +143,37 @@ class VotersSet:
 
 @dataclass(frozen=True, slots=True)
 class StoreFoundersSet:
-    """The first voters of the brokers' store, which are set once. A new cluster records that there
-    are none: then it is certain that it has no store yet."""
+    """Names the initial voters of the embedded key-value store, which are set only once.
+
+    A new cluster records an empty tuple, which proves that it has no store yet.
+    """
 
     founders: tuple[ReplicaId, ...]
 
 
 @dataclass(frozen=True, slots=True)
 class TopicCreated:
-    """A topic without partitions; its PartitionAssigned records follow in the same entry."""
+    """A topic was created, still without partitions. Its PartitionAssigned records follow in the
+    same entry."""
 
     topic_id: bytes
-    """16 bytes, random, never reused."""
+    """The id is 16 random bytes, and is never reused."""
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class TopicDeleted:
-    """The topic, its partitions and its configuration are gone."""
+    """A topic was deleted, with its partitions and its settings."""
 
     topic_id: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class RemoteTopicSet:
-    """A topic may have objects in the object store, or has none any more if not `exists`.
+    """Records that a topic may have objects in the object store or, if not `exists`, has none left.
 
-    In the log, `remote.storage.enable=true` says the first; this record says it in snapshots.
+    In the log, setting `remote.storage.enable=true` marks a topic in this way. Snapshots use this
+    record.
     """
 
     topic_id: bytes
@@ -173,23 +183,26 @@ class RemoteTopicSet:
 
 @dataclass(frozen=True, slots=True)
 class OwnerTokenSet:
-    """The cluster's next token, which is written to the object store after this is committed.
-    `partitions.tiering.ownership` has the rules."""
+    """Sets the token that shows that this cluster owns its folder in the object store.
+
+    The token is written to the object store after this record is committed.
+    `partitions.tiering.ownership` has the rules.
+    """
 
     generation: int
-    """It rises when the folder is taken from another cluster."""
+    """The generation rises when the cluster takes the folder over from another cluster."""
     number: int
     token: bytes
     """16 random bytes."""
     previous: bytes | None
-    """The token that the object store has until then."""
+    """The object store still has this token until the new one is written."""
     url: str
     recovery: str
     """The controller's recovery id."""
     interval_ms: int
     """The next token is due after this time."""
     may_remove: bool
-    """The cluster's wait after its start is over."""
+    """True once the cluster has waited long enough after its start to delete objects."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,7 +216,7 @@ class PartitionAssigned:
     topic_id: bytes
     partition: int
     group: int
-    """The partition's Raft group: allotted once, rising, never reused."""
+    """This is the id of the partition's Raft group. Ids only rise, and are never reused."""
     replicas: tuple[ReplicaId, ...]
     """Preferred leader first; the rest in order of placement."""
     assignment_epoch: int
@@ -212,12 +225,13 @@ class PartitionAssigned:
 
 @dataclass(frozen=True, slots=True)
 class PartitionHistory:
-    """What has to be remembered of a partition's earlier assignments: see `Partition`."""
+    """Sets a partition's `former` and `settled_term`, which track its reassignments (see
+    `Partition`)."""
 
     topic_id: bytes
     partition: int
     assignment_epoch: int
-    """Of the present assignment."""
+    """This must equal the epoch of the partition's current assignment."""
     former: tuple[ReplicaId, ...]
     settled_term: int
 
@@ -232,17 +246,20 @@ class PartitionRecreated:
 
 
 class OperationKind(IntEnum):
-    """What is wanted of a broker or a partition."""
+    """The kinds of pending operations, which are goals that the controller reaches in many
+    steps."""
 
     DECOMMISSION = 1
-    """The broker is to have no replicas and no vote."""
+    """The broker must give up all its replicas and its vote."""
     REPLACE = 2
-    """The broker's successor is to have them, and then the broker is removed."""
+    """The broker's replicas and vote move to a named successor, and then the broker is removed."""
     REFILL = 3
-    """This is `broker re-replicate`. Clients get the name as the kind of the operation."""
+    """The broker's lost and damaged replicas are copied again (`broker re-replicate`). The member's
+    name is released: clients get it as the kind of the operation."""
     """The broker's lost and damaged replicas are to be made anew."""
     REPLICAS = 4
-    """The partition is to have these brokers again, when a damaged replica has been deleted."""
+    """The partition must end up on these brokers, for example after a damaged replica was deleted.
+    The operation also marks a move as automatic."""
 
 
 OperationKey = tuple[OperationKind, int]
@@ -251,13 +268,15 @@ OperationKey = tuple[OperationKind, int]
 
 @dataclass(frozen=True, slots=True)
 class WishSet:
-    """An operation begins, or ends if `nodes` is None. `log dump` prints the class's name."""
+    """A pending operation begins or changes, or ends if `nodes` is None. The class keeps its old
+    name because `quorate log dump` prints it."""
 
     kind: OperationKind
     subject: int
-    """A node id, or for REPLICAS the partition's group."""
+    """The subject is a broker's node id or, for REPLICAS, the id of the partition's Raft group."""
     nodes: tuple[int, ...] | None
-    """The broker's successor if it has one, or the partition's brokers."""
+    """These are the partition's wanted brokers for REPLICAS, and the broker's successor for
+    REPLACE."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -294,7 +313,7 @@ class AclSet:
 
 
 class ScramCredential(NamedTuple):
-    """What a broker needs to check a password, and cannot compute it from (RFC 5802)."""
+    """The keys with which a broker verifies a password. They do not reveal it (RFC 5802)."""
 
     salt: bytes
     iterations: int
@@ -317,7 +336,11 @@ FirstUser = ScramCredentialSet | AclSet
 
 
 class QuotaEntity(NamedTuple):
-    """Whose quota it is. None: not restricted to one; "": the default for all without their own."""
+    """The user, client id or IP address to which a quota applies.
+
+    A field that is None is not part of the entity. "" means the default for all without a quota of
+    their own.
+    """
 
     user: str | None = None
     client_id: str | None = None
@@ -331,7 +354,7 @@ class QuotaSet:
     entity: QuotaEntity
     key: str
     value: str | None
-    """A decimal number: the log has no floats."""
+    """The value is a decimal number as text, because the log's encoding has no floats."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -345,8 +368,11 @@ class ProducerIdsAllotted:
 
 @dataclass(frozen=True, slots=True)
 class CountersSet:
-    """The counters of a snapshot, which cannot be derived from its other records (deleted
-    topics)."""
+    """Sets the next Raft group id, producer id and broker epoch.
+
+    A snapshot needs this because its other records do not show which ids were used, for example by
+    deleted topics.
+    """
 
     next_group_id: int
     next_producer_id: int

@@ -1,4 +1,4 @@
-"""What the metadata has of passwords: the keys of SCRAM (RFC 5802), but not the passwords."""
+"""Derives the SCRAM keys (RFC 5802) that the metadata stores in place of passwords."""
 
 from __future__ import annotations
 
@@ -11,9 +11,10 @@ from metadata.cluster.records import ScramCredential
 
 ITERATIONS_MIN: Final = 4096
 ITERATIONS_MAX: Final = 16384
-"""As in Kafka. Clients compute them at each authentication."""
+"""The limits on SCRAM's iterations are Kafka's. A client computes them at each authentication."""
 ITERATIONS_USUAL: Final = 15_000
-"""What RFC 7677 suggests for clients that are not phones. Kafka's tools choose the minimum."""
+"""RFC 7677 suggests this many iterations for clients other than phones. Kafka's tools choose the
+minimum."""
 SALT_BYTES: Final = 24
 SALT_BYTES_MAX: Final = 256
 
@@ -38,24 +39,27 @@ class ScramMechanism(IntEnum):
 NUMBERS: Final = frozenset(ScramMechanism)
 BY_TITLE: Final = {mechanism.title: mechanism for mechanism in ScramMechanism}
 NOBODY: Final = ("*", 0)
-"""The key of a credential that belongs to no user. From its secret, brokers derive the salts that
-unknown users get: the same ones on every broker. It is made with the first user."""
+"""This is the key of a placeholder credential, which is created with the first user.
+
+Brokers derive the fake salts of unknown users from its secret, so all brokers send the same ones.
+"""
 
 
 def digest_bytes(mechanism: ScramMechanism) -> int:
-    """The length of salted passwords and keys."""
+    """Return the length in bytes of the mechanism's salted passwords and keys."""
     return hashlib.new(mechanism.hash).digest_size
 
 
 def salted(mechanism: ScramMechanism, password: str, salt: bytes, iterations: int) -> bytes:
-    """What clients send instead of a new password; takes milliseconds."""
+    """Compute the salted password, which clients send instead of a new password. This takes
+    milliseconds."""
     return hashlib.pbkdf2_hmac(mechanism.hash, password.encode(), salt, iterations)
 
 
 def credential(
     mechanism: ScramMechanism, salted_password: bytes, salt: bytes, iterations: int
 ) -> ScramCredential:
-    """The keys that belong to a salted password."""
+    """Derive the credential that a broker stores from a salted password."""
     client_key = hmac.digest(salted_password, b"Client Key", mechanism.hash)
     return ScramCredential(
         salt,

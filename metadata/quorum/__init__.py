@@ -1,16 +1,24 @@
-"""The metadata quorum in a broker: Raft group 0, and the requests between brokers around it.
+"""Runs the metadata quorum in a broker: Raft group 0, its controller, and the requests around it.
 
-- `replica`: every broker's replica of group 0, with the image that its entries build.
-- `members`: which brokers vote. The others are learners of the group.
-- `fetch`: serves the image to brokers of the previous release that have no replica.
-- `controller`: the leader of group 0, which serves operations and writes their records.
-- `reconciler`: moves replicas and votes, by the `pending_operations` and the brokers'
-  `disk_reports`.
-- `client`: a broker's connection to the controller: registration, heartbeats, forwarded requests.
-- `controller_placement`: moves the controller to a voter that is connected to more of the others.
-- `description`: the quorum as its leader sees it, for DescribeQuorum.
-- `leader_notices`: exchanges the partitions' leaders between brokers; they are never logged.
+On every broker:
 
-All of it is synchronous and uses only the interfaces of `raftlog.seams`, so it runs unchanged in
-simulations.
+- `replica` is the replica of group 0, with the image that its entries build.
+- `client` registers the broker, sends its heartbeats, and forwards requests to the controller.
+- `position` waits until the broker's image is up to date.
+- `leader_notices` exchanges the partitions' leaders, which are never logged.
+- `visibility` waits until all brokers know a new topic's leaders.
+- `fetch` serves the metadata to brokers of an earlier release that have no replica.
+- `groups` and `first_users` describe files in the data directory.
+
+On the controller, which is the leader of group 0:
+
+- `controller` serves the operations that `controller_operations` defines. `feature_updates`,
+  `object_store_proofs`, `stop_reservations` and `targets_first` help with single operations.
+- `proposals` writes decisions to the log, and responds once they are final.
+- `members` changes which brokers vote. The others are learners of the group.
+- `reconciler` moves replicas and votes, based on `pending_operations` and `disk_reports`.
+- `controller_placement` hands the leadership to a voter with better connections.
+- `description` describes the quorum, for DescribeQuorum.
+
+All of this uses only the interfaces of `raftlog.seams`, so it runs unchanged in simulations.
 """

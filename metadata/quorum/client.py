@@ -1,4 +1,4 @@
-"""A broker's client of the controller: operations, registration, heartbeats."""
+"""A broker's client of the controller. It forwards operations, registers, and sends heartbeats."""
 
 from __future__ import annotations
 
@@ -30,25 +30,28 @@ log = get_logger()
 RETRY_US = 50_000
 COVERED_US = 5_000_000
 NOT_CONTROLLER = "NOT_CONTROLLER"
-"""The error of a broker that is not the controller: nothing was done, retry elsewhere."""
+"""A broker that is not the controller returns this error. Nothing was done, so a retry is safe."""
 
 PASS_ON = "ask_controller"
-"""[operation, arguments, time-out in us] -> the controller's answer to that operation.
+"""This operation asks a broker to forward `[operation, arguments, timeout in us]` to the
+controller, and returns the controller's response.
 
-Any broker that is connected to the controller forwards operations for one that is not, so that a
-broken link between two brokers has no effect while a third reaches both."""
+So a broken link to the controller has no effect while a third broker reaches both sides.
+"""
 PASS_ON_AFTER_US = 1_000_000
-"""Time without a controller before operations are forwarded; longer than an election."""
+"""After this long without a controller, operations go through another broker. An election takes
+less."""
 PASS_ON_AGAIN_US = 250_000
 PASS_ON_US_MAX = 60_000_000
 _NOT_PASSED_ON = (PASS_ON, FETCH, SNAPSHOT)
-"""The latter are for any voter, which keeps one request for each broker."""
+"""These operations are never forwarded. Any voter serves FETCH and SNAPSHOT, and keeps only one
+such request for each broker."""
 _FORWARDED = tuple_of(operation=TEXT, arguments=ANYTHING, timeout_us=Int())
 
 
 @dataclass(frozen=True, slots=True)
 class Registration:
-    """The broker's fields in its registration."""
+    """What a broker tells the controller about itself when it registers."""
 
     incarnation: bytes
     listeners: tuple[AdvertisedListener, ...]
@@ -56,7 +59,8 @@ class Registration:
     peer_port: int
     rack: str | None
     features: tuple[FeatureRange, ...] = ()
-    """What it supports, if that is less than its release does."""
+    """These are the broker's features if it supports less than its release does. Empty means
+    all."""
 
 
 class _Attempt(NamedTuple):
@@ -83,29 +87,31 @@ class ControllerClient:
         is_up: Callable[[ReplicaId], bool] = lambda replica: True,
         connected: Callable[[], Sequence[int]] = lambda: (),
     ) -> None:
-        """`is_up(replica)`: whether it is connected, or this broker itself; others get no requests.
-        `connected()`: the connected nodes.
-        """
+        """`is_up(replica)` says whether a broker is connected or is this one; no other gets
+        requests. `connected()` returns the ids of the connected brokers."""
         self._reactor = reactor
         self._rpc = rpc
         self._app = app
         self._is_up = is_up
         self._connected = connected
         self._missed_us: int | None = None
-        """Since when no controller is reachable; None if the last operation found one."""
+        """No controller has been reachable since this time. It is None if the last operation found
+        one."""
         self._denied_us: int | None = None
-        """Since when the broker that is known as the controller says that it is not."""
+        """Since this time, the broker that is known as the controller has returned
+        NOT_CONTROLLER."""
         self._through: int | None = None
-        """The node that forwarded the last operation."""
+        """This broker forwarded the last operation to the controller."""
         self._search_us = 0
-        """When the next operation may search for such a node: only one searches at a time."""
+        """No operation tries a new forwarding broker before this time, so that one searches at a
+        time."""
         self._waiting: list[_Attempt] = []
         self._retry: Timer | None = None
         rpc.serve(PASS_ON, _FORWARDED, self._pass_on)
         app.watch_leadership(self._controller_changed)
 
     def controller(self) -> int | None:
-        """The node of the confirmed leader of the metadata group, as far as known."""
+        """Return the controller's node id as far as this broker knows, or None if it knows none."""
         leader = self._app.state.leader
         return None if leader is None else leader.node
 
@@ -124,8 +130,8 @@ class ControllerClient:
         self._try(_Attempt(operation, arguments, on_answer, deadline, answer))
 
     def when_covered(self, index: int, on_done: Callable[[bool], None]) -> None:
-        """Call back once: with True when the image here covers `index`, with False after
-        COVERED_US, for example on a voter that is cut off from its leader."""
+        """Call back once: with True when this broker has applied entry `index` of the metadata log,
+        or with False after COVERED_US, for example because it is cut off from the leader."""
 
         def covered() -> None:
             timer.cancel()
@@ -196,7 +202,7 @@ class ControllerClient:
             self._rpc.call(node, operation, wanted, on_answer, timeout_us)
 
     def reachable(self) -> bool:
-        """Whether the controller is known and connected. Messages to a disconnected one are
+        """Return whether the controller is known and connected. Messages to a disconnected one are
         lost."""
         leader = self._app.state.leader
         return leader is not None and self._is_up(leader)
@@ -224,8 +230,11 @@ class ControllerClient:
             self._try(attempt)
 
     def _answered(self, attempt: _Attempt, answer: RpcAnswer) -> None:
-        """A broker that was removed from the group is not told of later controllers. So when the
-        one that it knows keeps denying, it asks through another broker."""
+        """Pass the response on, or retry after NOT_CONTROLLER.
+
+        A broker that was removed from the Raft group does not learn of later controllers. So if the
+        known one keeps refusing, the operation goes through another broker.
+        """
         if answer.error != NOT_CONTROLLER:
             self._denied_us = None
             attempt.on_answer(answer)
@@ -267,25 +276,27 @@ class BrokerLifecycle:
         self._epoch: int | None = None
         self._asking = False
         self._asked: int | None = None
-        """The controller that got the last request."""
+        """The last request went to this controller."""
         self._names_features = True
-        """Does the registration have this broker's features? Releases of level 1 refuse that."""
+        """False while the registration leaves out the features, because a controller of level 1
+        refuses them."""
         self._has_to_wait = False
-        """The controller does not accept the registration yet."""
+        """True while the controller refuses the registration for now, so that only one warning is
+        logged."""
         self._questions = 0
-        """Number of requests so far; only the answer to the last one counts."""
+        """This numbers the requests. Only the response to the latest one counts."""
         self._timer: Timer | None = None
         app.watch_leadership(self._controller_changed)
 
     @property
     def epoch(self) -> int | None:
-        """The registration's epoch; None until registered."""
+        """Return the broker epoch of this process, or None until it is registered."""
         return self._epoch
 
     @property
     def caught_up(self) -> bool:
-        """Whether the image here contains this process's registration, so that it is not
-        outdated."""
+        """Return whether this broker has applied its own current registration, which shows that its
+        metadata is not from before this process."""
         mine = self._app.image.brokers.get(self._me.node)
         return mine is not None and mine.epoch == self._epoch
 
@@ -302,15 +313,19 @@ class BrokerLifecycle:
         self._step(self._tick)
 
     def _step(self, callback: Callable[..., None], *args: object) -> None:
-        """After a failure it asks again soon: a long pause would let the session expire."""
+        """Run one step. If it raises, try again after the usual interval, since a longer pause
+        would let the session expire."""
         if not boundary_of(self._reactor).run("duty heartbeats", callback, *args):
             self._asking = False
             self._next(self._interval_us)
 
     def _controller_changed(self, state: SoftState) -> None:
-        """Send a heartbeat at once: the new controller's session for this broker has already
-        started. A request to the former one may take as long to fail. It is ignored, and harmless
-        if it was applied."""
+        """Send a heartbeat at once, because the new controller's session for this broker has
+        started.
+
+        A request to the former controller may take a whole session to fail. Its response is
+        ignored, and it is harmless if it was applied.
+        """
         if state.leader is not None and (not self._asking or state.leader.node != self._asked):
             self._asking = False
             self._questions += 1

@@ -75,12 +75,13 @@ log = get_logger()
 Result = TypeVar("Result")
 
 STARTING_US = 2_000_000
-"""How long a new topic waits for a broker that is starting."""
+"""A topic's creation waits at most this long for brokers that are connected but still fenced."""
 _NOT_ACTIVE = RpcAnswer(error=NOT_CONTROLLER, message="this broker is not the controller")
 MOVES_PER_ENTRY = threshold(1_000, tiny=(1, 3))
-"""Reassignments in one entry, which has a limited size."""
+"""At most this many reassignments go into one entry, whose size is limited."""
 ITEMS_AT_ONCE = threshold(20, tiny=(1,))
-"""Of other requests: one takes up to half a millisecond."""
+"""At most this many items of requests are decided in one pass of the event loop. Each takes up to
+half a millisecond."""
 
 
 class ControllerSettings(NamedTuple):
@@ -91,13 +92,13 @@ class ControllerSettings(NamedTuple):
     """Returns the current defaults of new topics."""
     session_timeout_us: int
     lost: tuple[ReplicaId, ...] = ()
-    """Directories that a forced recovery abandoned."""
+    """A forced recovery has abandoned these brokers' directories, so the controller fences them."""
     first_users: tuple[FirstUser, ...] = ()
-    """Those of a new cluster."""
+    """If the controller creates the cluster, it also creates these users."""
     layers: Callable[[], BrokerLayers] = BrokerLayers
     """Returns the broker's current settings, which limit those of groups."""
     capacity: Capacity | None = None
-    """That of this broker, which is taken for that of all."""
+    """This is how many replicas this broker has memory for. All brokers are assumed to be alike."""
 
 
 class Controller:
@@ -120,12 +121,12 @@ class Controller:
         self._members = QuorumMembers(reactor, app, self._deciding, hears)
         self.pending_operations = PendingOperations(reactor, rpc, app, self._deciding)
         self.disks = KnownDisks(rpc)
-        """The reconciler keeps these up to date."""
+        """The reconciler keeps the brokers' disk reports up to date."""
         self._proofs = ObjectStoreProofs(reactor, rpc, lambda: app.image, hears)
         self._sessions = BrokerSessions(settings.session_timeout_us)
         self._active = False
         self._items: deque[Callable[[], None]] = deque()
-        """Items of requests that wait, in order."""
+        """The items of requests wait here to be decided, in order."""
         self._expiry = PeriodicTask(reactor, "fencing", self._expire)
         reservations = StopReservations(reactor, app, self._deciding, lambda: self._active)
         app.watch_leadership(self._leadership)
@@ -159,7 +160,7 @@ class Controller:
 
     @property
     def active(self) -> bool:
-        """Whether this broker is the controller."""
+        """Return whether this broker is the controller."""
         return self._active
 
     def serve_decisions(
@@ -167,7 +168,8 @@ class Controller:
         operation: str,
         decision: Callable[[Mapping[str, Any], MetadataImage], decide.Decision[dict[str, Any]]],
     ) -> None:
-        """Serve an operation with one decision for each item, whose result is the outcome."""
+        """Serve `operation` by calling `decision` for each item of a request. The decision's result
+        becomes the item's outcome."""
 
         def work(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
             self.pending_operations.decide(partial(decision, item), gather.done, gather.failed)
@@ -328,8 +330,12 @@ class Controller:
         self._when_started(factor, self._reactor.now_us() + STARTING_US, begin)
 
     def _when_started(self, wanted: int, until_us: int, go_on: Callable[[], None]) -> None:
-        """Wait for brokers that are connected but still fenced, unless `wanted` are live. They
-        would count as down, and be the preferred leader of none of the new partitions."""
+        """Call `go_on` once `wanted` brokers are live, no broker is starting, or `until_us` has
+        passed.
+
+        A starting broker is connected but still fenced. It would count as down, and be the
+        preferred leader of none of the new partitions.
+        """
         image, now_us = self._app.image, self._reactor.now_us()
         starts = any(each.fenced and self._hears(each.replica) for each in image.brokers.values())
         if starts and len(image.unfenced()) < wanted and now_us < until_us:
@@ -385,7 +391,8 @@ class Controller:
         self._each(arguments["items"], on_answer, create)
 
     def _reassign(self, arguments: Any, on_answer: OnAnswer) -> None:
-        """Many partitions have one entry: each one copies the partitions of its topics."""
+        """Reassign partitions in batches, because applying an entry copies the partition lists of
+        all topics that it changes."""
         items = [
             (each["name"], each["partition"], each["nodes"] and tuple(each["nodes"]))
             for each in arguments["items"]
@@ -424,7 +431,7 @@ class Controller:
     def _change_voters(
         self, change: Callable[..., None], field: str, arguments: Any, on_answer: OnAnswer
     ) -> None:
-        """`change` is a method of QuorumMembers, which takes a node and this field of the items."""
+        """Call `change`, a method of QuorumMembers, with each item's node id and its `field`."""
 
         def begin(item: Mapping[str, Any], gather: _ItemOutcome) -> None:
             change(item["node"], item[field], partial(gather.done, {}), gather.failed)
@@ -485,8 +492,12 @@ class Controller:
         on_done: Callable[[Result], None],
         on_error: OnAnswer,
     ) -> None:
-        """Settings that name the object store, or turn tiering on, are tried first. Then the
-        brokers prove that they share the store, and then the decision is taken."""
+        """Decide on a change of settings.
+
+        A change that names the object store or enables tiering takes three steps: it is validated,
+        the brokers prove that they share the store, and it is decided again on the then current
+        image.
+        """
 
         def proven(answer: RpcAnswer) -> None:
             if answer.error is not None:
@@ -584,7 +595,8 @@ class Controller:
             contain_call(self._reactor, "decision", error, outcome.failed)
 
     def _next_items(self) -> None:
-        """Thousands of items at once would keep the controller from its heartbeats."""
+        """Decide a few items, and schedule the rest. Thousands at once would delay the
+        heartbeats."""
         for _ in range(min(ITEMS_AT_ONCE, len(self._items))):
             self._items.popleft()()
         if self._items:
@@ -600,7 +612,7 @@ class Controller:
 
 
 class _Outcomes:
-    """Collects one outcome per item, in the items' order, and answers with the last one."""
+    """Collects the outcome of each item of a request, and responds when all are known."""
 
     def __init__(self, count: int, app: MetadataReplica, on_answer: OnAnswer) -> None:
         self._app = app
@@ -611,7 +623,8 @@ class _Outcomes:
             self.answer()
 
     def put(self, at: int, outcome: list[Any]) -> None:
-        """The outcome of item `at`: [error or None, message, values]. The first one counts."""
+        """Record `[error or None, message, values]` for item `at`, unless it already has an
+        outcome."""
         if self._outcomes[at] is not None:
             return
         self._outcomes[at] = outcome
@@ -620,10 +633,12 @@ class _Outcomes:
             self.answer()
 
     def answer(self) -> None:
-        """[index from which on an image contains all changes, outcomes]
+        """Respond with `[index, outcomes]`. An image that has applied `index` contains all the
+        changes.
 
-        If nothing was done, and some items need another controller, the client sends all of them
-        there: a new controller must not be visible to users.
+        If some items failed with NOT_CONTROLLER and none can have been applied, the whole request
+        fails with that error. The broker then retries it, so users do not notice the new
+        controller.
         """
         errors = {error: message for error, message, _ in self._outcomes}
         if NOT_CONTROLLER in errors and not {None, UNREACHABLE} & errors.keys():
@@ -651,8 +666,12 @@ class _ItemOutcome:
 def _to_prove(
     present: Mapping[str, str], changes: Sequence[decide.ConfigChange]
 ) -> dict[str, str | None]:
-    """The values that are set; none for a topic that is tiered already, whose settings must be
-    changeable while the store is away."""
+    """Return the values that the changes set, from which the need for a proof of the object store
+    follows.
+
+    A topic that is already tiered needs no proof: its settings must be changeable while the object
+    store is down.
+    """
     if is_tiered(present):
         return {}
     return {c.name: c.value for c in changes if c.operation is decide.ConfigOperation.SET}

@@ -1,7 +1,8 @@
-"""The controller's operations: names, arguments and answers, as brokers exchange them.
+"""Defines the controller's operations as brokers exchange them: names, arguments and responses.
 
-Those for clients' requests have `items`, and answer `[index, outcomes]`: the metadata entry from
-which on an image has all changes, and for each item `[error or null, message or null, values]`.
+Operations that serve clients' requests have `items`, and return `[index, outcomes]`. An image that
+has applied the metadata log's entry `index` contains all the changes. Each item's outcome is
+`[error or null, message or null, values]`.
 """
 
 from __future__ import annotations
@@ -41,52 +42,55 @@ _INT: Final = Int()
 _ID: Final = Bytes(16)
 _SECRET: Final = Bytes(256, low=1)
 _ASSIGNMENTS: Final = Items(Items(_INT, high=rpc.ITEMS_MAX), high=rpc.ITEMS_MAX)
-"""The nodes of each partition, the preferred leader first. Too many are an error of that topic, not
-of the whole request."""
+"""An assignment lists each partition's nodes, the preferred leader first. The limits are generous,
+so that an oversized assignment fails only its own topic, and not the whole request."""
 
 REGISTER: Final = "register_broker"
-"""-> the registration's epoch. Of brokers that do not name their features: releases of level 1."""
+"""This registers a broker of feature level 1, which names no features, and returns its epoch."""
 REGISTER_FEATURES: Final = "register_broker_with_features"
-"""-> the registration's epoch"""
+"""This registers a broker with the features that it supports, and returns its epoch."""
 HEARTBEAT: Final = "broker_heartbeat"
-"""-> whether the broker is unfenced"""
+"""This renews a broker's session, and returns whether the broker is unfenced."""
 ALLOT_PRODUCER_IDS: Final = "allot_producer_ids"
-"""-> `BLOCK`"""
+"""This returns a new block of producer ids, in the format of `BLOCK`."""
 CREATE_TOPICS: Final = "create_topics"
-"""Values of an outcome: topic_id, partitions, replication_factor."""
+"""Each created topic's outcome has the values topic_id, partitions and replication_factor."""
 DELETE_TOPICS: Final = "delete_topics"
 CREATE_PARTITIONS: Final = "create_partitions"
-"""Values of an outcome: topic_id."""
+"""The outcome for each topic that got more partitions has the value topic_id."""
 ALTER_CONFIGS: Final = "alter_configs"
 ALTER_CREDENTIALS: Final = "alter_scram_credentials"
 ALTER_QUOTAS: Final = "alter_client_quotas"
 CREATE_ACLS: Final = "create_acls"
 DELETE_ACLS: Final = "delete_acls"
-"""Values of an outcome: removed, a list of ACLs."""
+"""Each filter's outcome has the value `removed`, a list of the deleted ACLs."""
 REASSIGN: Final = "reassign_partitions"
 REMOVE_BROKER: Final = "remove_broker"
 ADD_VOTER: Final = "add_voter"
-"""Answered when the broker votes."""
+"""The controller responds once the broker has become a voter."""
 REMOVE_VOTER: Final = "remove_voter"
-"""Answered when the broker does not vote any more."""
+"""The controller responds once the broker has ceased to be a voter."""
 UPDATE_FEATURES: Final = "update_features"
 REPLACE_VOTER: Final = "replace_voter"
-"""Gives the vote of a lost broker to another one. Only earlier releases send it."""
+"""This gives the vote of a lost broker to another one. Only earlier releases send it."""
 RESERVE_STOP: Final = "reserve_stop"
-"""-> whether these brokers hold the reservation for stopping now"""
+"""This requests the stop reservation, and returns whether the brokers now hold it."""
 BOOTSTRAP_STORE: Final = "found_store"
-"""A broker wants a store, and the cluster has none yet. -> null"""
+"""This asks the controller to name the key-value store's initial voters, and returns null."""
 FORGET_REMOTE_TOPIC: Final = "forget_remote_topic"
-"""The objects of a deleted topic are gone. -> null"""
+"""This reports that a deleted topic's objects were removed from the object store, and returns
+null."""
 SET_OWNER_TOKEN: Final = "set_owner_token"
-"""-> whether the record has replaced the token `seen`"""
+"""This replaces the object store's owner token if it still is `seen`, and returns whether it
+did."""
 ALTER_WISHES: Final = "alter_wishes"
-"""An item without a kind cancels pending operations."""
+"""This requests or cancels pending operations. An item without a kind cancels."""
 RECREATE_LOST: Final = "recreate_lost_partitions"
 LIST_WISHES: Final = "list_wishes"
-"""Values of an outcome: see `metadata.cluster.reconciling.listing.encode_rows`."""
+"""This lists the pending operations, as `metadata.cluster.reconciling.listing.encode_rows` encodes
+them."""
 SETTLE: Final = "settle_partition"
-"""A leader has completed a reassignment. -> null"""
+"""With this, a partition's leader reports that it has completed a reassignment. It returns null."""
 
 
 def _items(validate_only: bool = True, **fields: CborSchema) -> CborTable:
@@ -176,8 +180,8 @@ ARGUMENTS: Final[dict[str, CborSchema]] = {
         replace=BOOL,
     ),
 }
-"""The schemas check types. What a value may be is decided by `metadata.cluster.decisions`, which
-answer with Kafka's errors."""
+"""These schemas only check the types of each operation's arguments. The values are validated in
+`metadata.cluster.decisions`, which raises Kafka's errors."""
 
 BLOCK: Final = tuple_of(first=Int(0), count=Int(1))
 EPOCH: Final = Int(0)

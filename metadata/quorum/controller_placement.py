@@ -29,11 +29,12 @@ log = get_logger()
 HEARD = "heard_voters"
 _NODES = Items(Int(0), high=2 * MAX_MEMBERS)
 LOOK_US = 1_000_000
-"""Interval of the checks. A broker must be missing in two of them: a restart needs no transfer."""
+"""The connections are checked at this interval. A broker must be missing in two checks in a row, so
+that a quick restart causes no transfer."""
 
 
 class ControllerPlacement:
-    """Checks a voter's connections while it is the controller."""
+    """Transfers the controller's role to a voter that is connected to more brokers."""
 
     def __init__(self, reactor: Reactor, rpc: Rpc, engine: Engine, app: MetadataReplica) -> None:
         self._task = PeriodicTask(reactor, "placement of the controller", self._look)
@@ -42,7 +43,7 @@ class ControllerPlacement:
         self._app = app
         self._transfers = TransferBackoff(reactor)
         self._missed: set[int] = set()
-        """Brokers that were not connected at the last check."""
+        """These brokers were not connected at the last check."""
         rpc.serve(HEARD, ANYTHING, self._serve)
 
     def start(self) -> None:
@@ -50,7 +51,7 @@ class ControllerPlacement:
         self._task.after(LOOK_US)
 
     def _heard(self) -> set[int]:
-        """The members of the group that this one is connected to, and itself."""
+        """Return the node ids of the metadata group's connected members, including this broker."""
         is_up = self._engine.reachability.is_up
         return {v.node for v in members_of(self._app.group.node.configuration) if is_up(v)}
 
@@ -73,8 +74,8 @@ class ControllerPlacement:
         self._missed = missed
 
     def _answered(self, voter: ReplicaId, term: int, answer: RpcAnswer) -> None:
-        """Transfer the leadership to `voter` if it is connected to all brokers that this one is,
-        and to more."""
+        """Transfer the leadership to `voter` if it reaches every broker that this one does, and
+        more."""
         group = self._app.group
         node, may_lead = group.node, self._engine.reachability.may_lead
         if answer.error is not None:

@@ -30,7 +30,11 @@ UNKNOWN = -1
 
 
 class QuorumMember(NamedTuple):
-    """One replica of the metadata log. The module describes the last three fields."""
+    """The progress of one replica of the metadata log.
+
+    `end` is the index of its last entry. `heard_ms` and `caught_up_ms` are the wall-clock times
+    when the leader last heard from it, and when it last had the whole log. Each may be UNKNOWN.
+    """
 
     node: int
     directory: bytes
@@ -48,7 +52,7 @@ class QuorumView(NamedTuple):
     """Index of the last committed entry."""
     voters: tuple[QuorumMember, ...]
     observers: tuple[QuorumMember, ...]
-    """Brokers that follow the log without a vote."""
+    """These brokers follow the metadata log without a vote."""
 
 
 _NODE = Int(0, 2**31 - 1)
@@ -76,7 +80,7 @@ QUORUM = Struct(
         ("observers", _MEMBERS),
     ),
 )
-"""The answer to DESCRIBE_QUORUM."""
+"""This is the schema of the response to DESCRIBE_QUORUM."""
 
 
 class QuorumDescriber:
@@ -112,8 +116,8 @@ class QuorumDescriber:
         return QuorumMember(*replica, progress.match, heard_ms, caught_up_ms)
 
     def _heard_ms(self, progress: Progress) -> int:
-        """When the follower was last heard from; a covered one with every heartbeat of its
-        broker."""
+        """Return when the follower was last heard from, in wall-clock ms. For an idle follower, the
+        heartbeats between the two brokers count."""
         now = self._reactor.now_us()
         heard = now if progress.covered or progress.heard_us < 0 else progress.heard_us
         return self._wall_ms(heard)
@@ -122,7 +126,8 @@ class QuorumDescriber:
         return self._reactor.wall_ms() - (self._reactor.now_us() - at_us) // 1000
 
     def _observers(self) -> list[QuorumMember]:
-        """Learners, and every registered broker that is no member of the group."""
+        """Describe the learners, and every registered broker that is not a member of the Raft
+        group."""
         node = self._app.group.node
         configuration = node.configuration
         members = members_of(configuration)

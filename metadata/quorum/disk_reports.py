@@ -48,8 +48,11 @@ def collect(
     index: int | None,
     done: Callable[[dict[int, BrokerReport], frozenset[int]], None],
 ) -> None:
-    """Call back with the reports of those of these brokers that answer in time, and with the
-    brokers that run an earlier release."""
+    """Request reports from these brokers, and call `done` once all have responded or timed out.
+
+    `done` gets the reports by node id, and the ids of the brokers that run an earlier release. With
+    an `index`, each broker also lists its replicas, once it has applied that entry.
+    """
     answers: dict[int, RpcAnswer] = {}
 
     def answered(node: int, answer: RpcAnswer) -> None:
@@ -65,27 +68,33 @@ def collect(
 
 
 class KnownDisks:
-    """The disks as their brokers have last reported them to this controller."""
+    """Keeps the state of each broker's disk, as last reported to this controller."""
 
     def __init__(self, rpc: Rpc) -> None:
         self._rpc = rpc
         self._answering: Mapping[int, DiskState] = {}
         self.full = frozenset[int]()
-        """These get no new replicas. One that falls silent stays among them."""
+        """These brokers' disks are full, so they get no new replicas. A broker that stops
+        responding stays in the set."""
 
     def update(self, disks: Mapping[int, DiskState]) -> None:
-        """These brokers have answered the latest question."""
+        """Record the disks of the brokers that have responded to the latest request."""
         self._answering = disks
         self.full = self.full.difference(disks) | {node for node in disks if disks[node].is_full}
 
     def forget(self) -> None:
-        """The controller has changed."""
+        """Drop all reports, because the controller has changed."""
         self._answering, self.full = {}, frozenset()
 
     def measure(
         self, destinations: Collection[int], index: int, done: Callable[[Sizes | None], None]
     ) -> None:
-        """Ask for the partitions' sizes, unless each destination could hold all disks' contents."""
+        """Call `done` with the partitions' sizes and the brokers' free space, to check a
+        reassignment.
+
+        If each destination could hold the contents of all disks, no broker is asked, and `done`
+        gets None.
+        """
 
         def reported(reports: Mapping[int, BrokerReport], earlier: frozenset[int]) -> None:
             available = {

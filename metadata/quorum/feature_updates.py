@@ -16,13 +16,14 @@ from raftlog.cbor_schema import ANYTHING, Items
 from raftlog.types import ReplicaId
 
 SUPPORTED_FEATURES: Final = "supported_features"
-"""[] -> the features that the broker supports. Releases of level 1 do not know this operation."""
+"""This operation returns the features that a broker supports. Releases of level 1 do not know
+it."""
 TIMEOUT_US: Final = 1_000_000
 _FEATURES: Final = Items(FEATURE, high=64)
 
 
 def serve_features(rpc: Rpc, features: tuple[FeatureRange, ...] = FEATURES) -> None:
-    """Answer the controller, on every broker."""
+    """Serve SUPPORTED_FEATURES, which the controller may send to any broker."""
 
     def answer(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         on_answer(RpcAnswer(_FEATURES.pack(features)))
@@ -31,7 +32,8 @@ def serve_features(rpc: Rpc, features: tuple[FeatureRange, ...] = FEATURES) -> N
 
 
 class FeatureUpdate:
-    """One request to raise the level."""
+    """Handles one request to raise the feature level: asks the brokers whose support is unknown,
+    and then decides."""
 
     def __init__(
         self, rpc: Rpc, proposals: Proposals, level: int, validate_only: bool, on_answer: OnAnswer

@@ -29,9 +29,9 @@ from raftlog.types import ReplicaId
 FETCH = "metadata_fetch"
 SNAPSHOT = "metadata_snapshot"
 POLL_US = 1_000_000
-"""Maximum delay of an answer without new entries."""
+"""A fetch waits at most this long for new entries."""
 CHUNK_BYTES_MAX = 256 * 1024
-"""Maximum payload of one answer, unless a single entry is larger."""
+"""A response has at most this many bytes of payload, unless a single entry is larger."""
 ROWS_MAX = 1_000
 SNAPSHOT_KEPT_US = 30_000_000
 """An encoded image is dropped this long after its last read."""
@@ -43,7 +43,7 @@ _SNAPSHOT = tuple_of(index=_INDEX, cursor=_INDEX, max_bytes=Int(1))
 
 
 class LastFetch(NamedTuple):
-    """The position of a broker at its last fetch."""
+    """The index at which a broker last fetched the metadata log, and when it did."""
 
     next_index: int
     at_us: int
@@ -70,10 +70,12 @@ class MetadataSource:
         self._app = app
         self._polls: dict[int, _PendingFetch] = {}
         self._armed: dict[int, None] = {}
-        """Indexes that answer the pending fetches once they are applied."""
+        """A callback is registered for each of these indexes, to complete the fetches that wait for
+        it."""
         self._kept: _EncodedImage | None = None
         self.asked: dict[ReplicaId, LastFetch] = {}
-        """Last fetches by broker. Unregistered brokers are removed when a new one is added."""
+        """This has each broker's last fetch. Unregistered brokers are dropped whenever a new one is
+        added."""
         app.watch_leadership(lambda state: self._answer_all())
         rpc.serve(FETCH, _FETCH, self._fetch)
         rpc.serve(SNAPSHOT, _SNAPSHOT, self._snapshot)
@@ -146,7 +148,8 @@ class MetadataSource:
         on_answer(RpcAnswer([kept.index, cursor, part, done]))
 
     def _keep(self, wanted: int) -> _EncodedImage:
-        """The encoded image that is being read, or a new one of the current state."""
+        """Return the cached snapshot if it is the wanted or the current one, or else encode a new
+        one. Either way, restart its expiry timer."""
         kept = self._kept
         present = self._app.applied
         if kept is None or kept.index not in (wanted, present):

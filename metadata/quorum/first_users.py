@@ -1,9 +1,8 @@
-"""The first users of a new cluster, who are made when a voter's directory is formatted.
+"""Stores the first users of a new cluster, who are defined when a voter's directory is formatted.
 
-Their passwords and permissions are metadata records in a file of the directory. The first
-controller writes them to the metadata log together with the record that creates the cluster. After
-that the file has no effect. Each voter has one, because any of them may become the first
-controller.
+Their credentials and ACLs are metadata records in a file of the directory. The first controller
+writes them to the metadata log, together with the record that creates the cluster. After that the
+file has no effect. Each voter has one, because any of them may become the first controller.
 """
 
 from __future__ import annotations
@@ -25,7 +24,8 @@ def write_first_users(fs: FileSystem, records: tuple[FirstUser, ...]) -> None:
 
 
 def read_first_users(fs: FileSystem) -> tuple[FirstUser, ...]:
-    """The records; none if there is no file. Misconfigured if it has others."""
+    """Read the first users' records, or none if the file does not exist. Raises Misconfigured if it
+    has records of other types."""
     if not fs.exists(FILE_NAME):
         return ()
     file = fs.open(FILE_NAME)

@@ -10,18 +10,22 @@ from raftlog.disk.properties import Properties
 from raftlog.types import METADATA_GROUP, Configuration
 
 STORE_GROUP: Final = 2**63 - 1
-"""Group id of the embedded store. Partitions count from 1."""
+"""This is the Raft group id of the embedded key-value store. Partitions' ids count up from 1."""
 STATE_DIRECTORIES: Final[Mapping[int, str]] = {METADATA_GROUP: "metadata", STORE_GROUP: "store"}
 """The directory of each group's log, which is also its display name."""
 METADATA_DIRECTORY: Final = STATE_DIRECTORIES[METADATA_GROUP]
 
 
 def directory_of(group: int) -> str:
-    """The path of such a group's log, or of one in the directory of a `raftlog.host.RaftHost`."""
+    """Return the directory of a Raft group that is not a partition: the metadata, the key-value
+    store, or a group of a `raftlog.host.RaftHost`."""
     return STATE_DIRECTORIES.get(group, f"group-{group}")
 
 
 def first_members(creation: bytes, properties: Properties) -> Configuration:
-    """The configuration at the start of such a group's log: that in its `creation` in the
-    write-ahead log, or else the voters that the directory was formatted with."""
+    """Return the initial members of a Raft group that is not a partition.
+
+    They come from `creation`, the group's creation data in the write-ahead log. If that is empty,
+    they are the voters that the directory was formatted with.
+    """
     return configuration_from_disk(0, creation) if creation else Configuration(properties.founders)

@@ -36,20 +36,22 @@ from raftlog.types import ReplicaId
 
 TOPIC = "leaders"
 RESIGNED = "leaders_resigned"
-"""Topic for rows with NOBODY, which earlier releases would treat as malformed."""
+"""Resignations travel under this name, since earlier releases would reject rows with NOBODY as
+malformed."""
 OUT_OF_SYNC = "out_of_sync"
-"""Earlier releases ignore it. It is sent first, so that no new leader shows with a full `isr`."""
+"""This notice lists lagging followers. It is sent before the leaders, so that no new leader appears
+with a full ISR. Earlier releases ignore it."""
 OWN_ONLY = "leaders_own"
 RELAYS = 4
 BATCH_US = 5_000
 EARLY_GROUPS_MAX = 100_000
-"""Maximum rows to keep for groups that this broker's image does not have yet."""
+"""The table keeps at most about this many rows for groups that this broker's image lacks so far."""
 _Body = list[list[object]]
 
 
 class LeaderNotices:
-    """Owns the leader table. `local` and notices of peers update it; watchers are called on
-    changes."""
+    """Owns the table of the partitions' leaders, and exchanges its changes with the other
+    brokers."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, me: ReplicaId, image: Callable[[], MetadataImage]
@@ -61,9 +63,9 @@ class LeaderNotices:
         self._image = image
         self._sent: dict[int, int] = {}
         self._get_own_only: set[int] = set()
-        """The peers for which this broker is no relay."""
+        """These peers want only this broker's own leaderships, and no relayed rows."""
         self._send_own_only: set[int] = set()
-        """The peers that are no relays for this broker."""
+        """This broker has asked these peers to send only their own leaderships."""
         self._pushes = PeriodicTask(reactor, "notices of leaders", self._push)
         rpc.listen(TOPIC, ROWS, self._receive)
         rpc.listen(RESIGNED, ROWS, self._receive)
@@ -88,7 +90,7 @@ class LeaderNotices:
             self._schedule()
 
     def connected(self, node: int) -> None:
-        """Send the whole table to `node`."""
+        """Start sending to a newly connected broker, beginning with the whole table."""
         self._sent[node] = 0
         self._send_own_only.discard(node)
         self._choose_relays()
@@ -160,7 +162,8 @@ class LeaderNotices:
                 self._schedule()
 
     def _notices(self, version: int, own_only: bool) -> tuple[LeaderDelta, dict[str, _Body]]:
-        """What has changed after `version`, and the notices for that by topic."""
+        """Return the table's changes after `version`, and the bodies of the notices that carry
+        them."""
         delta, me = self.table.since(version), self._me.node
         led = [row for row in delta.rows if (row.node == me if own_only else row.node != NOBODY)]
         resigned = [row for row in delta.rows if row.node == NOBODY]

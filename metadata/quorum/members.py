@@ -26,13 +26,14 @@ from raftlog.types import ReplicaId, Role
 log = get_logger()
 
 WAIT_US = 25_000_000
-"""How long an answer may wait for a change to be complete."""
+"""A request waits at most this long for its change of the voters to complete."""
 _Wait = tuple[Callable[[set[int]], bool], Callable[[], None]]
-"""A condition on the voters' nodes, and what to call when it is true."""
+"""A wait is a condition on the voters' node ids, and the callback to run once it holds."""
 
 
 class QuorumMembers:
-    """The members as one broker knows them; it changes them while it is the controller."""
+    """Keeps the members of the metadata's Raft group in line with the image, while this broker is
+    the controller."""
 
     def __init__(
         self,
@@ -50,12 +51,14 @@ class QuorumMembers:
         )
         self._waiting: list[_Wait] = []
         self._first: tuple[int, ...] = ()
-        """The voters when this broker became the controller, for images that do not have them."""
+        """These were the voters when this broker became the controller. They apply while the image
+        records none."""
         replica.watch(self._image_changed)
         replica.on_applied = self._applied
 
     def start(self) -> None:
-        """Continue the changes: this broker has become the controller."""
+        """Resume any unfinished change of members. Call this when the broker becomes the
+        controller."""
         present = self._replica.group.node.configuration.voters
         self._first = tuple([voter.node for voter in present])
         self.record_voters()
@@ -78,17 +81,19 @@ class QuorumMembers:
 
     @property
     def voters(self) -> tuple[int, ...]:
-        """The brokers that are to vote."""
+        """Return the node ids of the brokers that should vote, which Raft may not have reached
+        yet."""
         return self._replica.image.voters or self._first
 
     def add(self, node: int, directory: bytes, done: Callable[[], None], failed: OnAnswer) -> None:
-        """Give a broker a vote; `done` when it has it."""
+        """Make a broker a voter, and call `done` once that change is committed in Raft."""
         self._change(lambda image: decide.add_voter(image, node, directory), node, done, failed)
 
     def remove(
         self, node: int, directory: bytes, done: Callable[[], None], failed: OnAnswer
     ) -> None:
-        """Take the vote from a broker; `done` when it has lost it."""
+        """Remove a broker from the voters, and call `done` once that change is committed in
+        Raft."""
         brokers = self._replica.image.brokers.values()
         down = [each.node for each in brokers if not self._hears(each.replica)]
         self._change(
@@ -98,7 +103,7 @@ class QuorumMembers:
     def replace(
         self, lost: int, successor: int, done: Callable[[], None], failed: OnAnswer
     ) -> None:
-        """Give the vote of a lost broker to another one; `done` when that one has it."""
+        """Give a lost broker's vote to `successor`, and call `done` once the successor votes."""
         decision = partial(decide.replace_voter, lost=lost, successor=successor)
         self._change(decision, successor, done, failed)
 
@@ -125,10 +130,11 @@ class QuorumMembers:
             failed(RpcAnswer(error=UNREACHABLE, message=text))
 
     def _applied(self) -> None:
-        """The configuration may have changed."""
+        """Complete the requests whose change of voters has taken effect."""
         if not self._waiting:
             return
         node = self._replica.group.node
+        # A joint or uncommitted configuration is not final yet.
         if node.configuration.outgoing or node.configuration_index > node.commit:
             return
         voters = {voter.node for voter in node.configuration.voters}

@@ -20,28 +20,30 @@ from raftlog.types import ReplicaId
 
 
 class ProofStep(Enum):
-    """What a broker does."""
+    """The steps that brokers take, in this order, to prove that they share an object store."""
 
     WRITE = "write"
-    """Write an object of its own."""
+    """Each broker writes a test object of its own."""
     READ = "read"
-    """Read that of the other broker, and find it in a listing."""
+    """Each broker reads another broker's test object, and finds it in a listing."""
     REMOVE = "remove"
-    """Remove its own."""
+    """Each broker deletes its own test object."""
     MARKER = "mark"
-    """Write the object which says that this is the cluster's store. One broker does it."""
+    """One broker writes the marker object, which identifies the store as this cluster's."""
 
 
 PROVE_STORE: Final = "prove_object_store"
-"""-> null"""
+"""This operation asks a broker to take one `ProofStep`, and returns null."""
 ARGUMENTS: Final = tuple_of(step=OneOf(ProofStep), url=TEXT, token=Bytes(16), other=Int(0))
 STEP_US: Final = 6_000_000
-"""A broker answers within this time. All steps fit into the 30 s that clients usually wait."""
+"""A broker completes a step within this time. All steps fit into the 30 s that clients usually
+wait."""
 _SLACK_US: Final = 1_000_000
 
 
 class ObjectStoreProofs:
-    """The proofs that are under way. Requests for the same URL share one."""
+    """Runs the proofs that all live brokers share an object store. Concurrent requests for the same
+    URL share one proof."""
 
     def __init__(
         self,
@@ -50,7 +52,8 @@ class ObjectStoreProofs:
         image: Callable[[], MetadataImage],
         hears: Callable[[ReplicaId], bool],
     ) -> None:
-        """`hears(replica)`: is it this broker, or connected? One that stops is fenced later."""
+        """`hears(replica)` says whether a broker is connected or is this one. That is needed
+        because a stopped broker is only fenced later."""
         self._hears = hears
         self._reactor = reactor
         self._rpc = rpc
@@ -58,8 +61,8 @@ class ObjectStoreProofs:
         self._waiting: dict[tuple[str, bool], list[OnAnswer]] = {}
 
     def prove(self, url: str, on_answer: OnAnswer, *, marks: bool) -> None:
-        """`on_answer` gets INVALID_CONFIG with the reason, or no error. Without `marks`, nothing
-        stays in the store."""
+        """Prove that the brokers share the store at `url`. `on_answer` gets no error, or
+        INVALID_CONFIG with the reason. Unless `marks` is true, no marker is left in the store."""
         waiting = self._waiting.setdefault((url, marks), [])
         waiting.append(on_answer)
         if len(waiting) == 1:

@@ -1,12 +1,15 @@
-"""Keeps the operations in memory while the feature level does not allow them in the metadata log.
+"""Keeps pending operations in memory while the feature level does not allow them in the metadata
+log.
 
-    wishes  [term, number, [[kind, subject, nodes], ...]]    a notice with a copy and its version
+Decisions see the operations in their image and change them by records, as at a higher level. But
+instead of logging those records, the controller sends all brokers a copy of all operations:
 
-Decisions see them in their image and change them by records, as at a higher level. Every broker
-keeps the newest copy that it has heard of, for the case that it becomes the controller. Copies go
-from the controller to all, and from any broker to one that connects or has sent an older copy. So a
-restarted broker gets the pending operations from those who elect it. Raising the level writes them
-to the log.
+    wishes  [term, number, [[kind, subject, nodes], ...]]
+
+(term, number) is the copy's version. Every broker keeps the newest copy, in case it becomes the
+controller. It also sends its copy to a broker that connects, or has sent an older one. So a
+restarted broker gets the operations from those who elect it. Once the level is raised, the next
+decision writes them to the log.
 """
 
 from __future__ import annotations
@@ -35,14 +38,15 @@ _OPERATIONS = Items(Struct(WishSet, OPERATION_FIELDS), ITEMS_MAX)
 _COPY = tuple_of(term=Int(0), number=Int(0), wishes=_OPERATIONS)
 _NEVER_CHANGED = (0, 0)
 LEARN_US = 3_000_000
-"""After so long, a controller's copy outdates what its predecessors have told nobody."""
+"""A new controller waits this long for newer copies from other brokers. Then its own copy
+supersedes any changes that earlier controllers made and shared with nobody."""
 FRESH_US = 10_000_000
-"""After the level was raised, an older copy is dropped: the log has its operations, or their
-ends."""
+"""After the feature level was raised, a copy in memory is dropped once it is this old: by then the
+log has its operations, or they have ended."""
 
 
 class PendingOperations:
-    """Takes the decisions that read or change pending operations."""
+    """Makes the decisions that read or change pending operations, at any feature level."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, app: MetadataReplica, proposals: Proposals
@@ -56,12 +60,12 @@ class PendingOperations:
         self._version = _NEVER_CHANGED
         self._led_term = self._led_since_us = 0
         self.learned = 0
-        """How often another broker has sent a newer copy."""
+        """This counts the newer copies of the operations that other brokers have sent."""
         rpc.listen(NOTICE, _COPY, self._heard)
 
     @property
     def image(self) -> MetadataImage:
-        """The controller's pending image, with all pending operations."""
+        """Return the image after all proposed entries, with the operations in memory added."""
         image = self._proposals.image
         if (
             image.feature_level >= PENDING_OPERATIONS
@@ -76,7 +80,8 @@ class PendingOperations:
         done: Callable[[T], None],
         failed: OnAnswer,
     ) -> None:
-        """Works like `Proposals.decide`, at any feature level."""
+        """Decide as `Proposals.decide` does, but on an image that includes the operations in
+        memory."""
         self._proposals.decide(partial(self._decision, decide_on), done, failed)
 
     def _decision(
@@ -84,6 +89,8 @@ class PendingOperations:
     ) -> Decision[T]:
         records, result = decide_on(self.image)
         if logged.feature_level >= PENDING_OPERATIONS:
+            # The log can hold operations now, so those in memory go into this entry. They come
+            # first, so that the decision's own records override them.
             kept = [x for x in self._records() if (x.kind, x.subject) not in logged.wishes]
             if self._unlogged:
                 self._unlogged = {}
@@ -106,7 +113,7 @@ class PendingOperations:
         self._send(self._app.image.brokers.keys() - {self._app.group.node.me.node})
 
     def inform(self, node: int) -> None:
-        """Send this broker's copy to one that may have missed it."""
+        """Send this broker's copy of the operations to a broker that may have missed it."""
         if self._version != _NEVER_CHANGED and self._app.image.feature_level < PENDING_OPERATIONS:
             self._send([node])
 

@@ -57,7 +57,8 @@ def catch_up(client: ControllerClient, on_done: Callable[[bool], None]) -> None:
 
 
 class CatchUps:
-    """`catch_up` for many callers: one question to the controller serves all of a pass."""
+    """Batches calls of `catch_up`: one request to the controller serves all callers in one pass of
+    the event loop."""
 
     def __init__(self, reactor: Reactor, client: ControllerClient) -> None:
         self._reactor = reactor
@@ -65,7 +66,8 @@ class CatchUps:
         self._waiting: list[Callable[[bool], None]] = []
 
     def ask(self, on_done: Callable[[bool], None]) -> None:
-        """See `catch_up`; `on_done` is called after this call."""
+        """Call `on_done` later: with True once this broker has applied all metadata committed
+        before this call, or with False after a timeout."""
         self._waiting.append(on_done)
         if len(self._waiting) == 1:
             self._reactor.call_soon(self._send)

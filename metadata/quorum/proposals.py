@@ -1,11 +1,18 @@
-"""Proposes the controller's decisions as entries of the metadata log, and answers when final.
+"""Proposes the controller's decisions as entries of the metadata log, and responds once they are
+final.
 
-Decisions are based on the pending image: the image after all proposed entries. A decision with
-records is proposed as one entry, and answered at its commit. A refusal, or a decision without
-changes, has no entry, but it also depends on the pending image. That may contain entries that are
-never committed, or belong to a controller that was deposed without knowing it. So the answer waits
-until the last pending entry is committed, or, if there is none, until a majority has confirmed the
-leadership.
+Decisions are based on the *pending image*: the metadata after all proposed entries. That image may
+contain entries that are never committed, or belong to a controller that was deposed without knowing
+it. So even a refusal, which writes nothing, has to wait:
+
+| Decision | The response waits for | If leadership is lost |
+|---|---|---|
+| has records | the commit of its entry | UNREACHABLE: it may apply |
+| no records, entries pending | the commit of the last entry | NOT_CONTROLLER: retry |
+| no records, nothing pending | a majority to confirm the leader | NOT_CONTROLLER: retry |
+
+For example, of two requests to create one topic, the second is refused with TOPIC_ALREADY_EXISTS
+only after the first is committed.
 """
 
 from __future__ import annotations
@@ -30,7 +37,7 @@ _Told = Callable[[Outcome], None]
 
 
 class Proposals:
-    """The pending decisions of the controller."""
+    """Proposes the controller's decisions in order, and tracks those that are not committed yet."""
 
     def __init__(self, reactor: Reactor, app: MetadataReplica) -> None:
         self._reactor = reactor
@@ -41,7 +48,7 @@ class Proposals:
 
     @property
     def image(self) -> MetadataImage:
-        """The pending image: after all proposed entries."""
+        """Return the pending image, which is the metadata after all proposed entries."""
         return self._pipeline.image
 
     def start(self) -> None:

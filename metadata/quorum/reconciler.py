@@ -1,10 +1,9 @@
-"""Brings the cluster to what operators have requested and automatic balancing wants, on the
-controller.
+"""Carries out pending operations and automatic balancing, on the controller.
 
-Every second it asks the brokers for their disks. While there may be work, its task repeats this:
-it takes a committed image, asks the brokers for their replicas, plans on a thread
-(`metadata.cluster.reconciling`), and proposes the steps. All that a plan needs is in the pending
-operations and the reports, so the next controller simply goes on.
+Every second, the reconciler asks the brokers about their disks. While there may be work, its task
+repeats these steps: take a committed image, ask the brokers about their replicas, plan on a thread
+(`metadata.cluster.reconciling`), and propose the plan. A plan needs only the metadata and the
+reports, so the next controller simply continues.
 """
 
 from __future__ import annotations
@@ -46,18 +45,20 @@ log = get_logger()
 T = TypeVar("T")
 
 LOOK_US = 1_000_000
-"""The interval of the questions for the disks, and of plans while nothing changes."""
+"""Disks are polled at this interval, and unfinished work is planned again if nothing changes."""
 SOON_US = 50_000
-"""The time from a change to the next plan, so that several changes share one."""
+"""A plan begins this long after a change, so that several changes share one plan."""
 PARTITIONS_PER_PAUSE = 2_000
-"""A plan looks at all partitions, so the pauses between plans grow by one for so many."""
+"""A plan examines all partitions, so the pause between plans grows by its base length for every
+this many partitions."""
 STUCK_US = 3_000_000
-"""A problem that lasts so long is a warning: shorter ones come with every election."""
+"""A problem becomes a warning after this long. Shorter ones come with every election."""
 WARNINGS_MAX = 20
 
 
 class Reconciler:
-    """Every broker has one. It only acts while its broker is the controller."""
+    """Plans and proposes moves of replicas and votes. Every broker has a reconciler, but only the
+    controller's acts."""
 
     def __init__(
         self,
@@ -82,12 +83,12 @@ class Reconciler:
         self._is_active = False
         self._planning: Task | None = None
         self._news = Wakeup(reactor)
-        """It is set when something has changed since the last plan began."""
+        """This is set when something has changed since the last plan began."""
         self._may_be_uneven = False
         self._usable: dict[int, int] = {}
-        """How many percent of each broker's disk automatic balancing may use."""
+        """This has the percentage of each broker's disk that automatic balancing may use."""
         self._signs: object = None
-        """What the last look has seen, as far as a change of it calls for a plan."""
+        """This summarizes the last poll of the disks. A different summary triggers a new plan."""
         self._history = ReconcilerHistory()
         self._plan: ReconcilerPlan | None = None
         self._problems = Durations[tuple[str, str]]()
@@ -97,20 +98,21 @@ class Reconciler:
         app.watch_leadership(self._leadership)
 
     def stuck(self) -> dict[str, str]:
-        """A sentence for each pending operation or move that cannot end, with the topic that it
-        names, if any. It is empty except on the controller."""
+        """Return a warning for each stuck operation or move, mapped to the topic that it names or
+        to "". Only the controller has any."""
         return dict(sorted(self._problems.at_least(STUCK_US, self._reactor.now_us())))
 
     def incomplete(self) -> dict[str, str]:
-        """The same for each partition that has fewer replicas than wanted."""
+        """Return a warning for each partition with fewer replicas than wanted, mapped to its topic.
+        Only the controller has any, and at most WARNINGS_MAX."""
         found = (
             too_few_replicas(self._controller.pending_operations.image) if self._is_active else ()
         )
         return dict(islice(found, WARNINGS_MAX))
 
     def connected(self, node: int) -> None:
-        """Another broker has connected, which may have lost the pending operations that it had in
-        memory."""
+        """Send the pending operations in memory to a broker that has connected, and may have lost
+        them."""
         self._controller.pending_operations.inform(node)
 
     # --- operators
@@ -154,8 +156,8 @@ class Reconciler:
             self._news.set()
 
     def _note_settings(self) -> bool:
-        """Has balancing been switched on, or may it use a broker or more of a disk again? Other
-        settings are no reason to undo what operators have reassigned."""
+        """Return whether balancing was enabled, or may now use another broker or more of a disk.
+        Other changes of settings are no reason to undo operators' reassignments."""
         image, settings = self._app.image, self._settings()
         takers = [node for node in image.brokers if not is_draining(image, node)]
         before = self._usable

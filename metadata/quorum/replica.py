@@ -24,7 +24,10 @@ _READ_BYTES = 1024 * 1024
 
 
 class MetadataReplica(MachineReplica[ImageDelta]):
-    """`on_offline` is called when this replica is damaged: without metadata a broker must stop."""
+    """A broker's replica of the metadata log.
+
+    `on_offline` is called if the replica is damaged, because a broker cannot run without metadata.
+    """
 
     machine: MetadataStateMachine
 
@@ -42,8 +45,8 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         self.before_command = self._note_level
 
     def start(self, engine: Engine, group_id: int, hard_state: HardState) -> None:
-        """Entries that are in the log already may never be applied here, without a majority. So
-        their levels are looked for now."""
+        """Report the feature levels in unapplied entries to `before_level`, and start the replica.
+        Without a majority, those entries might never be applied here."""
         for entries in self.unapplied():
             for entry in entries:
                 if entry.kind is EntryKind.DATA:
@@ -51,7 +54,8 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         super().start(engine, group_id, hard_state)
 
     def unapplied(self) -> Iterator[list[Entry]]:
-        """The entries of the log that the image does not have yet, in parts. It blocks."""
+        """Yield the entries that the image does not have yet, in batches. This blocks on the
+        disk."""
         index, last = self.applied + 1, self.log.last().index
         while index <= last:
             entries = self.log.read(index, last + 1, _READ_BYTES)
@@ -59,8 +63,8 @@ class MetadataReplica(MachineReplica[ImageDelta]):
             yield entries
 
     def before_level(self, callback: Callable[[int], None]) -> None:
-        """Call back with a feature level before an entry or a snapshot that has it is written, and
-        at the start with those that are there."""
+        """Register a callback that gets a feature level before an entry or snapshot with that level
+        is written. At startup, it also gets the levels that are already stored."""
         self.machine.before_level = callback
 
     def _note_level(self, command: bytes) -> None:
@@ -77,8 +81,8 @@ class MetadataReplica(MachineReplica[ImageDelta]):
         self.machine.watch(watcher)
 
     def save(self) -> Iterator[bytes]:
-        """A snapshot of the image with the position of the last applied entry: the previous release
-        continues from there, both in its log and in observers' fetches."""
+        """Yield a snapshot of the image, at the position of the last applied entry. The previous
+        release continues from that position, both in its log and in observers' fetches."""
         return snapshot_parts(self.image, self.log.position(self.applied))
 
     def offline(self, reason: str) -> None:

@@ -1,7 +1,7 @@
-"""The controller's side of the reservation for stopping: it grants it, and ends it.
+"""Grants and releases the stop reservation, which lets only one container's brokers stop at a time.
 
-The reservation is in the metadata log, without a time. Each broker counts from the moment at which
-it has applied the record, so neither a wrong clock nor a new controller shortens it.
+The reservation is in the metadata log, without a timestamp. Each broker measures its age from when
+it applied the record, so neither a wrong clock nor a new controller shortens it.
 """
 
 from __future__ import annotations
@@ -18,12 +18,14 @@ from raftlog.boundary import PeriodicTask
 from raftlog.seams import Reactor
 
 RESERVED_US: Final = 120_000_000
-"""This is far longer than a shutdown. Once a broker is down, its leaders miss it anyway."""
+"""A reservation expires after this long, which is far longer than a shutdown takes. Once a broker
+is down, the leaders of its partitions notice that anyway."""
 LOOK_US: Final = 250_000
 
 
 class StopReservations:
-    """Every broker has one, which acts while that is the controller."""
+    """Grants the stop reservation, and releases it when it expires or its holders have restarted.
+    Every broker has an instance, but only the controller's acts."""
 
     def __init__(
         self,

@@ -25,7 +25,8 @@ class TargetsFirst:
         for name, target in self._targets.items():
             delay_topics.setdefault(target, []).append(name)
         self._waiting: dict[str, list[Callable[[], None]]] = {}
-        """Delay topics that form a circle wait for nothing, and are refused."""
+        """This has the creations that wait for each target. Delay topics whose targets form a cycle
+        wait for nothing, and are refused."""
         reached = [
             name for name, target in self._targets.items() if not target or target not in configs
         ]
@@ -37,7 +38,7 @@ class TargetsFirst:
         self._imagined: dict[str, MetadataImage] = {}
 
     def begin(self, name: str, create: Callable[[], None]) -> None:
-        """Call `create` when it is this topic's turn."""
+        """Call `create` now, or after the topic's target if this request creates that too."""
         waiting = self._waiting.get(self._targets[name])
         if waiting is None:
             create()
@@ -45,7 +46,8 @@ class TargetsFirst:
             waiting.append(create)
 
     def ended(self, name: str) -> None:
-        """Go on with the delay topics of this topic."""
+        """Record that the topic was created or refused, and resume the delay topics that target
+        it."""
         for create in self._waiting.pop(name, ()):
             self._later(create)
 
@@ -55,7 +57,8 @@ class TargetsFirst:
         image: MetadataImage,
         create: Callable[[MetadataImage], Decision[CreatedTopic]],
     ) -> Decision[CreatedTopic]:
-        """Only check a creation, as if the target that was checked before existed."""
+        """Validate a topic's creation without records, as if its already validated target
+        existed."""
         image = self._imagined.get(self._targets[name], image)
         decision = create(image)
         if name in self._waiting:

@@ -24,14 +24,14 @@ from raftlog.types import ReplicaId
 LEADERS_KNOWN = "leaders_known"
 _ARGUMENTS = tuple_of(index=Int(0), topics=Items(Bytes(16), high=100_000), timeout_us=Int())
 ROUND_US = 1_000_000
-"""Maximum time-out of one request. A broker that answered false is asked again while connected."""
+"""One request waits at most this long. A connected broker that returned false is asked again."""
 LATE_US = 2_000_000
-"""Extra time for an answer to arrive; after that the broker counts as dead."""
+"""A response may take this much longer than its timeout. After that, the broker counts as dead."""
 FIRST_ELECTION_US = 5_000_000
 """A new topic is shown to clients after this time, even without its leaders."""
 WAITS_MAX = 10_000
-"""Maximum pending requests. Further ones are answered with true at once: in the worst case, a
-client has to retry its first request."""
+"""At most this many requests wait. Further ones get true at once: at worst, a client has to retry
+its first request."""
 
 
 class _Wait:
@@ -41,15 +41,16 @@ class _Wait:
 
     def __init__(self, on_answer: OnAnswer) -> None:
         self.missing: list[Partition] | None = None
-        """Partitions without a leader; None until the image covers the topics."""
+        """These partitions have no known leader. It is None until the image has the topics."""
         self.on_answer = on_answer
         self.timer: Timer
         self.forget: Callable[[], None] = lambda: None
-        """Stops waiting for the image."""
+        """Calling this cancels the wait for the image."""
 
 
 class TopicVisibility:
-    """Sends `leaders_known` to the other brokers, and serves it."""
+    """Tracks whether the brokers know the leaders of new topics, by sending and serving
+    `leaders_known`."""
 
     def __init__(
         self,
@@ -61,8 +62,9 @@ class TopicVisibility:
         hears: Callable[[ReplicaId], bool],
         has_caught_up: Callable[[], bool],
     ) -> None:
-        """`hears(replica)`: whether it is connected and was heard from lately, or is this broker
-        itself. `has_caught_up()`: whether the image has everything from before this process."""
+        """`hears(replica)` says whether a broker is this one, or is connected and responsive.
+        `has_caught_up()` says whether the image has all metadata from before this process
+        started."""
         self._reactor = reactor
         self._rpc = rpc
         self._me = me
@@ -73,7 +75,8 @@ class TopicVisibility:
         self._looks = PeriodicTask(reactor, "visibility of topics", self._look)
         self._has_caught_up, self._was_current = has_caught_up, False
         self._new: dict[str, tuple[int, list[Partition]]] = {}
-        """By name: until when a new topic is not shown, and its partitions without a leader."""
+        """This maps each new topic to the time until which it is hidden, and its leaderless
+        partitions."""
         app.watch(self._image_changed)
         leader_notices.watch(self._look_soon)
         rpc.serve(LEADERS_KNOWN, _ARGUMENTS, self._serve)
@@ -81,7 +84,7 @@ class TopicVisibility:
     # --- new topics
 
     def electing(self) -> Collection[str]:
-        """The new topics whose first leaders this broker does not know yet."""
+        """Return the names of the new topics whose first leaders this broker does not know yet."""
         now_us = self._reactor.now_us()
         for name, (until_us, missing) in list(self._new.items()):
             if now_us >= until_us or self._are_led(missing):
@@ -89,7 +92,7 @@ class TopicVisibility:
         return self._new.keys()
 
     def _image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
-        """Topics from before this process are not new, although the image gets them now."""
+        """Track newly created topics. Those that the broker only replays at startup are not new."""
         if self._was_current and delta.topics_created:
             self.electing()  # forgets the earlier ones, also if no client asks
             until_us = self._reactor.now_us() + FIRST_ELECTION_US
@@ -121,7 +124,8 @@ class TopicVisibility:
         self, replica: ReplicaId, what: list[Any], due_us: int, on_done: Callable[[], None]
     ) -> None:
         def answered(answer: RpcAnswer) -> None:
-            """On an error the broker is gone, or of an earlier release without this operation."""
+            """Ask again after false. An error means that the broker is down or runs an earlier
+            release, so it is not waited for."""
             again = answer.value is False and self._reactor.now_us() < due_us
             if again and self._hears(replica):
                 self._ask(replica, what, due_us, on_done)
@@ -162,7 +166,8 @@ class TopicVisibility:
                 self._answer(wait, known=True)
 
     def _are_led(self, missing: list[Partition]) -> bool:
-        """Removes partitions that need not be looked at again."""
+        """Return whether all partitions in `missing` have a leader, or cannot have one. Those found
+        so are removed from the list, so that they are not checked again."""
         while missing and self._needs_nothing(missing[-1]):
             missing.pop()
         return not missing

@@ -1,7 +1,7 @@
-"""Addresses in settings: listeners, the peer listener, and the initial voters.
+"""Parses the addresses in settings: listeners, the peer listener, and the initial voters.
 
-Written as Kafka writes them: `NAME://host:port`, an IPv6 host in brackets, an empty host for
-all interfaces. Port 0 asks the system for a free port and is for binding only.
+The syntax is Kafka's: `NAME://host:port`, with an IPv6 host in brackets, and an empty host for all
+interfaces. Port 0 asks the system for a free port, and is only valid for binding.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import NamedTuple
 from raftlog.addresses import join, split
 
 WILDCARDS = ("", "0.0.0.0", "::")
-"""Hosts that mean "all interfaces": fine to bind, useless to advertise."""
+"""These hosts mean "all interfaces". A listener can bind to them, but cannot advertise them."""
 
 _LISTENER = re.compile(r"([A-Za-z][A-Za-z0-9_-]{0,63})://(.*)")
 
@@ -23,9 +23,9 @@ class Endpoint(NamedTuple):
     """Where a listener binds, or what is advertised for it."""
 
     name: str
-    """Listener name, upper case; "PEER" for the peer listener."""
+    """The listener's name is in upper case, and is "PEER" for the peer listener."""
     host: str
-    """Without brackets; "" means all interfaces."""
+    """The host has no brackets. An empty string means all interfaces."""
     port: int
 
     @property
@@ -35,7 +35,7 @@ class Endpoint(NamedTuple):
 
     @property
     def address(self) -> str:
-        """host:port, with brackets around an IPv6 host."""
+        """Return `host:port`, with brackets around an IPv6 host."""
         return join(self.host, self.port)
 
 
@@ -44,19 +44,20 @@ class VoterAddress(NamedTuple):
 
     node: int
     host: str
-    """Host of its peer listener."""
+    """This is the host of the voter's peer listener."""
     port: int
     directory: bytes | None
-    """16 bytes; None when not given: it is known only after the node was formatted."""
+    """This is the 16-byte id of the voter's data directory, or None if it was not given. It is only
+    known once the directory is formatted."""
 
 
 def parse_address(text: str) -> tuple[str, int]:
-    """`host:port`, to bind to; ValueError says what is wrong."""
+    """Parse a `host:port` to bind to. Raises ValueError with the reason if it is invalid."""
     return split(text.strip(), to_bind=True)
 
 
 def parse_endpoint(text: str) -> Endpoint:
-    """`NAME://host:port`; ValueError says what is wrong."""
+    """Parse `NAME://host:port`. Raises ValueError with the reason if it is invalid."""
     match = _LISTENER.fullmatch(text.strip())
     if match is None:
         raise ValueError(f"{text!r} is not NAME://host:port")
@@ -64,7 +65,7 @@ def parse_endpoint(text: str) -> Endpoint:
 
 
 def parse_endpoints(text: str) -> tuple[Endpoint, ...]:
-    """A comma-separated list of endpoints with different names."""
+    """Parse a comma-separated list of endpoints, whose names must differ."""
     endpoints = tuple([parse_endpoint(part) for part in text.split(",")])
     names = [endpoint.name for endpoint in endpoints]
     doubled = sorted({name for name in names if names.count(name) > 1})
@@ -74,7 +75,7 @@ def parse_endpoints(text: str) -> tuple[Endpoint, ...]:
 
 
 def parse_advertised(text: str) -> tuple[Endpoint, ...]:
-    """Endpoints that clients can connect to: a real host and port each."""
+    """Parse a list of advertised endpoints, none of which may have a wildcard host or port 0."""
     endpoints = parse_endpoints(text)
     for endpoint in endpoints:
         require_reachable(endpoint)
@@ -82,7 +83,8 @@ def parse_advertised(text: str) -> tuple[Endpoint, ...]:
 
 
 def require_reachable(endpoint: Endpoint) -> None:
-    """ValueError when no other machine could connect to `endpoint`."""
+    """Raise ValueError if the endpoint has a wildcard host or port 0, so nobody could connect to
+    it."""
     if endpoint.wildcard:
         raise ValueError(
             f"{endpoint.name} would advertise {endpoint.host or 'an empty host'!r}, which "
@@ -93,7 +95,7 @@ def require_reachable(endpoint: Endpoint) -> None:
 
 
 def parse_voters(text: str) -> tuple[VoterAddress, ...]:
-    """`node@host:port[:directory],...`, node ids all different."""
+    """Parse `node@host:port[:directory],...`. The node ids must all differ."""
     voters = tuple([_voter(part.strip()) for part in text.split(",")])
     if len({voter.node for voter in voters}) < len(voters):
         raise ValueError("a node id is given twice")
@@ -112,7 +114,8 @@ def _voter(text: str) -> VoterAddress:
 
 
 def parse_directory(text: str) -> bytes:
-    """A directory id: 32 hexadecimal digits, or 22 characters of URL-safe base64 as Kafka's."""
+    """Parse a directory id: 32 hexadecimal digits or, as in Kafka, 22 characters of URL-safe
+    base64."""
     try:
         value = bytes.fromhex(text) if len(text) == 32 else urlsafe_b64decode(text + "==")
     except (ValueError, Base64Error):

@@ -1,10 +1,11 @@
-"""The settings of listeners whose clients authenticate (SASL).
+"""Parses and validates the settings of listeners whose clients authenticate with SASL.
 
-The settings themselves are in `metadata.settings.security`. Here are the rules that involve several
-of them (`rules`): each enabled mechanism must have what it needs to check authentication. `jaas`
-reads the users of PLAIN and the broker's Kerberos principal in `sasl.jaas.config`, whose format is
-that of Java's login modules. `kerberos_names` shortens the principals of clients, with the patterns
-of `java_regex`.
+The settings themselves are defined in `metadata.settings.security`.
+
+- `rules` checks that each enabled mechanism has the settings that it needs.
+- `jaas` reads PLAIN's users and the broker's Kerberos principal from `sasl.jaas.config`.
+- `kerberos_names` maps clients' Kerberos principals to short names.
+- `java_regex` translates the Java regular expressions in those mappings.
 """
 
 from __future__ import annotations

@@ -13,7 +13,8 @@ PLAIN_MODULE: Final = "org.apache.kafka.common.security.plain.PlainLoginModule"
 KERBEROS_MODULE: Final = "com.sun.security.auth.module.Krb5LoginModule"
 USER_PREFIX: Final = "user_"
 _GAP: Final = r"(?:\s|/\*[\s\S]*?(?:\*/|\Z)|/[^\n\r]*)*+"
-"""White space and comments. For Java, a single slash begins one too."""
+"""This matches white space and comments. In Java's tokenizer, a single slash also begins a
+comment."""
 _QUOTED: Final = r""""(?:[^"\\]|\\[\s\S])*+"|'(?:[^'\\]|\\[\s\S])*+'"""
 # Atomic, because before Python 3.11.5 (Debian 12) a possessive repeat keeps part of a failed round.
 _BARE: Final = r"""(?>(?!/\*|//\s)[^\s"';{}])++"""
@@ -29,10 +30,10 @@ _CONTROLS: Final = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
 def plain_passwords(text: str) -> dict[str, str]:
-    """The passwords of PlainLoginModule by user, from its options `user_NAME="..."`. The options
-    `username` and `password` are those of a Kafka broker as a client.
+    """Return PlainLoginModule's passwords by user, from its `user_NAME="..."` options.
 
-    ValueError, without any password in its text, if the whole is not understood.
+    The options `username` and `password` are ignored: Kafka's brokers use them as clients. Raises
+    ValueError, whose text has no password, if the syntax is invalid.
     """
     return {
         name.removeprefix(USER_PREFIX): value
@@ -42,14 +43,15 @@ def plain_passwords(text: str) -> dict[str, str]:
 
 
 class KerberosLogin(NamedTuple):
-    """How the broker proves to Kerberos who it is."""
+    """The principal and the keytab file with which the broker authenticates to Kerberos."""
 
     principal: str
     keytab: str
 
 
 def kerberos_login(text: str) -> KerberosLogin:
-    """The options `principal` and `keyTab` of Krb5LoginModule. ValueError if one is missing."""
+    """Read the options `principal` and `keyTab` of Krb5LoginModule. Raises ValueError if one is
+    missing."""
     options = _options(text, "GSSAPI", KERBEROS_MODULE)
     principal, keytab = options.get("principal"), options.get("keyTab")
     if not principal or not keytab:
@@ -58,7 +60,8 @@ def kerberos_login(text: str) -> KerberosLogin:
 
 
 def module_and_options(text: str) -> tuple[str, dict[str, str]]:
-    """The name of any login module, and its options. ValueError, without any password."""
+    """Parse the name and the options of any JAAS login module. Raises ValueError, whose text has no
+    password, if the syntax is invalid."""
     head = _HEAD.match(text)
     if head is None:
         raise ValueError('it must look like: MODULE required name="value" ... ;')
