@@ -1,21 +1,36 @@
-"""Copies a whole cluster with its offsets: backup, restore and mirror are one copier. Sans-I/O.
+"""Copies a whole cluster and preserves its offsets. Backup, restore and mirror share one copier.
 
 A source is a live cluster (`cluster.source`) or a backup (`backup.source`). A target is a backup
-(`backup.target`) or a cluster of quorate (`cluster.target`). The logic is coroutines over
-`partitions.client`, so it also runs against simulated brokers.
+(`backup.target`) or a quorate cluster (`cluster.target`). The package does no I/O of its own: it
+consists of coroutines over `partitions.client`, so it also runs against simulated brokers.
 
-Rules:
+The copier works in *cycles*, and keeps these rules:
 
-- A cycle first describes the source: groups' offsets and the states of delay topics, then the ends
-  of the partitions, and last the end of the schemas. It copies up to these ends, the schemas first,
-  and offsets and states last. So no record is without its schema, and no group or delay topic is
-  ahead of the records.
-- Only what a consumer with `read_committed` sees is copied. Aborted batches and markers leave gaps.
-- A `CopyChunk` says that a range of offsets has exactly these batches, and begins where the one
-  before has ended. Whatever breaks this chain is a `CopyFault`, which names the offsets.
-- The target alone knows how far a copy is, and writing a chunk twice changes nothing. So a copier
-  may die at any moment.
-- A command succeeds by `comparison` of what was asked for with what is there.
+- A cycle first describes the source, in this order: the offsets of consumer groups and the states
+  of delay topics, then the end offsets of the partitions, and last the end offset of the schema
+  registry's topic. It copies up to these ends in the opposite order: schemas, records, and then
+  group offsets and states. So no record is without its schema, and no group or delay topic is ahead
+  of the records.
+- Only what a consumer with `read_committed` sees is copied. Aborted batches and transaction markers
+  leave gaps in the offsets.
+- A `CopyChunk` holds all batches of a range of offsets, and begins where the previous chunk ended.
+  Whatever breaks this chain is reported as a `CopyFault`, which names the offsets.
+- Only the target records how far a copy has got, and writing a chunk twice changes nothing. So a
+  copier may crash at any moment.
+- A command succeeds only if a comparison finds that the target has what was requested.
 
 Start reading at `model`, then `copier`.
+
+    model       the data types, the errors, and the interfaces of sources and targets
+    copier      the cycle, which reads chunks from a source and writes them to a target
+    batches     cuts the committed batches of an offset range out of a fetch response
+    continuity  checks that the source still has the history that was copied
+    comparison  compares the descriptions of a source and a target
+    entries     ACLs, quotas, users and settings as uniform keys and values
+    in_use      decides which entries must stay, because the target depends on them
+    pace        limits the bytes per second
+    metrics     the Prometheus metrics of a running copier
+    backup/     a backup in an object store, as target and as source
+    cluster/    a live cluster, as source and as target
+    mirror/     a standby cluster that follows its source until it is promoted
 """

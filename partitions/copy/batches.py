@@ -1,4 +1,4 @@
-"""Picks the batches of a range of offsets out of a fetch's response, or out of an object."""
+"""Extracts the committed batches of an offset range from a fetch response or a backup's segment."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _TIMESTAMPS: Final = slice(MAX_TIMESTAMP_AT - 8, MAX_TIMESTAMP_AT + 8)
 
 
 def whole(records: Buffer) -> memoryview:
-    """Without the beginning of a further batch, with which Kafka fills up a response."""
+    """Return the complete batches, without the partial one that may end a Kafka fetch response."""
     view, at = memoryview(records), 0
     while at + LENGTH_PREFIX_BYTES <= len(view):
         size = LENGTH_PREFIX_BYTES + int.from_bytes(view[at + 8 : at + LENGTH_PREFIX_BYTES])
@@ -37,8 +37,13 @@ def whole(records: Buffer) -> memoryview:
 def chunk_of(
     records: Buffer, start: int, end: int, aborted: Sequence[tuple[int, int]] = (), epoch: int = -1
 ) -> CopyChunk:
-    """What consumers see of these batches, from `start` to at most before `end`. `aborted` is as in
-    `with_visibility`, and `epoch` is that before `start`. Raises KafkaError."""
+    """Return the batches that a `read_committed` consumer sees from offset `start` up to, but
+    excluding, `end`.
+
+    The chunk ends earlier if `records` do. `aborted` lists aborted transactions as (first offset,
+    producer id), and `epoch` is the leader epoch before `start`. Raises KafkaError for a damaged
+    batch.
+    """
     kept: list[Buffer] = []
     times: list[int] = []
     at, is_compacted, last = start, False, None
@@ -75,14 +80,15 @@ def fetched_chunk(
 
 
 def last_batch_of(batch: Buffer, end: int) -> tuple[int, int] | None:
-    """Return `CopyPosition.last_batch` for a copy that ends at `end`, if this batch proves that."""
+    """Return a batch's base offset and fingerprint, for `CopyPosition.last_batch`, or None unless
+    it has records and ends exactly at `end`."""
     header = parse_header(batch)
     is_proof = header.records_count and header.next_offset == end
     return (header.base_offset, fingerprint(batch)) if is_proof else None
 
 
 def fingerprint(batch: Buffer) -> int:
-    """A checksum of a batch's timestamps and records, which is the same in the source and in a
-    target."""
+    """Return a checksum of a batch's timestamps and records. It ignores the header fields that
+    differ between source and target."""
     view = memoryview(batch)
     return int(crc32c(view[HEADER_BYTES:], crc32c(view[_TIMESTAMPS])))

@@ -1,7 +1,8 @@
-"""Compares a copy with what was asked for. Every command that reports success asks here.
+"""Compares a copy with what was requested. Every backup, restore and mirror command bases its
+success on this.
 
 Each topic, partition, group, setting, ACL, quota and user of the source gets a verdict. Topics are
-matched by name, because a copy has ids of its own.
+matched by name, because copies have ids of their own.
 """
 
 from __future__ import annotations
@@ -30,44 +31,47 @@ from partitions.copy.model import (
 
 
 class CopyVerdict(StrEnum):
-    """Says how a thing of the source compares with its copy."""
+    """Classifies how one item of the source, such as a topic or an ACL, compares with its copy."""
 
     EQUAL = "equal"
     LEFT_OUT = "left_out"
-    """It was left out on request."""
+    """The user's options excluded the item from the copy."""
     NOTICE = "notice"
-    """It is not as in the source, for a reason that the manual lists."""
+    """The copy differs from the source, but for a harmless reason that the manual lists."""
     BEHIND = "behind"
-    """This is a difference, but one that a running mirror always has."""
+    """The copy lags behind the source. That counts as a difference, but a running mirror always has
+    some."""
     DIFFERENT = "different"
 
 
 class ComparisonFinding(NamedTuple):
-    """The verdict on one thing, with a sentence unless it is equal or left out."""
+    """The verdict on one item of the source, with a message unless it is equal or left out."""
 
     subject: CopySubject | None
-    """It is None for what the cluster description itself has omitted."""
+    """The kind of item, or None for a finding about something that the cluster description
+    omits."""
     verdict: CopyVerdict
     text: str = ""
 
 
 class CopyComparison(NamedTuple):
-    """The verdicts on all that a source has."""
+    """The result of comparing a source with its copy: a verdict on every item of the source."""
 
     findings: list[ComparisonFinding]
 
     @property
     def differences(self) -> list[str]:
-        """The copy is complete if there are none of these sentences."""
+        """Return the messages about items that differ or lag behind. The copy is complete if there
+        are none."""
         return self.texts(CopyVerdict.DIFFERENT, CopyVerdict.BEHIND)
 
     @property
     def notices(self) -> list[str]:
-        """Users are told these sentences, which change no exit code."""
+        """Return the messages that are shown to the user, but do not change the exit code."""
         return self.texts(CopyVerdict.NOTICE)
 
     def texts(self, *verdicts: CopyVerdict) -> list[str]:
-        """Return the sentences with these verdicts, each of them once."""
+        """Return the distinct messages of the findings that have one of these verdicts."""
         return list({each.text: None for each in self.findings if each.verdict in verdicts})
 
     def counts(self) -> dict[str, dict[str, int]]:
@@ -80,17 +84,20 @@ class CopyComparison(NamedTuple):
 
 
 def is_purge(group_offsets: Collection[int], start: int) -> bool:
-    """Does a partition that now begins at `start` have groups, which all need nothing before?"""
+    """Return whether deleting a partition's records before `start` was a *purge*: it has consumer
+    groups, and all of them had read that far."""
     return bool(group_offsets) and min(group_offsets) >= start
 
 
 def purge_text(start: int, end: int) -> str:
-    """Return the sentence for records that were purged before they were copied."""
+    """Return the message for records that the source deleted before they were copied, but after all
+    groups had read them."""
     return f"the source has purged {offsets_text(start, end)}, which all its groups had read"
 
 
 def overtaken_text(start: int, end: int) -> str:
-    """Return the sentence for any other deletion."""
+    """Return the message for records that the source deleted before they were copied, and that a
+    group may still have needed."""
     return f"the source has deleted {offsets_text(start, end)}{OVERTAKEN_ENDING}"
 
 
@@ -100,8 +107,11 @@ def compare(
     made: Mapping[CopySubject, Made] | None = None,
     in_use: InUse | None = None,
 ) -> CopyComparison:
-    """Account for all that the source has. For a mirror, `made` is what its journal says, and what
-    it leaves alone because it is `in_use` is a notice."""
+    """Compare two cluster descriptions, and give a verdict on every item of `source`.
+
+    For a mirror, `made` has the values that its journal claims, and an entry that it leaves alone
+    because it is `in_use` is only a notice.
+    """
     found = [ComparisonFinding(CopySubject.TOPIC, CopyVerdict.LEFT_OUT) for _ in source.left_out]
     found += [
         ComparisonFinding(CopySubject.TOPIC, CopyVerdict.DIFFERENT, f"{name}: {UNREADABLE}")
@@ -235,7 +245,11 @@ def _entries(
     made: Made,
     kept: Mapping[str, str],
 ) -> Iterator[ComparisonFinding]:
-    """A target only takes the settings that it knows and that do not act, so those are notices."""
+    """Yield a verdict on each wanted entry of one subject.
+
+    A setting that was never copied is only a notice, because a target skips settings that are
+    unknown or have side effects.
+    """
     foreign = entries.foreign(present, made)
     is_setting = subject in (CopySubject.SETTING, CopySubject.GROUP_SETTING)
     for key, entry in wanted.items():

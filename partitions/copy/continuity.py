@@ -1,9 +1,11 @@
-"""Decides whether a source still has the log that a copy was made of, by their last records.
+"""Decides whether a source still has the log from which a copy was made, by comparing their last
+records.
 
-A cluster that is restored from snapshots uses offsets and leader epochs a second time, so neither
-proves anything. A record that both have at one offset, with the same timestamp and content, shows
-that they agree up to there. After the last such record, only compaction may have made them differ.
-What retention has removed from either is not compared, because no restore brings it back.
+A cluster that is restored from snapshots reuses offsets and leader epochs, so neither proves
+anything. A record that both sides have at one offset, with the same timestamp and content, shows
+that they agree up to there. After the last such record, only compaction may explain a difference.
+Records that retention has removed from either side are not compared, because no restore brings them
+back.
 """
 
 from __future__ import annotations
@@ -25,11 +27,13 @@ from raftlog.thresholds import threshold
 FIRST_WINDOW_OFFSETS: Final = 16
 WINDOW_RECORDS_MAX = threshold(100_000, tiny=(8,))
 KEYS_MAX: Final = 2_000_000
-"""The hashes of this many keys are held in memory."""
+"""A comparison holds the hashes of at most this many record keys in memory, and gives up beyond
+that."""
 
 
 class _Digest(NamedTuple):
-    """Hashes stand for a record, so that large ones take no memory."""
+    """Represents a record by hashes of its key and content, so that large records take no
+    memory."""
 
     content: int
     key: int | None
@@ -60,8 +64,11 @@ async def diverged(
     is_compacted: bool,
     source_end: Callable[[], Awaitable[int]],
 ) -> CopyFaultCause | None:
-    """Say why the copy cannot be continued. Both have the offsets `common`, with which the copy
-    ends. `source_end` asks for the last stable offset. Raises KafkaError for malformed records."""
+    """Return why the source no longer continues the copy, or None if it does.
+
+    `common` is the offset range that both should have, and the copy ends with it. `source_end`
+    fetches the source's last stable offset. Raises KafkaError for malformed records.
+    """
     comparison = _Comparison(source, copy, common, is_compacted)
     try:
         await comparison.go_back()
@@ -76,17 +83,20 @@ async def diverged(
 class _Comparison:
     def __init__(self, source: Read, copy: Read, common: OffsetSpan, is_compacted: bool) -> None:
         self.lost_from: int | None = None
-        """The lowest offset at which the two are known to contradict each other."""
+        """The lowest offset at which source and copy are known to contradict each other, or
+        None."""
         self._source = source
         self._copy = copy
         self._is_compacted = is_compacted
         self._start, self._end = common.start, common.end
         self._source_keys: set[int] = set()
         self._removed: dict[int, bool] = {}
-        """The keys whose last record only one side has, and whether that is a tombstone."""
+        """Maps each key whose last record only one side has to whether that record is a
+        tombstone."""
 
     async def go_back(self) -> None:
-        """Compare growing windows of offsets, from the end back to a record that both have."""
+        """Compare growing windows of offsets, from the end backwards, until source and copy have a
+        record in common."""
         size, end = FIRST_WINDOW_OFFSETS, self._end
         while end > self._start:
             copied = await self._window(self._copy, end - size, end)
@@ -107,7 +117,8 @@ class _Comparison:
                 size *= 4
 
     async def _window(self, read: Read, start: int, end: int) -> _Window | None:
-        """Return None if these offsets have too many records."""
+        """Read the digests of the records in an offset range, or return None if there are more than
+        WINDOW_RECORDS_MAX."""
         records, is_compacted = dict[int, _Digest](), False
         while (start := max(start, self._start)) < end:
             chunk = await self._next(read, start, end)
@@ -127,7 +138,12 @@ class _Comparison:
         return CopyChunk(start, found.end, b"")
 
     def _compare(self, copied: _Window, present: _Window) -> bool:
-        """Return whether the two agree before this window."""
+        """Compare one window from its end backwards, and return whether it proves that copy and
+        source agree before it.
+
+        A record that only one side has is a contradiction, unless it has a key and the other side
+        is compacted.
+        """
         agree = False
         for offset in sorted(copied.records.keys() | present.records.keys(), reverse=True):
             if offset < self._start:
@@ -155,8 +171,11 @@ class _Comparison:
     async def explain_removals(
         self, source_end: Callable[[], Awaitable[int]]
     ) -> CopyFaultCause | None:
-        """Compaction only removes a value if a later record has its key, and a tombstone only
-        after all earlier records with its key."""
+        """Return a fault unless compaction explains every record that only one side has.
+
+        Compaction only removes a value if a later record has its key. It only removes a tombstone
+        after all earlier records with its key.
+        """
         removed, at = self._removed, self._end
         for _ in range(3):  # Compaction goes on meanwhile, so a key may move beyond the end.
             end = await source_end() if removed else at

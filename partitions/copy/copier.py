@@ -1,4 +1,4 @@
-"""The copier: moves chunks from a source to a target, cycle by cycle."""
+"""The copier, which moves chunks of record batches from a source to a target, cycle by cycle."""
 
 from __future__ import annotations
 
@@ -34,13 +34,14 @@ from raftlog.thresholds import threshold
 T = TypeVar("T")
 
 READ_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
-"""What each half of the partitions reads at once. As much is being written meanwhile."""
+"""The partitions are copied in two halves. Each half reads up to this many bytes at once, while it
+writes its previous read."""
 READ_PARTITIONS = threshold(256, tiny=(1, 3))
 STALL_S: Final = 30.0
-"""Partitions of which nothing can be read for this long are left to the next cycle."""
+"""If no partition yields any data for this long, the stalled ones are left to the next cycle."""
 PAUSE_S: Final = 0.1
 ANEW_MAX: Final = 2
-"""How often a partition is copied anew in one cycle."""
+"""A backup restarts a partition's copy from its beginning at most this many times in one cycle."""
 DELETED_KEYS: Final = "its copy may have deleted keys"
 _CURED_BY_A_NEW_COPY: Final = (
     CopyFaultKind.OVERTAKEN,
@@ -50,26 +51,29 @@ _CURED_BY_A_NEW_COPY: Final = (
 
 
 class CopyCycle(NamedTuple):
-    """What a cycle has done."""
+    """The result of one cycle of the copier."""
 
     description: ClusterDescription
     faults: list[CopyFault]
-    """Also those for which topics were stopped in earlier cycles."""
+    """The faults of this cycle, and those that stopped topics in earlier cycles."""
     bytes: int
     is_finished: bool
-    """The target has the groups' offsets and all else. Not so after a fault of the schemas."""
+    """Whether the target also received the group offsets, ACLs and the rest. It is False if the
+    schemas could not be copied."""
     purges: tuple[CopyFault, ...] = ()
-    """They are no faults, because no group needs these records."""
+    """The records that the source deleted before they were copied, but after all groups had read
+    them. They do not count as faults."""
 
     @property
     def notices(self) -> list[str]:
-        """A sentence for each purge."""
+        """Return a message for each range of records that the source purged before it was
+        copied."""
         return [f"{each.topic}-{each.partition}: {each.text}" for each in self.purges]
 
 
 @dataclass
 class CopyProgress:
-    """How far a copier is; for people and for metrics."""
+    """Counts a copier's progress, for the progress display and the metrics."""
 
     begun_ms: int
     bytes: int = 0
@@ -79,35 +83,44 @@ class CopyProgress:
     stopped_topics: int = 0
     refused_changes: int = 0
     current_ms: int | None = None
-    """The target has all that the source had at this time."""
+    """The target has everything that the source had at this wall-clock time. It is None until a
+    cycle is complete."""
     left: dict[tuple[str, int], int] = field(default_factory=dict)
-    """The offsets that the present cycle has not copied yet, by topic and partition."""
+    """Maps (topic name, partition) to the number of offsets that the current cycle has not copied
+    yet."""
 
     def lag_s(self, now_ms: int) -> float:
-        """What a loss of the source would cost now; before the first cycle, at least that."""
+        """Return how many seconds of data a loss of the source would cost now. Before the first
+        complete cycle, return the time since the start."""
         return max(0, now_ms - (self.current_ms or self.begun_ms)) / 1000
 
 
 @dataclass
 class PartitionCopyTask:
-    """What is left to copy of one partition in this cycle."""
+    """Tracks what remains to be copied of one partition in the current cycle."""
 
     topic: SourceTopic
     start: int
     end: int
     reading: CopyPosition
-    """One chunk ahead of what is written."""
+    """The position of the next read, which is up to one chunk ahead of what the target has."""
     is_new: bool
-    """Nothing of the partition has been read, so it may as well begin later."""
+    """Nothing of the partition has been read yet, so it is no fault if retention moves its start
+    meanwhile."""
     anew: int = 0
+    """The number of times that this cycle has restarted the partition's copy from its beginning."""
     may_have_deleted_keys: bool = False
 
 
 def may_lack_tombstones(
     topic: SourceTopic, position: CopyPosition, chunk: CopyChunk, now_ms: int
 ) -> bool:
-    """May the source have removed a tombstone from the chunk after this position? One that the
-    copier has never seen leaves a deleted key in the copy."""
+    """Return whether compaction may have removed a tombstone from the chunk that follows
+    `position`.
+
+    That is possible once the copy is `delete.retention.ms` behind. A tombstone that the copier
+    never sees leaves a deleted key in the copy.
+    """
     kept_ms = topic.tombstones_ms
     if kept_ms is None or not chunk.is_compacted or position.offset == position.first:
         return False
@@ -115,7 +128,7 @@ def may_lack_tombstones(
 
 
 class Copier:
-    """Copies from one source to one target. It may be cancelled at any time."""
+    """Copies from one source to one target in cycles. It is safe to cancel it at any time."""
 
     def __init__(
         self,
@@ -127,9 +140,9 @@ class Copier:
     ) -> None:
         self.progress = CopyProgress(network.wall_ms())
         self.positions: dict[SourcePartition, CopyPosition] = {}
-        """What the target has."""
+        """The position up to which the target has each partition."""
         self.stopped: dict[str, CopyFault] = {}
-        """The topics that are not continued, by id."""
+        """Maps the id of each topic that is no longer copied to the fault that stopped it."""
         self._source = source
         self._target = target
         self._network = network
@@ -138,14 +151,17 @@ class Copier:
         self._faults: list[CopyFault] = []
         self._purges: dict[SourcePartition, CopyFault] = {}
         self._later_spans: dict[SourcePartition, OffsetSpan] = {}
-        """The partitions whose start has moved since the source was described, without a fault."""
+        """The new offset ranges of partitions whose start has moved harmlessly since the source was
+        described."""
         self._held_back: ClusterDescription | None = None
-        """The oldest cluster description of which open transactions may still hold back records."""
+        """The oldest cluster description whose records are not all copied yet, because transactions
+        were open when it was taken."""
 
     async def follow(
         self, interval_s: float, on_cycle: Callable[[CopyCycle | ClientError | CopyError], None]
     ) -> None:
-        """Begin a cycle every `interval_s`, for ever. Raises the errors that do not pass."""
+        """Begin a cycle every `interval_s` seconds, forever. `on_cycle` gets each result or
+        transient error, and other errors are raised."""
         while True:
             began_s = self._network.now_s()
             try:
@@ -157,7 +173,7 @@ class Copier:
             await self._network.sleep(max(PAUSE_S, began_s + interval_s - self._network.now_s()))
 
     async def cycle(self) -> CopyCycle:
-        """Copy all that the source has now. Raises ClientError and CopyError."""
+        """Copy everything that the source has now. Raises ClientError and CopyError."""
         try:
             done = await self._cycle()
         except (ClientError, CopyError):
@@ -173,8 +189,11 @@ class Copier:
         return done
 
     def _advance_time(self, latest: ClusterDescription) -> None:
-        """A cluster description counts as copied once the transactions that were open then are
-        copied too."""
+        """Advance `progress.current_ms`, from which the lag is computed.
+
+        A cluster description only counts as copied once the records that open transactions held
+        back at its time are copied too.
+        """
         for description in filter(None, (self._held_back, latest)):
             if any(
                 (position := self.positions.get(SourcePartition(topic.id, number)))
@@ -214,6 +233,8 @@ class Copier:
             for partition, task in self._tasks(topic, description)
         }
         await self._leave_out_idle(tasks, description)
+        # Schemas go first, then the other records, and last the offsets and states that refer to
+        # them. So a crash at any point leaves nothing that refers to missing data.
         registry = description.registry
         await self._copy({p: t for p, t in tasks.items() if t.topic.name == registry}, description)
         has_schemas = all(
@@ -236,7 +257,8 @@ class Copier:
         return CopyCycle(description, self._faults, copied, has_schemas, purges)
 
     def _goes_on_after(self, fault: CopyFault) -> bool:
-        """A backup has all records in spite of lost tombstones, whereas a mirror stops at them."""
+        """Return whether copying continues despite this fault. A backup tolerates missed
+        tombstones, whereas a mirror stops the topic."""
         is_slow_copy = fault.kind is CopyFaultKind.TOMBSTONES and self._target.keeps_generations
         return fault.is_copied_anew or is_slow_copy
 
@@ -248,7 +270,11 @@ class Copier:
         return replace(description, topics=topics)
 
     def _with_safe_delay_topics(self, description: ClusterDescription) -> ClusterDescription:
-        """A record only counts as delivered if the copy of the delay topic's target has it."""
+        """Return the description without the states of delay topics that had a fault, or whose
+        target topic had one.
+
+        A record may only count as delivered if the copy of the target topic contains it.
+        """
         lacking = {fault.topic for fault in self._faults if not fault.is_copied_anew}
         topics = [
             replace(topic, delay_states=[None] * len(topic.delay_states))
@@ -259,7 +285,8 @@ class Copier:
         return replace(description, topics=topics)
 
     async def _report_unlisted(self, description: ClusterDescription) -> int:
-        """Report the topics that cannot be read, or no longer, and return their number."""
+        """Report the topics that are unreadable, or have vanished from the source's listing, and
+        return their number."""
         listed = {
             *[topic.name for topic in description.topics],
             *description.left_out,
@@ -310,7 +337,11 @@ class Copier:
     async def _leave_out_idle(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """A log that ends where its copy does may still have gone back and grown again."""
+        """Remove the tasks of partitions that have no new records, after verifying their copies.
+
+        The check is needed because a log that ends where its copy ends may have been truncated, and
+        have grown again.
+        """
         known = {partition: task for partition, task in tasks.items() if not task.is_new}
         await self._check(known, tasks)
         for partition, task in known.items():
@@ -332,7 +363,8 @@ class Copier:
         some: Mapping[SourcePartition, PartitionCopyTask],
         tasks: dict[SourcePartition, PartitionCopyTask],
     ) -> None:
-        """Make sure that the source continues these copies, which have all that was read."""
+        """Verify that the source still continues the copies of `some` partitions. None of them may
+        have an unwritten chunk."""
         positions = {partition: task.reading for partition, task in some.items()}
         for partition, found in (
             await self._source.check(positions, self._target.read_back)
@@ -353,8 +385,11 @@ class Copier:
     async def _copy(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """The two halves of the partitions do not wait for each other, so the target has work from
-        one while the other waits for its last sync, or checks what it has read."""
+        """Copy the records of all tasks, in two independent halves.
+
+        So the target has work from one half while the other waits for its last sync, or checks what
+        it has read.
+        """
         listed = list(tasks.items())
         one, other = dict(listed[::2]), dict(listed[1::2])
         await self._both(self._copy_half(one, description), self._copy_half(other, description))
@@ -362,7 +397,8 @@ class Copier:
     async def _copy_half(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """Write the chunks of one read while the next read is under way."""
+        """Copy the tasks' records in a pipeline: the chunks of one read are written while the next
+        read is under way."""
         chunks: dict[SourcePartition, CopyChunk] = {}
         moved_s = self._network.now_s()
         while tasks:
@@ -454,7 +490,21 @@ class Copier:
         *,
         of_copy: bool = False,
     ) -> CopyChunk | None:
-        """The chunk, if it continues the copy. With `of_copy`, damage may be the copy's own."""
+        """Handle the result of a read: return the chunk if it continues the copy, and otherwise
+        None.
+
+            the read found                           backup              mirror or restore
+            a purge (all groups had read it)         skip ahead          skip ahead
+            deleted records, and nothing is copied   skip ahead          skip ahead
+            deleted records, or a truncation         new generation      stop the topic
+            tombstones that may have been missed     new generation      stop the topic
+            damage                                   retry next cycle    stop the topic
+            no answer                                retry next cycle    retry next cycle
+
+        A new generation copies the partition again from its start, at most ANEW_MAX times per
+        cycle. `of_copy` means that damage may be in the backup itself, so that a new generation
+        cures it too.
+        """
         task = tasks[topic_partition]
         if isinstance(read, CopyChunk):
             cause = self._may_lack_tombstones(task, read)
@@ -497,7 +547,11 @@ class Copier:
     def _may_lack_tombstones(
         self, task: PartitionCopyTask, chunk: CopyChunk
     ) -> CopyFaultCause | None:
-        """A backup then copies the partition anew. A mirror goes on, and compares the keys."""
+        """Return a fault if a backup may have missed tombstones in this chunk, so that it copies
+        the partition again.
+
+        A mirror gets None, because it continues and compares the keys later.
+        """
         if task.may_have_deleted_keys or not self._target.keeps_generations:
             return None
         if not may_lack_tombstones(task.topic, task.reading, chunk, self._network.wall_ms()):
@@ -511,7 +565,8 @@ class Copier:
     def _keep_slow_copy(
         self, topic_partition: SourcePartition, task: PartitionCopyTask, cause: CopyFaultCause
     ) -> None:
-        """Where tombstones go faster than the partition is read, no new copy would ever end."""
+        """Accept a copy that may contain deleted keys, and report it. If tombstones expire faster
+        than the partition is read, no new copy would ever finish."""
         task.may_have_deleted_keys = True
         text = (
             f"{DELETED_KEYS}, because it took longer than delete.retention.ms="

@@ -1,6 +1,7 @@
-"""Gives settings, ACLs, quotas and users one form, in which they are compared and copied.
+"""Represents settings, ACLs, quotas and users uniformly as *entries*, so that one algorithm
+compares and copies them.
 
-Journals of mirrors store the keys and values, so their form stays.
+Mirrors store the entries' keys and values in their journals, so the format must not change.
 """
 
 from __future__ import annotations
@@ -23,12 +24,13 @@ _PREFIXED: Final = 4
 
 
 class ClusterEntry(NamedTuple, Generic[T_co]):
-    """One thing that a cluster has under a key."""
+    """One setting, ACL, quota or SCRAM credential of a cluster, in a form that can be compared."""
 
     name: str
-    """Messages call it by this name."""
+    """The name by which messages refer to the entry."""
     value: str
-    """For a user this is a digest, from which no password can be guessed without the salt."""
+    """The value to compare. For a user it is a digest, from which no password can be guessed
+    without the salt."""
     thing: T_co
 
 
@@ -39,7 +41,8 @@ def _key(*parts: object) -> str:
 def of_settings(
     by_group: Mapping[str, Mapping[str, str]],
 ) -> dict[str, ClusterEntry[tuple[str, str]]]:
-    """The cluster's own settings are those of the group without a name."""
+    """Return settings as entries, by key. `by_group` has the cluster-wide settings under the empty
+    group name."""
     return {
         _key(group, key): ClusterEntry(
             f"group {group}: {key}" if group else f"cluster: {key}", value, (group, key)
@@ -50,7 +53,7 @@ def of_settings(
 
 
 def of_acls(acls: Iterable[AclBinding]) -> dict[str, ClusterEntry[AclBinding]]:
-    """An ACL is its own key, and has no value."""
+    """Return ACLs as entries. The whole ACL forms the key, and the value is empty."""
     return {_key(acl): ClusterEntry(_acl_name(acl), "", acl) for acl in acls}
 
 
@@ -64,7 +67,7 @@ def _acl_name(acl: AclBinding) -> str:
 
 
 def of_quotas(quotas: Iterable[Quota]) -> dict[str, ClusterEntry[Quota]]:
-    """Each limit of an entity is an entry."""
+    """Return quotas as entries, one for each limit of each entity."""
     return {
         _key(each.entity, each.name): ClusterEntry(
             f"quota {each.name} of {dict(each.entity)}", str(each.value), each
@@ -74,7 +77,7 @@ def of_quotas(quotas: Iterable[Quota]) -> dict[str, ClusterEntry[Quota]]:
 
 
 def of_users(users: Iterable[CopiedUser]) -> dict[str, ClusterEntry[CopiedUser]]:
-    """Each mechanism of a user is an entry."""
+    """Return SCRAM credentials as entries, one for each user and mechanism."""
     return {
         _key(each.user, each.mechanism): ClusterEntry(
             f"user {each.user}", sha256(json.encode(each)).hexdigest(), each
@@ -86,7 +89,7 @@ def of_users(users: Iterable[CopiedUser]) -> dict[str, ClusterEntry[CopiedUser]]
 def of_description(
     description: ClusterDescription,
 ) -> dict[CopySubject, Mapping[str, ClusterEntry[object]]]:
-    """Return all entries of a cluster."""
+    """Return a cluster's settings, users, quotas and ACLs as entries, by subject and key."""
     return {
         CopySubject.SETTING: of_settings({"": description.settings}),
         CopySubject.GROUP_SETTING: of_settings(
@@ -99,30 +102,37 @@ def of_description(
 
 
 Made = Mapping[str, Collection[str]]
-"""The values that a mirror may have written, by key."""
+"""Maps an entry's key to the values that a mirror may have written for it, according to its
+journal."""
 
 
 def foreign(present: Mapping[str, ClusterEntry[T_co]], made: Made) -> dict[str, ClusterEntry[T_co]]:
-    """Return by name the entries that no mirror has made. All mechanisms of a user have one name,
-    so a user who was there does not get a second password either."""
+    """Return, by name, the entries of the target that no mirror has written.
+
+    All mechanisms of a user share one name, so an existing user does not get a second password
+    either.
+    """
     return {each.name: each for key, each in present.items() if each.value not in made.get(key, ())}
 
 
 def was_written(values: Collection[str]) -> bool:
-    """Do these values of `Made` show that the entry has existed? One that is about to be added has
-    its value twice."""
+    """Return whether a key's values in the journal prove that the entry once existed in the target.
+
+    An entry that was only about to be added is recorded with its value twice.
+    """
     return bool(values) and len(set(values)) == len(values)
 
 
 def change_text(is_in_source: bool, is_present: bool) -> str:
-    """Say how an entry differs from that of the source, after its name."""
+    """Return the phrase that follows an entry's name in a message about how it differs from the
+    source."""
     if not is_present:
         return "is not copied"
     return "has changed in the source" if is_in_source else "is revoked in the source"
 
 
 def kept_text(kept: ClusterEntry[object], wanted: ClusterEntry[object]) -> str:
-    """Return the sentence for an entry that the target has with a value of its own."""
+    """Return the message for an entry that keeps the target's own value instead of the source's."""
     if isinstance(kept.thing, CopiedUser):
         return f"{kept.name} exists, and keeps the password that it has here"
     return f"{kept.name} stays {kept.value}; the source has {wanted.value}"

@@ -1,7 +1,7 @@
-"""Decides what a mirror leaves alone in its target, although it has made it.
+"""Decides which entries a mirror must leave alone in its target, although it wrote them itself.
 
-A promotion ends a mirror's authority. Users, quotas, ACLs and defaults belong to the whole
-cluster, so they reach a promoted topic although the mirror no longer writes to that topic itself.
+A promotion ends the mirror's authority over a topic. But users, quotas, ACLs and default settings
+apply to the whole cluster, so changing them could still break the clients of a promoted topic.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ _SETTINGS: Final = (CopySubject.SETTING, CopySubject.GROUP_SETTING, CopySubject.
 
 
 class InUse:
-    """The topics of a mirror's target that take producers, and who uses the promoted ones."""
+    """Knows which topics of a mirror's target are open to producers, and which principals and
+    groups use the promoted ones."""
 
     def __init__(
         self,
@@ -30,18 +31,19 @@ class InUse:
         acls: Iterable[AclBinding] = (),
         groups: Mapping[str, Collection[str]] | None = None,
     ) -> None:
-        """`acls` are the target's. `groups` has the topics in which its groups have offsets."""
+        """Index the target's `acls`, and `groups`, which maps each group to the topics in which it
+        has offsets."""
         self._promoted = sorted(promoted)
         self._has_open_topics = has_open_topics
         self._groups = groups or {}
         matching = [(acl, topic) for acl in acls if (topic := self._matched_by(acl))]
         self._principals = {acl.principal: topic for acl, topic in matching}
-        """Has a promoted topic for each principal that the ACLs of one name."""
+        """Maps each principal that an ACL of a promoted topic names to one such topic."""
         allowed = {
             r.principal: topic for r, topic in matching if r.permission == AclPermission.ALLOW
         }
         self._open_to_all = allowed.get(_EVERYBODY)
-        """A promoted topic to which an ACL admits every user."""
+        """A promoted topic that an ACL opens to every user, or None."""
 
     def kept(
         self,
@@ -50,7 +52,8 @@ class InUse:
         present: Mapping[str, ClusterEntry[object]],
         made: Made,
     ) -> dict[str, str]:
-        """Return a sentence for each key whose entry must not follow the source."""
+        """Return, by key, a message for each entry that differs from the source but must stay as it
+        is in the target."""
         found, names = {}, {entry.name for entry in present.values()}
         for key, entry in {**present, **source}.items():
             if key in source and key in present and present[key].value == entry.value:
@@ -69,7 +72,8 @@ class InUse:
     def _reached_by(
         self, subject: CopySubject, thing: object, is_new: bool, is_present: bool
     ) -> str | None:
-        """Return a promoted topic that adding, changing or removing this may affect."""
+        """Return a promoted topic that adding, changing or removing `thing` may affect, or None if
+        the change is safe."""
         if not self._promoted:
             return None
         any_topic = self._promoted[0]

@@ -1,4 +1,4 @@
-"""The metrics of a copier that follows its source."""
+"""Defines the Prometheus metrics of a mirror or a continuous backup."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ SECTION: Final = Section(
 
 
 def exposition(progress: CopyProgress, now_ms: int) -> bytes:
-    """The page for Prometheus."""
+    """Render a copier's progress in Prometheus's text format."""
     left: dict[str, int] = {}
     for (topic, _), count in progress.left.items():
         left[topic] = left.get(topic, 0) + count

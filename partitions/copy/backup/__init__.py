@@ -1,15 +1,27 @@
 """A backup in an object store, as the target and as the source of a copy.
 
-docs/reference/backup-format.md describes the objects. None is ever changed, and a key has the
-checksum of its content. Writers and prunes run together without locks, clocks or conditional
-writes, and each of them may pause or die between any two requests:
+A backup consists of *segments*, which hold record batches, and *recovery points*, each of which
+describes the whole source cluster at one time. docs/reference/backup-format.md describes the
+objects. No object is ever changed, and its key contains the checksum of its content.
 
-- A cycle announces its number before it looks at the source. So a recovery point has all that the
-  source had when any cycle with a lower number began.
-- A writer publishes a draft of its recovery point, and then reads the `decisions`. A prune
-  publishes its decisions, and then reads the drafts and the points. So one of them sees the other.
-- What is condemned stays so, because its removal may take effect at any later time.
+Writers and prunes run concurrently without locks, clocks or conditional writes, and each of them
+may pause or crash between any two requests. Three rules make that safe:
 
-Start reading at `layout`, then `repository`, `decisions`, `target` and `pruning`. `plan` decides
-what a restore reads, `source` reads it, and `restore` carries it out.
+- A cycle announces its number before it reads the source. So a recovery point has everything that
+  the source had when any cycle with a lower number began.
+- A writer publishes a draft of its recovery point, and then reads the prunes' decisions. A prune
+  publishes its decisions, and then reads the drafts and the points. So at least one of the two sees
+  the other.
+- An object that a prune has *condemned* (declared removable) stays condemned, because a request to
+  delete it may take effect at any later time.
+
+Start reading at `layout`, then `repository`, `decisions`, `target` and `pruning`.
+
+    format    layout (keys and contents), repository (requests to the object store),
+              history (finds recovery points), decisions, encryption, packed (compact lists)
+    create    writer (the copier), target, cycles (announces and publishes), points, files,
+              audit (looks for lost segments), tail (reads the end of a copy back)
+    restore   plan (decides what to read), source (reads it), restore (carries it out),
+              accidents, clients and own_credentials (checks before a restore)
+    maintain  pruning, verification
 """

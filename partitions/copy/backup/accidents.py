@@ -1,7 +1,9 @@
-"""Notices when the newest recovery point shows the very accident that a restore is to undo.
+"""Warns when the newest recovery point already contains the accident that a restore should undo.
 
-A loss is a difference while the topic has fewer offsets than it has lost, and a notice afterwards.
-A trim is always a notice, because somebody has asked for it.
+For example, a topic is deleted and recreated, and the backup saves the empty topic. A loss is
+reported as a *difference*, which makes the restore count as inexact, while the topic has fewer
+offsets than it lost. Afterwards it is only a *notice*. A trim (DeleteRecords) is always a notice,
+because somebody requested it.
 """
 
 from __future__ import annotations
@@ -19,26 +21,27 @@ from partitions.copy.model import SourceTopic
 
 
 class Sign(NamedTuple):
-    """A sentence about a loss, with the options that bring back the state before it."""
+    """A warning about lost data, whose text names the options that restore the earlier state."""
 
     text: str
     is_grave: bool
-    """The restore is refused if it would bring no records."""
+    """A grave loss makes the restore fail if it would bring back no records at all."""
     is_trim: bool = False
 
     @property
     def is_difference(self) -> bool:
-        """Otherwise it is a notice."""
+        """Return whether the loss is reported as a difference from the source, or only as a
+        notice."""
         return self.is_grave and not self.is_trim
 
 
 def offsets_of(topic: SourceTopic) -> int:
-    """Return the number of offsets in all its partitions."""
+    """Return the number of offsets between start and end, summed over the topic's partitions."""
     return sum([span.end - span.start for span in topic.partitions if span])
 
 
 class Accidents:
-    """Looks at the past of the recovery point that has this index among the keys."""
+    """Searches the history before one recovery point, `keys[index]`, for signs of lost data."""
 
     def __init__(
         self, repository: Repository, keys: PackedList[str], index: int, point: RecoveryPoint
@@ -61,7 +64,10 @@ class Accidents:
         return self._last_read[key]
 
     async def of_cluster(self) -> list[Sign]:
-        """Name the topics that the backup has, and that a restore of everything leaves out."""
+        """Return warnings about topics that only earlier recovery points have.
+
+        A restore of the whole cluster from the newest point would not bring these topics back.
+        """
         description, signs = self._point.description, []
         own = [topic for topic in description.topics if topic.name != description.registry]
         present = {topic.name for topic in description.topics}
@@ -87,6 +93,8 @@ class Accidents:
             when = iso(layout.time_of(max(keys)))
             text = f"the newest recovery point leaves out all topics: --time {when} restores them"
             signs.append(Sign(text, is_grave=True))
+        # Has the cluster lost all its topics at once? That is so if a point from before a deletion
+        # shares no topic with the present one.
         for key in sorted({each.last_point for each in self._deleted if not each.is_left_out}):
             if (before := await self._earlier(key)) is None:
                 continue
@@ -102,7 +110,8 @@ class Accidents:
         return signs
 
     async def of_topics(self, ids: set[str], *, all_records: bool) -> list[Sign]:
-        """Name those of these topics that were made anew, emptied or truncated."""
+        """Return a warning for each topic with one of these ids that was recreated, emptied or
+        truncated."""
         point, signs = self._point, list[Sign]()
         by_id = {topic.id: topic for topic in point.description.topics if topic.id in ids}
         by_name = {topic.name: topic for topic in by_id.values()}
@@ -131,7 +140,8 @@ class Accidents:
         return [Sign(text, is_grave and not self._is_purged(topic), is_trim=True)]
 
     async def _has_expired(self, topic: SourceTopic, before: RecoveryPoint) -> bool:
-        """Would the retention that the topic had then have deleted these records by now?"""
+        """Return whether the retention settings of the point `before` explain why the topic has
+        lost its records since."""
         now = dict(topic.spans())
         for old, partition, copy, span in before.partitions():
             if not (new := now.get(partition)) or not span.start < span.end <= new.start:
@@ -171,6 +181,6 @@ def _made_anew(topic: SourceTopic, former_id: str, before: RecoveryPoint) -> Ite
 
 
 def some_of(names: Collection[str], count_max: int = 10) -> str:
-    """Return the first names in order, and how many more there are."""
+    """Join the first `count_max` names in sorted order for a message, and count the rest."""
     more = f" and {len(names) - count_max} more" if len(names) > count_max else ""
     return ", ".join(sorted(names)[:count_max]) + more

@@ -1,4 +1,5 @@
-"""Checks that the segments of a recovery point are still there, a few pages in each cycle."""
+"""Checks that the segments of a recovery point still exist, by listing a few pages in each
+cycle."""
 
 from __future__ import annotations
 
@@ -11,14 +12,17 @@ from partitions.copy.model import OffsetSpan, SourcePartition
 
 PAGES_MAX: Final = 8
 OBJECTS_MAX: Final = 1000
-"""A cycle asks for no further page after this many objects."""
+"""The audit of one cycle requests no further page once it has listed this many objects."""
 
 
 async def audit(
     repository: Repository, point: RecoveryPoint
 ) -> tuple[Audited, dict[SourcePartition, OffsetSpan]]:
-    """Go on where the point's cycle has stopped. Returns how far this has got, and the last
-    missing offsets of partitions. After one such find, all partitions are checked."""
+    """Continue the search for lost segments where the cycle that wrote `point` stopped.
+
+    Returns the position for the next cycle, and for each damaged partition its last range of
+    missing offsets. As soon as one partition has a gap, all partitions are checked.
+    """
     copies = {
         layout.folder_of(partition, copy.generation): (partition, span)
         for _, partition, copy, span in point.partitions()

@@ -1,4 +1,5 @@
-"""Looks at the groups and delay topics that would use a topic, before a restore brings it."""
+"""Checks, before a restore, the consumer groups and delay topics that would use the restored
+topics."""
 
 from __future__ import annotations
 
@@ -16,17 +17,20 @@ from partitions.copy.model import CopiedGroup, CopyRefused, SourceTopic, pages
 from partitions.errors import ErrorCode
 
 Matching = Callable[[str, Collection[str]], Collection[str]]
-"""Returns the names of topics that a subscription's regular expression matches."""
+"""A function that takes a subscription's regular expression and topic names, and returns the names
+that match."""
 
 
 async def groups_to_restore(
     client: Client, plan: RestorePlan, present: Collection[str], matching: Matching
 ) -> list[CopiedGroup]:
-    """Return the plan's groups, without the offsets that a group with members has no use for.
+    """Return the plan's consumer groups, without offsets in renamed topics that an active group
+    does not read.
 
-    A group with members takes no offsets. So this raises CopyRefused if they would read a topic
-    that is restored, because they would repeat what the group has done. `present` are the topics
-    that an interrupted restore has made."""
+    A coordinator accepts no offsets from outside for a group that has members. If those members
+    would read a restored topic, they would repeat finished work, so this raises CopyRefused.
+    `present` names the topics that an interrupted restore has already created.
+    """
     topics = {topic.id: topic for topic in plan.description.topics}
     live = await _with_members(client, [g.name for g in plan.description.groups if g.offsets])
     groups, obstacles = [], dict[str, set[str]]()
@@ -83,7 +87,11 @@ async def _with_members(client: Client, names: list[str]) -> dict[str, descripti
 def _would_read(
     group: descriptions.DescribedGroup, name: str, is_renamed: bool, matching: Matching
 ) -> bool:
-    """Classic members need not name a topic that does not exist, so their group's past counts."""
+    """Return whether the group's members would consume the topic `name` once it is restored.
+
+    Members of classic and streams groups need not list a topic that does not exist. So they are
+    assumed to read any topic that keeps the name under which the group consumed it.
+    """
     if not is_renamed and group.kind in (
         descriptions.GroupProtocol.CLASSIC,
         descriptions.GroupProtocol.STREAMS,
@@ -98,8 +106,12 @@ def _would_read(
 def delay_topics_left_unbound(
     topics: list[SourceTopic], present: Mapping[str, describing.Entries]
 ) -> list[str]:
-    """Return a sentence for each of the cluster's own delay topics whose target is among these
-    topics. It stays bound to the id of the deleted one."""
+    """Return a warning for each delay topic in the cluster that delivers into one of the restored
+    `topics`.
+
+    Such a delay topic stays bound to the id of the deleted topic, so it delivers nothing to the
+    restored one.
+    """
     names = {topic.name for topic in topics}
     return [
         delay_topics.unbound_text(name, target, "its target was deleted, and is a new topic now")

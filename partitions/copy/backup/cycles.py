@@ -1,4 +1,5 @@
-"""How a writer takes its place among others: it announces a cycle, and publishes its result."""
+"""Coordinates a backup writer with other writers and prunes: announces cycles, publishes their
+recovery points."""
 
 from __future__ import annotations
 
@@ -11,32 +12,42 @@ from partitions.copy.model import CopyRefused, CopyUnavailable
 
 
 class Outdated(CopyUnavailable):
-    """The backup has changed under this cycle. The next one keeps what is still of use."""
+    """Another writer or a prune has changed the backup, so the current attempt must be repeated.
+
+    The next cycle reuses the segments that are still valid.
+    """
 
 
 class BackupCycles:
-    """The cycles of one writer. Methods raise CopyError."""
+    """Numbers the backup cycles of one writer, and publishes their recovery points. Methods raise
+    CopyError."""
 
     def __init__(self, repository: Repository) -> None:
         self.number = 0
         self.key = ""
         self.point: RecoveryPoint | None = None
-        """This is the base of the cycle, and after `publish` its result. `key` is its key."""
+        """The recovery point that the cycle builds on (its *base*), and after `publish` the new
+        one. It is stored under `key`."""
         self.decided = Decisions()
-        """These are the decisions as of the cycle's announcement."""
+        """The decisions of prunes and full copies, as they were when the current cycle was
+        announced."""
         self.damage: list[str] = []
         self.has_lost_objects = False
-        """What this writer has written may be gone. The caller resets this."""
+        """This is set when objects have disappeared from the backup, so that the writer's cached
+        positions cannot be trusted. The caller resets it."""
         self._repository = repository
         self._log = DecisionLog(repository)
         self._cluster_id: str | None = None
         self._markers: list[str] = []
 
     async def announce(self, cluster_id: str) -> None:
-        """Find the newest recovery point, and take a higher number than all cycles so far."""
+        """Begin a cycle: load the newest recovery point, and write a marker with a number above all
+        earlier cycles."""
         newest = self.key if layout.number_of(self.key) else await self._newest()
         markers, keys = await self._since(layout.number_of(newest))
         self.decided = await self._log.read()
+        # A prune only removes points before `oldest_point`. If a later one is missing, something
+        # else has deleted objects.
         is_gone = layout.number_of(self.key) and self.key not in keys
         if is_gone and self.key >= self.decided.oldest_point:
             self._forget(f"the recovery point {self.key} has disappeared")
@@ -55,8 +66,11 @@ class BackupCycles:
         return max(await self._repository.newest_points(1), default="")
 
     async def _since(self, number: int) -> tuple[PackedList[str], list[str]]:
-        """List the markers and the points from a cycle on. A marker stays until its point is
-        there."""
+        """List the cycle markers and the recovery points from cycle `number` on.
+
+        Markers are listed first. A marker is only removed after its point is written, so no cycle
+        is missed.
+        """
         markers = await self._repository.markers(number)
         return markers, [each.key for each in await self._repository.points(number or 1)]
 
@@ -80,7 +94,11 @@ class BackupCycles:
         self.key, self.point = key, found
 
     async def claim(self, cluster_id: str) -> None:
-        """Refuse the backup of another cluster. Of two that begin together, at most one goes on."""
+        """Claim the backup's URL for this cluster, or raise CopyRefused if it belongs to another
+        one.
+
+        If two clusters begin at the same time, at most one continues.
+        """
         owner = self.point.description.cluster_id if self.point else self._cluster_id
         if owner not in (None, cluster_id):
             raise CopyRefused(
@@ -91,6 +109,8 @@ class BackupCycles:
             own = layout.source_key(cluster_id)
             keys = [each.key for each in await self._repository.listed(layout.SOURCES)]
             if not keys:
+                # There are no conditional writes. So write the claim, list again, and withdraw
+                # unless it is the only one. Of two rivals, the one that lists later sees both.
                 await self._repository.put(own, cluster_id.encode())
                 keys = [each.key for each in await self._repository.listed(layout.SOURCES)]
                 if keys != [own]:
@@ -104,8 +124,12 @@ class BackupCycles:
             self._cluster_id = cluster_id
 
     async def publish(self, point: RecoveryPoint) -> None:
-        """Write the cycle's recovery point, unless a prune may remove something that it needs."""
+        """Write the cycle's recovery point. Raises Outdated if a prune may remove something that it
+        needs."""
         key, data = layout.encode_point(self.number, point)
+        # The draft is written before the decisions are read, and a prune does the opposite. So
+        # either the check below sees the prune's decisions, or the prune sees this draft and spares
+        # what it needs.
         await self._repository.put(layout.draft_key(key), data)
         self._check(key, point, await self._log.read())
         if not await self._repository.exists(layout.VERSION_KEY):
@@ -113,6 +137,7 @@ class BackupCycles:
             raise Outdated(self.damage[-1])
         await self._repository.put(key, data)
         self.key, self.point = key, point
+        # The draft goes only after the point exists, so that a prune always finds one of them.
         markers, self._markers = [*self._markers, layout.draft_key(key)], []
         await self._repository.discard(markers)
 
@@ -128,8 +153,11 @@ class BackupCycles:
                 raise Outdated(f"a prune has condemned records of {topic.name} during this cycle")
 
     async def hand_over(self) -> bool:
-        """Make all writers continue the copies of this point. Returns whether it is the newest:
-        otherwise, only the points of later cycles are sure to have them."""
+        """Make all writers continue from the full copy that this writer has just published.
+
+        Returns whether its recovery point is still the newest. If not, only the points of later
+        cycles are certain to use the full copy.
+        """
         assert self.point is not None
         copies = self.point.partitions()
         generations = {

@@ -1,4 +1,5 @@
-"""What prunes and full copies have decided for all writers. Decisions are never taken back."""
+"""Stores what prunes and full copies have decided for all writers of a backup. Decisions are never
+revoked."""
 
 from __future__ import annotations
 
@@ -16,33 +17,44 @@ READS_MAX: Final = 10
 
 
 class Decisions(Struct, frozen=True, kw_only=True):
-    """Any two of these can be merged, in any order."""
+    """Records which objects of a backup are *condemned* (may be deleted at any time), and which
+    copies writers must continue.
+
+    A *generation* numbers the copies of a partition: it rises when the partition is copied again
+    from its start. Every field only grows, so any two `Decisions` can be merged, in any order.
+    """
 
     oldest_point: str = ""
     """Recovery points with lower keys are pruned, even if they are written later."""
     starts: dict[str, tuple[int, int]] = {}
-    """By partition, the generation and the offset before which all records are condemned."""
+    """Maps a partition to (generation, offset). All earlier generations are condemned, and so are
+    the records of that generation before the offset."""
     generations: dict[str, list[int]] = {}
-    """By partition, the later generations that are condemned as a whole."""
+    """Maps a partition to the generations, beyond its entry in `starts`, that are condemned
+    entirely."""
     full_point: str = ""
-    """Writers continue the copies of this recovery point, which `--full` has made."""
+    """The key of the latest recovery point that `--full` has made. All writers continue its
+    copies."""
     full_generations: dict[str, int] = {}
-    """By partition, the lowest generation to continue, even if `full_point` is pruned."""
+    """Maps a partition to the lowest generation that writers may continue, even after `full_point`
+    is pruned."""
 
     def condemns(self, partition: SourcePartition, generation: int, offset: int) -> bool:
-        """May the segment with this offset be removed at any time?"""
+        """Return whether a prune may at any time delete the record at this offset of a partition's
+        copy."""
         name = layout.name_of(partition)
         is_early = (generation, offset) < self.starts.get(name, (0, 0))
         return is_early or generation in self.generations.get(name, ())
 
     def highest_generation(self) -> int:
-        """Nothing of a higher generation is condemned or replaced."""
+        """Return the highest generation that any decision mentions. A higher one is safe for a new
+        copy."""
         whole = [each for own in self.generations.values() for each in own]
         partly = [generation for generation, _ in self.starts.values()]
         return max([0, *whole, *partly, *self.full_generations.values()])
 
     def merged(self, other: Decisions) -> Decisions:
-        """Return all that either has decided."""
+        """Return the union of these decisions and `other`."""
         starts = _highest(self.starts, other.starts)
         generations = {}
         for name in self.generations | other.generations:
@@ -63,17 +75,18 @@ def _highest(one: dict[str, T], other: dict[str, T]) -> dict[str, T]:
 
 
 class DecisionLog:
-    """Reads and adds to the decisions of one backup. Methods raise CopyError."""
+    """Reads and extends the stored decisions of prunes and full copies in one backup. Methods raise
+    CopyError."""
 
     def __init__(self, repository: Repository) -> None:
         self.damage: list[str] = []
-        """Says which objects the last read has had to leave out."""
+        """A message for each damaged object that the last `read` had to skip."""
         self._repository = repository
         self._keys: list[str] = []
         self._decided = Decisions()
 
     async def read(self) -> Decisions:
-        """Return all that was published before this call."""
+        """Return the merge of all decisions that were published before this call."""
         for _ in range(READS_MAX):
             listed = await self._repository.listed(layout.DECISIONS)
             keys = [each.key for each in listed if layout.is_decision(each.key)]
@@ -92,12 +105,14 @@ class DecisionLog:
         raise CopyUnavailable("other commands keep changing the backup")
 
     async def publish(self, news: Decisions) -> Decisions:
-        """Add to the decisions, and return them all."""
+        """Store `news` together with the earlier decisions, and return the merged result."""
         before = await self.read()
         decided, replaced = before.merged(news), self._keys
         if decided != before or self.damage:
             number = 1 + max(map(layout.number_of, replaced), default=0)
             data = layout.encode(decided)
+            # The merged object is written before those that it replaces are deleted, so no decision
+            # is ever absent. Concurrent publishers leave one object each, which `read` merges.
             await self._repository.put(layout.decision_key(number, data), data)
             await self._repository.discard(replaced)
         return decided

@@ -1,4 +1,5 @@
-"""Encrypts credentials with a passphrase: scrypt makes the key, and AES-GCM encrypts."""
+"""Encrypts the credentials in a backup with a passphrase: scrypt derives the key, and AES-GCM
+encrypts."""
 
 from __future__ import annotations
 
@@ -18,17 +19,20 @@ MAGIC: Final = b"quorate sealed 1\n"
 SALT_BYTES: Final = 16
 NONCE_BYTES: Final = 12
 COST: Final = {"n": 2**15, "r": 8, "p": 3}
-"""One of OWASP's choices, which takes 32 MiB."""
+"""These scrypt parameters are one of the sets that OWASP recommends. Deriving a key takes 32
+MiB."""
 
 
 class Passphrase:
-    """Encrypts and decrypts with one passphrase."""
+    """Encrypts and decrypts a backup's secret files with a key derived from one passphrase."""
 
     def __init__(self, text: str, random: Callable[[int], bytes]) -> None:
-        """`random(n)` gives n bytes that nobody can guess."""
+        """Prepare the passphrase `text`. `random(n)` must return n cryptographically secure
+        bytes."""
         forms = dict.fromkeys([normalize("NFC", text), text, normalize("NFD", text)])
         self._secrets = [each.encode(errors="surrogateescape") for each in forms]
-        """The first one encrypts. Version 1 used the text as the keyboard had composed it."""
+        """The passphrase in each Unicode normal form. NFC encrypts. Decryption tries all forms,
+        because version 1 of the backup format did not normalize."""
         self._random = random
         self._salt = random(SALT_BYTES)
         self._keys: dict[tuple[bytes, bytes], bytes] = {}
@@ -39,13 +43,15 @@ class Passphrase:
         return AESGCM(self._keys[secret, salt])
 
     def encrypt(self, plain: bytes) -> bytes:
-        """MAGIC, the salt, the nonce, and the encrypted bytes with their tag."""
+        """Return MAGIC, the salt, the nonce, and the ciphertext with its authentication tag,
+        concatenated."""
         nonce = self._random(NONCE_BYTES)
         cipher = self._cipher(self._secrets[0], self._salt)
         return MAGIC + self._salt + nonce + cipher.encrypt(nonce, plain, MAGIC)
 
     def decrypt(self, sealed: bytes) -> bytes:
-        """Raises CopyRefused."""
+        """Return the plaintext of what `encrypt` made. Raises CopyRefused if the passphrase is
+        wrong or the data is damaged."""
         salt_end = len(MAGIC) + SALT_BYTES
         salt, nonce = sealed[len(MAGIC) : salt_end], sealed[salt_end : salt_end + NONCE_BYTES]
         content = sealed[salt_end + NONCE_BYTES :]

@@ -1,4 +1,5 @@
-"""Stores the users and the key-value store for recovery points, and the same content only once."""
+"""Stores the SCRAM users and the key-value store's snapshot as files of a backup, reusing unchanged
+ones."""
 
 from __future__ import annotations
 
@@ -16,36 +17,40 @@ from partitions.copy.model import CopiedUser, CopyRefused
 
 USERS: Final = "users"
 STORE: Final = "store"
-"""The names in `RecoveryPoint.files`."""
+"""USERS and STORE are the keys of the two files in `RecoveryPoint.files`."""
 
 
 class StoreBackup(NamedTuple):
-    """The key-value store, for a recovery point."""
+    """The result of taking a snapshot of the key-value store for a recovery point."""
 
     data: bytes | None = None
     has_credentials: bool = False
     omitted: str | None = None
-    """A sentence about what is missing."""
+    """A message that explains why the snapshot is left out, or None."""
     has_failed: bool = False
-    """The store could not be read, so the recovery point keeps the snapshot of the one before."""
+    """The key-value store could not be read, so the recovery point keeps the previous point's
+    snapshot."""
 
 
 ReadStore = Callable[[], Awaitable[StoreBackup]]
 
 
 async def no_store() -> StoreBackup:
-    """Stand in for a key-value store that is left out."""
+    """Return no snapshot. This is the `ReadStore` of a backup that leaves out the key-value
+    store."""
     return StoreBackup()
 
 
 class FileWriter:
-    """Writes the files of one writer's cycles."""
+    """Writes the users and the key-value store's snapshot in each backup cycle, if they have
+    changed."""
 
     def __init__(self, repository: Repository, passphrase: Passphrase | None) -> None:
         self._repository = repository
         self._passphrase = passphrase
         self._last: dict[str, tuple[bytes, BackupFile]] = {}
-        """By name, the digest of the last content, and its file."""
+        """Maps a file's name to the SHA-256 of the plaintext that was last written, and to the
+        stored object."""
 
     async def write(
         self,
@@ -54,7 +59,11 @@ class FileWriter:
         store: StoreBackup,
         before: Mapping[str, BackupFile],
     ) -> dict[str, BackupFile]:
-        """Return the files of a cycle. Each is new, or one of `before`, those of its base."""
+        """Return the files for the recovery point of cycle `number`, by name.
+
+        `before` has the files of the previous point. They are reused where the content is
+        unchanged.
+        """
         files = {}
         wanted = {
             STORE: (store.data, store.has_credentials),

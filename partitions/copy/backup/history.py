@@ -1,4 +1,4 @@
-"""Finds and reads the recovery points that are not pruned."""
+"""Finds and reads the recovery points of a backup that have not been pruned."""
 
 from __future__ import annotations
 
@@ -18,8 +18,10 @@ CLOCK_ERROR_MS: Final = 15 * 60_000
 
 
 async def point_keys(repository: Repository, limit: int = 0) -> PackedList[str]:
-    """Return the keys of the newest recovery points, or of all, the oldest first. Raises
-    BackupMissing if there is none."""
+    """Return the keys of the newest `limit` recovery points, or of all if it is 0, oldest first.
+
+    Raises BackupMissing if there is none.
+    """
     oldest = (await DecisionLog(repository).read()).oldest_point
     keys: Iterable[str]
     if limit:
@@ -32,14 +34,17 @@ async def point_keys(repository: Repository, limit: int = 0) -> PackedList[str]:
 
 
 def index_at(keys: Iterable[str], time_ms: int) -> int:
-    """Return the index of the recovery point with the latest time up to this one, or -1. Times are
-    those of the writers' clocks, so they need not be in order."""
+    """Return the index of the latest recovery point that was taken at or before `time_ms`, or -1.
+
+    The times come from the writers' clocks, so they need not be in the order of the keys.
+    """
     timed = ((layout.time_of(key), index) for index, key in enumerate(keys))
     return max((each for each in timed if each[0] <= time_ms), default=(0, -1))[1]
 
 
 async def point_or_damage(repository: Repository, key: str) -> RecoveryPoint | BackupDamaged:
-    """Read a recovery point, or return why that is impossible."""
+    """Read a recovery point. If it is missing or damaged, return the error instead of raising
+    it."""
     try:
         return await repository.point(key)
     except BackupDamaged as error:
@@ -51,7 +56,8 @@ async def each_point(
     keys: Iterable[str],
     visit: Callable[[str, RecoveryPoint | BackupDamaged], None],
 ) -> None:
-    """Read recovery points in order, with few of them in memory."""
+    """Call `visit` with each key and its recovery point or read error, in order, keeping few points
+    in memory."""
     for some in batched(keys, AT_ONCE):
         found = await repository.each(partial(point_or_damage, repository, key) for key in some)
         for key, point in zip(some, found, strict=True):
@@ -61,7 +67,8 @@ async def each_point(
 async def last_intact(
     repository: Repository, keys: PackedList[str], index: int, on_damage: Callable[[str], None]
 ) -> tuple[int, RecoveryPoint | None]:
-    """Return the last recovery point up to `index` that can be read, with its index."""
+    """Return the index and content of the last readable recovery point up to `index`, or (-1,
+    None)."""
     for earlier in range(index, -1, -1):
         found = await point_or_damage(repository, keys[earlier])
         if isinstance(found, RecoveryPoint):

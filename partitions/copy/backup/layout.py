@@ -1,4 +1,5 @@
-"""The keys and the contents of a backup's objects. docs/reference/backup-format.md has them too."""
+"""Defines the keys and the contents of a backup's objects, as docs/reference/backup-format.md
+describes them."""
 
 from __future__ import annotations
 
@@ -40,11 +41,12 @@ VERSION_DATA: Final = bytes.fromhex(
     "1f8b0800000000000203ab562a4b2d2acecccf53b232aa0500f0c91d5a0d000000"
 )
 VERSION_KEY: Final = f"{POINTS}/{'9' * 15}_{crc32c(VERSION_DATA):08x}.json.gz"
-"""It has {"version":2} in gzip. Version 1 takes it for the newest recovery point, and refuses."""
+"""The key of an object that contains {"version":2} in gzip. A release that only knows version 1 of
+the format takes it for the newest recovery point, and refuses the backup."""
 POINT_BYTES_MAX: Final = 256 * 1024 * 1024
 _DENIED_IN_VERSION_1: Final = ("the key-value store", "this user may not read the group")
 _GZIP: Final = 31
-"""As zlib's `wbits`."""
+"""This value of zlib's `wbits` selects the gzip format."""
 _POINT: Final = re.compile(
     rf"{POINTS}/(?:v2/[\d/]{{13}}\d{{12}}_)?\d{{15}}_[0-9a-f]{{8}}\.json\.gz"
 )
@@ -58,7 +60,8 @@ _MARKER: Final = re.compile(rf"{CYCLES}/\d{{12}}(?:_\d+|(_\d{{15}}_[0-9a-f]{{8}}
 
 
 class PartitionCopy(Struct, frozen=True, array_like=True):
-    """Which copy of a partition a recovery point has. See `CopyPosition` for the fields."""
+    """Identifies the copy of a partition that a recovery point uses. `CopyPosition` explains the
+    fields."""
 
     generation: int
     first: int
@@ -68,7 +71,7 @@ class PartitionCopy(Struct, frozen=True, array_like=True):
 
 
 class BackupFile(Struct, frozen=True):
-    """An object beside the records."""
+    """Refers to a stored object that holds the SCRAM users or a snapshot of the key-value store."""
 
     key: str
     size: int
@@ -76,20 +79,22 @@ class BackupFile(Struct, frozen=True):
 
 
 class Deleted(Struct, frozen=True):
-    """A topic that the source has no more."""
+    """A topic that earlier recovery points contain, and that has since been deleted or left out."""
 
     id: str
     name: str
     last_point: str
-    """The key of the last recovery point with it."""
+    """The key of the last recovery point that contains the topic."""
     is_left_out: bool = False
-    """The source still had it, but it was no longer chosen."""
+    """The source still had the topic, but the backup's options no longer selected it."""
     is_kept: bool = False
-    """The source still has it, and only `--topic` leaves it out. So nobody has given it up."""
+    """The topic still exists, and is only absent from `--topic`, not excluded. Prunes therefore
+    keep its last recovery point."""
 
 
 class Setback(Struct, frozen=True):
-    """A topic of which partitions were emptied or truncated after a recovery point."""
+    """Records that a topic lost `offsets` offsets after the recovery point `last_point`, because
+    partitions were emptied or truncated."""
 
     topic_id: str
     last_point: str
@@ -98,7 +103,11 @@ class Setback(Struct, frozen=True):
 
 
 class Audited(Struct, frozen=True, array_like=True):
-    """The segments in a folder are there up to this key and offset; without a key, all are."""
+    """The position at which the search for lost segments continues in the next backup cycle.
+
+    The segments in `folder` are known to exist up to `key` and `offset`. An empty key means that
+    the whole folder was checked.
+    """
 
     folder: str = ""
     key: str = ""
@@ -106,15 +115,17 @@ class Audited(Struct, frozen=True, array_like=True):
 
 
 class RecoveryPoint(Struct, frozen=True, kw_only=True):
-    """A recovery point: the whole source at one time."""
+    """Describes the whole source cluster at one time, and says which segments hold its records."""
 
     version: int
     description: ClusterDescription = msgspec.field(name="survey")
-    """Without users. A partition's offsets are those that the backup has."""
+    """The source cluster without its users. Each partition's offset range is the one that the
+    backup holds."""
     copies: dict[str, list[PartitionCopy | None]]
-    """By topic id and partition."""
+    """Maps a topic id to the copy of each of its partitions, which is None if the backup has
+    none."""
     files: dict[str, BackupFile] = {}
-    """`users` and `store`, if the backup has them."""
+    """Refers to the files `users` and `store`, if the backup has them."""
     deleted: list[Deleted] = []
     faults: list[CopyFault] = []
     setbacks: list[Setback] = []
@@ -123,7 +134,8 @@ class RecoveryPoint(Struct, frozen=True, kw_only=True):
     def partitions(
         self,
     ) -> Iterator[tuple[SourceTopic, SourcePartition, PartitionCopy, OffsetSpan]]:
-        """Yield each partition of which it has a copy."""
+        """Yield topic, partition, copy and offset range for each partition that this recovery point
+        holds."""
         for topic in self.description.topics:
             for (topic_partition, span), copy in zip(
                 topic.spans(), self.copies[topic.id], strict=True
@@ -137,7 +149,8 @@ class _Versioned(Struct):
 
 
 class BackupSegment(NamedTuple):
-    """An object with the batches of one chunk. All but its size and age is in its key."""
+    """Describes an object that holds the record batches of one offset range. All but its size and
+    modification time is parsed from its key."""
 
     start: int
     end: int
@@ -145,15 +158,17 @@ class BackupSegment(NamedTuple):
     oldest_ms: int = -1
     latest_ms: int = -1
     key: str = ""
-    """It is empty for a gap, which stands for offsets that no object has."""
+    """The object's key. It is empty for a gap, which stands for offsets that no object has."""
     size: int = 0
     modified_ms: int = 0
     is_extra: bool = False
-    """The source had deleted these offsets. The object may go on after them, and a gap is empty."""
+    """The source had already deleted these offsets, and only `--all-records` restores them. The
+    object may extend beyond `end`, and a gap here is not damage."""
 
 
 class Owner(NamedTuple):
-    """Says to which copy a segment belongs, and where it ends."""
+    """Names the partition and the generation that a stored segment belongs to, and the segment's
+    end offset."""
 
     topic_partition: SourcePartition
     generation: int
@@ -161,34 +176,39 @@ class Owner(NamedTuple):
 
 
 def checksum(data: bytes) -> str:
-    """As the keys have it."""
+    """Return the CRC-32C of the data as eight hex digits, the form that object keys contain."""
     return f"{crc32c(data):08x}"
 
 
 def is_intact(key: str, data: bytes) -> bool:
-    """Is this the content that was written under the key?"""
+    """Return whether the data matches the checksum in its object key."""
     return key.rpartition("_")[2][:8] == checksum(data)
 
 
 def source_key(cluster_id: str) -> str:
-    """Of the object that says whose backup this is."""
+    """Return the key of the object that claims a backup's URL for this cluster."""
     return f"{SOURCES}/{sha256(cluster_id.encode()).hexdigest()[:32]}"
 
 
 def nested(folder: str) -> str:
-    """Return the part of a folder that version 2 writes. Its keys come after those of version 1,
-    and are spread over folders, so that the last ones are found without listing all."""
+    """Return the subfolder that version 2 of the backup format writes to.
+
+    Its keys sort after those of version 1. They are spread over further folders, so that the last
+    ones can be found without listing all.
+    """
     return f"{folder}/v2"
 
 
 def cycle_prefix(folder: str, number: int) -> str:
-    """Return how the keys of a cycle's recovery points or files begin."""
+    """Return the common key prefix of the recovery points or files that cycle `number` writes to
+    `folder`."""
     digits = f"{number:012}"
     return f"{nested(folder)}/{digits[:6]}/{digits[6:8]}/{digits[8:10]}/{digits}"
 
 
 def number_of(key: str) -> int:
-    """Return the number in the key of a point, a file, a marker or a decision; 0 in version 1."""
+    """Return the sequence number in the key of a point, file, marker or decision. Keys of format
+    version 1 have none, and give 0."""
     digits = key.rpartition("/")[2].partition("_")[0]
     return int(digits) if len(digits) == 12 else 0
 
@@ -199,12 +219,14 @@ def announcement_key(number: int) -> str:
 
 
 def draft_key(point_key: str) -> str:
-    """Return the key of the marker with a recovery point that is about to be written."""
+    """Return the key of a recovery point's draft: a copy that is written first, so that prunes
+    spare what the point needs."""
     return f"{CYCLES}/{point_key.rpartition('/')[2]}"
 
 
 def is_marker(key: str) -> bool:
-    """Is it the key of an announcement or of a draft?"""
+    """Return whether the key names a cycle marker: the announcement of a cycle, or the draft of its
+    recovery point."""
     return _MARKER.fullmatch(key) is not None
 
 
@@ -215,12 +237,13 @@ def point_of_draft(key: str) -> str | None:
 
 
 def decision_key(number: int, data: bytes) -> str:
-    """Return the key of decisions, which comes after those that they replace."""
+    """Return the key for encoded `Decisions`. `number` must be above those of the objects that they
+    replace."""
     return f"{DECISIONS}/{number:012}_{checksum(data)}.json.gz"
 
 
 def is_decision(key: str) -> bool:
-    """Is it a key that `decision_key` makes?"""
+    """Return whether the key names an object with `Decisions`."""
     return _DECISION.fullmatch(key) is not None
 
 
@@ -230,41 +253,43 @@ def file_key(number: int, name: str, data: bytes) -> str:
 
 
 def first_file_key(point_key: str) -> str:
-    """Return the text before the keys of all files that this cycle and later ones write."""
+    """Return a lower bound for the keys of the files that the recovery point's cycle, or any later
+    cycle, writes."""
     number = number_of(point_key)
     return cycle_prefix(FILES, number) if number else f"{FILES}/{time_of(point_key):015}"
 
 
 def is_file(key: str) -> bool:
-    """Is it the key of a `BackupFile`?"""
+    """Return whether the key names a `BackupFile`: the users, or a snapshot of the key-value
+    store."""
     return _FILE.fullmatch(key) is not None
 
 
 def name_of(topic_partition: SourcePartition) -> str:
-    """Return a partition's name, as keys and decisions have it."""
+    """Return "TOPIC_ID/PARTITION", which names a partition in object keys and in `Decisions`."""
     return f"{topic_partition.topic_id}/{topic_partition.partition}"
 
 
 def folder_of(topic_partition: SourcePartition, generation: int) -> str:
-    """Where the segments of one copy of a partition are."""
+    """Return the folder with the segments of one generation of a partition's copy."""
     return f"{RECORDS}/{name_of(topic_partition)}_{generation}"
 
 
 def segment_prefix(folder: str, start: int) -> str:
-    """Return how the keys of the segments with this first offset begin."""
+    """Return the common key prefix of the segments in `folder` that begin at offset `start`."""
     digits = f"{start:020}"
     return f"{nested(folder)}/{digits[:11]}/{digits[11:14]}/{digits[14:17]}/{digits}"
 
 
 def segment_key(folder: str, chunk: CopyChunk) -> str:
-    """Keys are in the order of their first offsets."""
+    """Return the key under which a chunk is stored. Segment keys sort by their first offset."""
     oldest_ms, latest_ms = chunk.times
     about = f"{chunk.epoch}_{oldest_ms}_{latest_ms}_{checksum(chunk.batches)}"
     return f"{segment_prefix(folder, chunk.start)}_{chunk.end:020}_{about}.log"
 
 
 def segment_of(listed: ObjectInfo) -> BackupSegment | None:
-    """None for an object of somebody else."""
+    """Parse a listed object's key into a segment, or return None if it is not a segment's key."""
     found = _SEGMENT.fullmatch(listed.key)
     if found is None:
         return None
@@ -273,14 +298,15 @@ def segment_of(listed: ObjectInfo) -> BackupSegment | None:
 
 
 def owner_of(key: str) -> Owner | None:
-    """Return None unless this is the key of a segment."""
+    """Parse the partition, generation and end offset from a segment's key. Any other key gives
+    None."""
     if (found := _SEGMENT.fullmatch(key)) is None:
         return None
     return Owner(SourcePartition(found[1], int(found[2])), int(found[3]), int(found[5]))
 
 
 def is_point(key: str) -> bool:
-    """Is it the key of a recovery point, of any version?"""
+    """Return whether the key names a recovery point, in any version of the backup format."""
     return key != VERSION_KEY and _POINT.fullmatch(key) is not None
 
 
@@ -290,7 +316,7 @@ def time_of(key: str) -> int:
 
 
 def encode(content: Struct) -> bytes:
-    """Return JSON in gzip. Raises CopyRefused for what `decode` would not read."""
+    """Serialize to gzipped JSON. Raises CopyRefused if `decode` could not read the result back."""
     try:
         text = msgspec.json.encode(content)
         if len(text) > POINT_BYTES_MAX:
@@ -307,7 +333,8 @@ def encode(content: Struct) -> bytes:
 
 
 def decode(key: str, data: bytes, kind: type[T]) -> T:
-    """Raises BackupDamaged, and CopyRefused for a later version of the format."""
+    """Parse the gzipped JSON of the object `key`. Raises BackupDamaged, or CopyRefused if its
+    format is too new."""
     try:
         text = zlib.decompressobj(_GZIP).decompress(data, POINT_BYTES_MAX)
         version = msgspec.json.decode(text, type=_Versioned).version
@@ -333,7 +360,8 @@ def encode_point(number: int, point: RecoveryPoint) -> tuple[str, bytes]:
 
 
 def decode_point(key: str, data: bytes) -> RecoveryPoint:
-    """Read a recovery point or its draft, and raise as `decode` does."""
+    """Parse and validate a recovery point or its draft. Raises BackupDamaged, or CopyRefused if its
+    format is too new."""
     point = decode(key, data, RecoveryPoint)
     for topic in point.description.topics:
         has = [each is not None for each in point.copies.get(topic.id, ())]

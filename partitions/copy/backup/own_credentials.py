@@ -1,7 +1,8 @@
 """Recognizes the user who runs a restore among the users of the backup.
 
-A new cluster needs an administrator before it can be restored into. Equal passwords have different
-salts, so only the password itself shows that this one is as in the backup.
+A new cluster needs an administrator before anything can be restored into it. Equal passwords get
+different salts, so only the password itself can prove that the administrator's credentials match
+the saved ones.
 """
 
 from __future__ import annotations
@@ -14,8 +15,8 @@ from partitions.copy.model import CopiedUser
 async def equivalents(
     client: Client, saved: list[CopiedUser], name: str, password: str
 ) -> list[CopiedUser]:
-    """Return the cluster's credentials of this user, if they and the saved ones all have this
-    password."""
+    """Return the cluster's SCRAM credentials of user `name`, if they and the saved ones all match
+    `password`. Otherwise return an empty list."""
     own = [each for each in saved if each.user == name]
     if not own or not all(_has_password(each, password) for each in own):
         return []

@@ -1,4 +1,5 @@
-"""A list for the keys of a long history, which needs little memory."""
+"""Provides a compressed list, so that the object keys of a long backup history need little
+memory."""
 
 from __future__ import annotations
 
@@ -16,24 +17,27 @@ BLOCK_ITEMS: Final = 128
 
 
 class Scratch(Protocol):
-    """Holds blocks outside the memory, for as long as anything refers to it."""
+    """Temporary storage for the blocks of a `PackedList` outside memory. It is freed when nothing
+    refers to it."""
 
     def put(self, block: bytes) -> int | None:
-        """Return the block's position, or None if the caller has to keep it."""
+        """Store a block and return its position, or return None if the caller must keep it in
+        memory."""
 
     def get(self, position: int) -> bytes:
         """Read a block back. Raises CopyError."""
 
 
 class PackedList(Generic[T]):
-    """Keeps its items in compressed blocks. Reading them in order is cheap."""
+    """An append-only list that keeps its items in compressed blocks. Reading them in order is
+    cheap."""
 
     def __init__(
         self, kind: type[T], items: Iterable[T] = (), scratch: Scratch | None = None
     ) -> None:
         self._kind: Any = kind
         self._blocks: list[bytes | int] = []
-        """Each is a block, or its position in the scratch space."""
+        """Each entry is a compressed block, or the block's position in the scratch space."""
         self._scratch = scratch
         self._count = 0
         self.extend(items)

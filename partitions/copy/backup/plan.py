@@ -39,19 +39,22 @@ from partitions.records import find_record, split_batches
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreSelection:
-    """What is to be restored."""
+    """The user's choice of what to restore: which topics, and as of which time."""
 
     topics: Mapping[str, str | None] = field(default_factory=dict)
-    """Names or ids, each with a new name or None. Without any, it is the whole cluster."""
+    """Maps the name or id of each chosen topic to its new name, or to None. Empty means the whole
+    cluster."""
     time_ms: int | None = None
     all_records: bool = False
-    """Also those that the source had deleted by then, if the backup still has them."""
+    """Also restore records that the source had already deleted at the chosen time, if the backup
+    still has them."""
     skips_damage: bool = False
-    """Leave a gap where an object is missing or damaged."""
+    """Leave a gap in the offsets where an object is missing or damaged, instead of failing."""
 
 
 class TopicOrigin(NamedTuple):
-    """The recovery points with a topic, before and after the chosen time. At least one is there."""
+    """The recovery points before and after the chosen time that contain a topic. At least one is
+    not None."""
 
     topic: SourceTopic
     before: RecoveryPoint | None
@@ -59,7 +62,8 @@ class TopicOrigin(NamedTuple):
 
     @property
     def latest(self) -> RecoveryPoint:
-        """The one that has all its records."""
+        """Return the later of the topic's two recovery points, which covers all records to
+        restore."""
         point = self.after or self.before
         assert point is not None
         return point
@@ -67,30 +71,32 @@ class TopicOrigin(NamedTuple):
 
 @dataclass
 class RestorePlan:
-    """The source of a restore."""
+    """Lists everything that a restore will read from the backup, and the warnings for the user."""
 
     point: RecoveryPoint
-    """The one whose settings, ACLs and files count."""
+    """The recovery point from which settings, ACLs, users and the key-value store are restored."""
     description: ClusterDescription
-    """With the new names, and the offsets to restore."""
+    """The cluster as it is to be restored, with the topics' new names and the offset ranges to
+    copy."""
     origins: dict[str, TopicOrigin] = field(default_factory=dict)
-    """By topic id."""
+    """Maps each topic id to the recovery points from which the topic is restored."""
     segments: dict[SourcePartition, PackedList[BackupSegment]] = field(default_factory=dict)
     notices: list[str] = field(default_factory=list)
     differences: list[str] = field(default_factory=list)
-    """What will not be as it was."""
+    """A message for each way in which the restored cluster will differ from the source."""
     generations: dict[str, tuple[str, ...]] = field(default_factory=dict)
-    """For all records: the names of the folders with each topic's copies."""
+    """Maps a topic id to the folders of all copies of its partitions. It is only filled for
+    `--all-records`."""
 
     def of_topic(self, topic: SourceTopic) -> Iterator[BackupSegment]:
-        """The segments of all its partitions."""
+        """Yield the planned segments of all partitions of a topic."""
         return (each for partition, _ in topic.spans() for each in self.segments[partition])
 
 
 async def make_plan(
     repository: Repository, keys: PackedList[str], choice: RestoreSelection
 ) -> RestorePlan:
-    """`keys` are those of the recovery points to choose from. Raises CopyError."""
+    """Plan a restore of `choice` from the recovery points with these keys. Raises CopyError."""
     skipped: list[str] = []
     index, before, after = await _points(repository, keys, choice, skipped)
     point = before or after
@@ -137,8 +143,11 @@ async def make_plan(
 async def _points(
     repository: Repository, keys: PackedList[str], choice: RestoreSelection, skipped: list[str]
 ) -> tuple[int, RecoveryPoint | None, RecoveryPoint | None]:
-    """Return the index of the recovery point up to the chosen time, that point, and the one after
-    it if the time lies between them. `skipped` gets a sentence if damaged ones are passed over."""
+    """Find the recovery points around the chosen time, and return (index, before, after).
+
+    `index` is the position of `before` in `keys`. `after` is None unless a later point is needed to
+    reach the time. A message is appended to `skipped` if damaged points were passed over.
+    """
     time_ms, damage = choice.time_ms, list[str]()
     wanted = len(keys) - 1 if time_ms is None else history.index_at(keys, time_ms)
     index, before = await history.last_intact(repository, keys, wanted, damage.append)
@@ -176,7 +185,10 @@ def _wrong_clocks(keys: PackedList[str], index: int) -> list[str]:
 async def _look_for_accidents(
     accidents: Accidents, plan: RestorePlan, choice: RestoreSelection
 ) -> None:
-    """A restore that would bring no records in place of the lost ones is refused."""
+    """Add warnings about data that was lost before the newest recovery point to the plan.
+
+    Raises CopyRefused if there is such a loss, and the restore would bring no records at all.
+    """
     signs = [] if choice.topics else await accidents.of_cluster()
     signs += await accidents.of_topics({*plan.origins}, all_records=choice.all_records)
     grave = [sign.text for sign in signs if sign.is_grave]
@@ -194,8 +206,11 @@ def _has_records(topics: Iterable[SourceTopic], plan: RestorePlan) -> bool:
 
 
 def _name_omissions(plan: RestorePlan) -> None:
-    """Name what the source had, and the recovery point has not. That is a difference if more
-    permissions or a passphrase would have saved it."""
+    """Add a message to the plan for everything that the source had and the recovery point lacks.
+
+    It counts as a difference if more permissions or a passphrase would have saved it, and otherwise
+    as a notice.
+    """
     description, names = plan.description, {topic.name for topic in plan.description.topics}
     absent_topics = [str(fault) for fault in plan.point.faults if fault.topic not in names]
     for text in (*description.omitted, *absent_topics):
@@ -224,7 +239,8 @@ def _check(
 
 
 def _origins(before: RecoveryPoint | None, after: RecoveryPoint | None) -> list[TopicOrigin]:
-    """Of a topic that was made anew between the two, the earlier one counts."""
+    """Return the topics of both recovery points, sorted by name. If a topic was recreated in
+    between, the earlier one is chosen."""
     later = {topic.id: topic for topic in after.description.topics} if after else {}
     found = {topic.name: TopicOrigin(topic, None, after) for topic in later.values()}
     for topic in before.description.topics if before else ():
@@ -241,7 +257,8 @@ async def _named(
     *,
     skips_damage: bool,
 ) -> TopicOrigin:
-    """The topic with this name or id; if there is none, the one that was deleted last."""
+    """Find the topic with the name or id `wanted`, or else the most recently deleted one that had
+    it."""
     for origin in present:
         if wanted in (origin.topic.name, origin.topic.id):
             return origin
@@ -269,7 +286,8 @@ async def _named(
 def copy_in(
     point: RecoveryPoint | None, topic_partition: SourcePartition
 ) -> tuple[layout.PartitionCopy, OffsetSpan] | None:
-    """What a recovery point has of a partition."""
+    """Return a recovery point's copy of a partition and its offset range, or None if it has
+    none."""
     copies = point.copies.get(topic_partition.topic_id, []) if point else []
     if (
         point is None
@@ -311,8 +329,8 @@ async def _planned(
             f"{topic.name} is compacted: a value that was replaced before the backup saw it is "
             "not there; the time of a recovery point has no such gaps"
         )
-    # A delay topic's state of a later time counts records as delivered that its target does not get
-    # back.
+    # The delay state of a later point counts records as delivered that the restored target topic
+    # will not contain. So a state from after the chosen time is not used.
     delay_states = topic.delay_states if origin.before else [None] * len(topic.delay_states)
     return replace(topic, partitions=list(spans), delay_states=delay_states)
 
@@ -324,6 +342,13 @@ async def _partition(
     choice: RestoreSelection,
     topic_partition: SourcePartition,
 ) -> OffsetSpan:
+    """Choose the segments of one partition, store them in the plan, and return the offset range to
+    restore.
+
+    For example, the point before the chosen time ends at offset 100, and the point after it at 150.
+    Everything below 100 is restored, whatever its timestamps. From there the range extends to the
+    first record that is later than the chosen time.
+    """
     where = f"{origin.topic.name}-{topic_partition.partition}"
     before, after = copy_in(origin.before, topic_partition), copy_in(origin.after, topic_partition)
     if before and after and before[0].generation != after[0].generation:
@@ -372,7 +397,8 @@ async def _deleted_records(
     own: PackedList[BackupSegment],
     kept: tuple[layout.PartitionCopy, OffsetSpan],
 ) -> PackedList[BackupSegment]:
-    """Return what the backup has before a partition's start, also in its earlier copies."""
+    """Return the segments with records below a partition's log start offset, including those of
+    earlier generations of its copy."""
     (copy, span), copies = kept, [own]
     for name in plan.generations[topic_partition.topic_id] if copy.first else ():
         partition, _, generation = name.partition("_")
@@ -398,8 +424,12 @@ async def _deleted_records(
 async def _cut(
     repository: Repository, segments: PackedList[BackupSegment], span: OffsetSpan, time_ms: int
 ) -> tuple[int, CopyFaultCause | None]:
-    """The offset of the first record after a time, or the end. If that record is in a damaged
-    segment, the result is the start of the damage, and its cause."""
+    """Return the offset of the first record in `span` that is later than `time_ms`, or the span's
+    end.
+
+    If that record is in a damaged segment, return the offset where the damage starts, with its
+    cause.
+    """
     for segment in cover(segments, span.start, span.end):
         if segment.latest_ms <= time_ms:
             continue
@@ -416,8 +446,12 @@ async def _cut(
 def _groups(
     plan: RestorePlan, topics: list[SourceTopic], choice: RestoreSelection
 ) -> list[CopiedGroup]:
-    """Each topic's offsets are those of its own recovery point. Chosen topics bring the settings of
-    their groups, and a queue those of the group with its name."""
+    """Return the consumer and share groups to restore, with each topic's offsets taken from that
+    topic's own recovery point.
+
+    A restore of single topics includes the groups that have offsets in them, and the group that is
+    named like one of them, as a queue's is.
+    """
     by_id = {topic.id: topic for topic in topics}
     owned: dict[int, tuple[RecoveryPoint, set[str]]] = {id(plan.point): (plan.point, set())}
     for topic_id, origin in plan.origins.items():
@@ -442,7 +476,8 @@ def _within(
     offsets: Iterable[CopiedOffset],
     topics: Mapping[str, SourceTopic],
 ) -> list[CopiedOffset]:
-    """The offsets, none of them beyond its partition's end."""
+    """Return a group's offsets, each lowered to the restored end of its partition, and add warnings
+    to the plan."""
     kept = []
     for each in offsets:
         topic = topics[each.topic_id]

@@ -1,4 +1,4 @@
-"""Makes the content of a recovery point from a cycle's results and the point before."""
+"""Builds the content of a recovery point from a backup cycle's results and the previous point."""
 
 from __future__ import annotations
 
@@ -30,10 +30,15 @@ def make_point(
     decided: Decisions,
     last_points: Mapping[str, RecoveryPoint],
 ) -> RecoveryPoint:
-    """`base` is the recovery point before, with its key. `last_points` has, by key, the last ones
-    with topics that were left out since, and are back. The result has no files yet."""
+    """Build the recovery point of a cycle, still without its files.
+
+    `base` is the key and content of the previous point. `last_points` has, by key, the last points
+    that contain topics which were left out for a while and are now back.
+    """
     base_key, before = base
     earlier = {topic.id: topic for topic in before.description.topics} if before else {}
+    # A topic that this user may no longer describe is not known to be deleted. It keeps the records
+    # and group offsets that the previous point has.
     names = {fault.topic for fault in faults if fault.kind is CopyFaultKind.HIDDEN}
     hidden = {topic.id: topic for topic in earlier.values() if topic.name in names}
     groups = description.groups
@@ -82,7 +87,10 @@ def make_point(
 
 
 def _faults_of_continued_copies(before: RecoveryPoint, after: RecoveryPoint) -> list[CopyFault]:
-    """A copy that may have deleted keys keeps them until a new generation replaces it."""
+    """Carry over the faults about missed tombstones, for partitions whose copy is continued.
+
+    Such a copy may contain keys that the source has deleted, until a new generation replaces it.
+    """
     slow = [f for f in before.faults if f.kind is CopyFaultKind.TOMBSTONES and not f.is_copied_anew]
     if not slow:
         return []
@@ -127,7 +135,7 @@ def setbacks(
 
 
 def positions_of(point: RecoveryPoint) -> dict[SourcePartition, CopyPosition]:
-    """How far a recovery point has each partition."""
+    """Return the position up to which a recovery point has copied each partition."""
     return {
         partition: CopyPosition(
             copy.first, span.end, copy.since_ms, copy.epoch, copy.generation, copy.last_batch
@@ -139,7 +147,8 @@ def positions_of(point: RecoveryPoint) -> dict[SourcePartition, CopyPosition]:
 def _with_offsets(
     groups: list[CopiedGroup], earlier: RecoveryPoint, topic_ids: Collection[str]
 ) -> list[CopiedGroup]:
-    """The groups, with the offsets that an earlier recovery point has in these topics."""
+    """Return `groups`, extended by the offsets that an earlier recovery point has in these
+    topics."""
     found = {group.name: group for group in groups}
     for group in earlier.description.groups:
         if kept := [each for each in group.offsets if each.topic_id in topic_ids]:
@@ -155,7 +164,11 @@ def _as_copied(
     before: SourceTopic | None,
     decided: Decisions,
 ) -> SourceTopic:
-    """Records beyond the description's ends may lack their schemas, so they are left out."""
+    """Return the topic with the offset ranges that the backup really holds.
+
+    Records beyond the end offsets that the cycle described are left out, because their schemas may
+    not have been copied.
+    """
     earlier = dict(before.spans()) if before else {}
     spans: list[OffsetSpan | None] = []
     for partition, described in topic.spans():

@@ -1,7 +1,21 @@
-"""Removes old recovery points, and the objects that no other one needs.
+"""Removes old recovery points, and the objects that no remaining point needs.
 
-A prune looks at the backup, publishes what it condemns, looks again, and removes what is condemned
-and still not needed. Clocks only choose what is condemned. They have no part in its safety.
+Writers keep running during a prune, and there are no locks. A writer may be about to publish a
+point that needs a segment which looks unused. So a prune takes these steps, in this order:
+
+1. *Look.* Choose the oldest point to keep, read what the kept points and the writers' drafts need,
+   and list the *spare* objects, which none of them needs.
+2. *Condemn.* Publish `Decisions`, which declare the old points and ranges of segments removable. A
+   writer that reads them no longer builds on those.
+3. *Look again.* Read the drafts and points that have appeared since step 1.
+4. *Delete* the old points, and then the objects that are condemned and still spare.
+
+A writer stores its draft, and then reads the decisions (`BackupCycles.publish`). If it reads them
+after step 2, it abandons a point that needs anything condemned. If it reads them before, its draft
+already exists, so step 3 finds it and step 4 spares what it needs.
+
+A crash after any step only leaves garbage, which the next prune removes. Clocks only choose what is
+condemned, and safety does not depend on them.
 """
 
 from __future__ import annotations
@@ -25,8 +39,9 @@ from raftlog.thresholds import threshold
 
 ATTEMPTS: Final = 5
 ABANDONED_MS = threshold(3_600_000, tiny=(0,))
-"""A copy that no recovery point has is condemned if nothing of its generation was written for this
-long before the oldest point that stays. A writer that has only paused then copies it anew."""
+"""A partition's copy that no recovery point refers to counts as abandoned if its generation was
+last written this long before the oldest kept point. It is then condemned, and a writer that had
+only paused copies the partition again."""
 
 
 class Pruned(NamedTuple):
@@ -37,18 +52,23 @@ class Pruned(NamedTuple):
     objects: int
     bytes: int
     topics: list[str]
-    """Deleted topics, which cannot be restored any more."""
+    """The names of deleted topics that only the removed points contained, and that can no longer be
+    restored."""
     notices: list[str]
     refused_objects: int = 0
-    """The object store has refused to remove these, so they are not counted above."""
+    """The number of objects that the object store refused to delete. The other counts exclude
+    them."""
     refusal: str = ""
 
 
 async def prune(
     repository: Repository, *, before_ms: int | None, keep: int = 1, dry_run: bool = False
 ) -> Pruned:
-    """Keep the newest `keep` recovery points, and those that a restore to any time from
-    `before_ms` on needs. Raises CopyError."""
+    """Remove the recovery points and objects that are no longer wanted. Raises CopyError.
+
+    The newest `keep` points stay, and so do those that a restore to any time from `before_ms` on
+    needs.
+    """
     for _ in range(ATTEMPTS - 1):
         with suppress(Outdated):
             return await _Prune(repository, dry_run).run(before_ms, keep)
@@ -56,11 +76,11 @@ async def prune(
 
 
 class _Needs:
-    """Collects what recovery points and drafts refer to."""
+    """Collects the segments and files that a set of recovery points and drafts refers to."""
 
     def __init__(self, oldest_key: str = "") -> None:
         self.starts: dict[tuple[SourcePartition, int], int] = {}
-        """The lowest offset of each partition and generation."""
+        """Maps (partition, generation) to the lowest offset that any of the points needs."""
         self.names: dict[str, str] = {}
         self.damage: dict[str, BackupDamaged] = {}
         self._files_from = layout.first_file_key(oldest_key) if oldest_key else ""
@@ -77,15 +97,19 @@ class _Needs:
             self.starts[own] = min(span.start, self.starts.get(own, span.start))
 
     def can_spare(self, key: str) -> bool:
-        """Is this a segment or a file that none of the points needs?"""
+        """Return whether the key names a segment or a file that none of the collected points
+        needs."""
         if (owner := layout.owner_of(key)) is not None:
             topic_partition, generation, end = owner
+            # A segment is spare if it ends at or before the lowest needed offset, or if no point
+            # uses its generation at all.
             return end <= self.starts.get((topic_partition, generation), end)
         return layout.is_file(key) and key < self._files_from and key not in self._earlier_files
 
 
 class _Prune:
-    """One attempt, which raises Outdated if another prune goes further meanwhile."""
+    """One attempt to prune a backup. It raises Outdated if a concurrent prune removes more recovery
+    points."""
 
     def __init__(self, repository: Repository, dry_run: bool) -> None:
         self._repository = repository
@@ -97,6 +121,7 @@ class _Prune:
 
     async def run(self, before_ms: int | None, keep: int) -> Pruned:
         repository = self._repository
+        # Step 1 (see the module's docstring): find out what is needed, and what is spare.
         decided = published = await self._log.read()
         markers, points = await repository.markers(), await repository.points()
         oldest = await self._oldest_kept(points, decided, before_ms, keep)
@@ -114,11 +139,16 @@ class _Prune:
         decided = decided.merged(news)
         has_work = old or self._log.damage or any(_doomed(spare, decided, kept))
         if has_work and not self._dry_run:
-            # Without the permission to delete, this fails before any point counts as pruned.
+            # Deleting a key that never exists tests the permission to delete. Without it, the prune
+            # fails here, before any point counts as pruned.
             await repository.delete([layout.announcement_key(0)])
             await repository.mark_version()
+            # Steps 2 and 3. Only a look that follows the publication is sure to see every writer
+            # that has missed the decisions.
             published = await self._log.publish(news)
             await self._look_again(kept, oldest.key, points)
+            # Step 4. Points go before their segments, so that a crash leaves no point whose records
+            # are missing.
             await repository.delete(old, self._on_denied)
             await repository.delete(_keys(_doomed(spare, decided, kept)), self._on_denied)
         if not self._dry_run:
@@ -135,13 +165,16 @@ class _Prune:
         return Pruned(gone, left, count, size, topics, self._notices, *refusals)
 
     def _on_denied(self, key: str, error: ObjectAccessDenied) -> None:
-        """It is condemned, so the next prune tries it again."""
+        """Count an object that the store refuses to delete. It stays condemned, so the next prune
+        retries it."""
         self._refused.add(key)
         self._refusal = str(error)
 
     async def _oldest_kept(
         self, points: PackedList[ObjectInfo], decided: Decisions, before_ms: int | None, keep: int
     ) -> ObjectInfo:
+        """Return the oldest recovery point that must stay. It is never one that an earlier prune
+        has condemned."""
         first = sum(key < decided.oldest_point for key in _keys(points))
         if first == len(points):
             raise await self._repository.why_empty()
@@ -152,6 +185,8 @@ class _Prune:
 
             def is_old(point: ObjectInfo) -> bool:
                 time_ms = layout.time_of(point.key)
+                # A point dated in the future came from a wrong clock, so the object store's
+                # modification time gives its age.
                 return (point.modified_ms if time_ms > now_ms else time_ms) <= start_ms
 
             early = takewhile(is_old, islice(points, first, None))
@@ -161,7 +196,8 @@ class _Prune:
     async def _with_last_points(
         self, points: PackedList[ObjectInfo], first: int, index: int
     ) -> int:
-        """Go back to the last recovery points of the topics that only `--topic` has left out."""
+        """Lower `index`, the oldest point to keep, so that topics which `--topic` merely omits keep
+        their last recovery point."""
         newest = await history.point_or_damage(self._repository, points[-1].key)
         last_points = {
             each.name: each.last_point
@@ -178,7 +214,11 @@ class _Prune:
         return sum(each < key for each in _keys(points))
 
     async def _clock_error_ms(self, newest_ms: int) -> int:
-        """Return how far this clock is ahead of both the last writer's and the object store's."""
+        """Return how far the local clock is ahead of both the last writer's and the object store's,
+        or 0 if it is plausible.
+
+        A clock that runs ahead would make all recovery points look old.
+        """
         repository = self._repository
         now_ms = repository.network.wall_ms()
         if now_ms <= newest_ms + history.CLOCK_ERROR_MS or self._dry_run:
@@ -199,7 +239,12 @@ class _Prune:
     async def _look_again(
         self, kept: _Needs, oldest_key: str, seen: PackedList[ObjectInfo]
     ) -> None:
-        """The drafts come first, because one is only removed after its point is written."""
+        """Add to `kept` the needs of the drafts and points that are not among the points `seen` at
+        first.
+
+        A writer removes its draft only after it has written the point. Listing the drafts first
+        therefore finds at least one of the two.
+        """
         await self._read_drafts(
             kept, oldest_key, _without_points(await self._repository.markers(), seen)
         )
@@ -212,9 +257,10 @@ class _Prune:
                 await self._read_draft(kept, layout.draft_key(key))
 
     async def _read_draft(self, kept: _Needs, draft: str) -> None:
-        """Keep what a draft needs. One that has been removed since the listing needs nothing.
+        """Add a draft's needs to `kept`. A draft that has been removed since the listing needs
+        nothing.
 
-        A repeated request can write a removed draft again, so a draft that exists after a failed
+        A retried request can write a removed draft again. So a draft that exists after a failed
         read only counts as damaged if a second read fails too.
         """
         for is_last_attempt in (False, True):
@@ -227,6 +273,8 @@ class _Prune:
 
     async def _read_points(self, kept: _Needs, oldest_key: str, keys: Iterable[str]) -> None:
         await history.each_point(self._repository, filter(oldest_key.__le__, keys), kept.add)
+        # A concurrent prune that keeps fewer points may have deleted some of these. That is not
+        # damage, so it is checked first.
         if (await self._log.read()).oldest_point > oldest_key:
             raise Outdated("another `quorate backup prune` keeps removing recovery points")
         for error in kept.damage.values():
@@ -239,6 +287,26 @@ class _Prune:
 def _condemned(
     spare: Iterable[ObjectInfo], kept: _Needs, removed: _Needs, oldest: ObjectInfo
 ) -> Decisions:
+    """Decide which of the spare segments to condemn, and return that as decisions to publish.
+
+    Being spare is not enough: a running writer may have stored segments that no point or draft
+    refers to yet. Each spare segment falls under the first case that fits:
+
+        case        the segment's generation                    what is condemned
+        superseded  is at most the lowest that a kept point     all before that generation's
+                    has of the partition                        lowest needed offset
+        in use      is a later one that a kept point has        nothing
+        dropped     is at most the last that a removed point    all up to and including that
+                    has, and no kept point has the partition    last generation
+        abandoned   is any other, and was last written          the whole generation
+                    ABANDONED_MS before the oldest kept point
+        in flight   is any other, and was written later         nothing
+
+    For example, the kept points need generation 5 of a partition from offset 300 on. Generations up
+    to 4 are condemned, and so are the offsets below 300 of generation 5. Generation 9, which no
+    point has, may be a running `--full` copy: it stays until it counts as abandoned.
+    """
+    # The order is descending, so each partition ends up with its lowest kept generation.
     lowest = {
         topic_partition: (generation, start)
         for (topic_partition, generation), start in sorted(kept.starts.items(), reverse=True)
@@ -249,21 +317,31 @@ def _condemned(
             continue
         topic_partition, generation, _ = owner
         if topic_partition in lowest and generation <= lowest[topic_partition][0]:
+            # Superseded.
             starts[layout.name_of(topic_partition)] = lowest[topic_partition]
         elif (topic_partition, generation) not in kept.starts:
+            # Dropped, abandoned or in flight. A cycle gives one generation to all partitions that
+            # it copies anew, so a write to any of them shows that the writer is alive.
             unknown[topic_partition, generation] = None
             written_ms[generation] = max(each.modified_ms, written_ms.get(generation, 0))
+    # The order is ascending, so each partition ends up with its highest removed generation.
     last = dict(sorted(removed.starts))
     generations: dict[str, list[int]] = {}
     for topic_partition, generation in unknown:
         if topic_partition not in lowest and generation <= last.get(topic_partition, -1):
+            # Dropped.
             starts[layout.name_of(topic_partition)] = last[topic_partition] + 1, 0
         elif written_ms[generation] < oldest.modified_ms - ABANDONED_MS:
+            # Abandoned.
             generations.setdefault(layout.name_of(topic_partition), []).append(generation)
     return Decisions(oldest_point=oldest.key, starts=starts, generations=generations)
 
 
 def _doomed(spare: Iterable[ObjectInfo], decided: Decisions, kept: _Needs) -> Iterator[ObjectInfo]:
+    """Yield the objects to delete: those that are condemned, and that `kept` still does not need.
+
+    Files have no decisions of their own. They are condemned together with the points that use them.
+    """
     for each in spare:
         owner = layout.owner_of(each.key)
         is_condemned = owner is None or decided.condemns(
@@ -274,14 +352,19 @@ def _doomed(spare: Iterable[ObjectInfo], decided: Decisions, kept: _Needs) -> It
 
 
 def _without_points(markers: Iterable[str], points: Iterable[ObjectInfo]) -> Iterator[str]:
-    """Yield the keys of the recovery points that have a draft, and are not among these."""
+    """Yield the keys of the recovery points that have a draft among `markers`, but are not among
+    `points`."""
     return _difference(filter(None, map(layout.point_of_draft, markers)), _keys(points))
 
 
 def _finished(
     markers: PackedList[str], points: PackedList[ObjectInfo], oldest_key: str
 ) -> Iterator[str]:
-    """Yield the markers that tell nothing beyond what the points and the decisions do."""
+    """Yield the cycle markers that can be deleted.
+
+    A marker stays if its cycle is later than the newest recovery point, or if it is the draft of a
+    point that may still be published.
+    """
     pending = {key for key in _without_points(markers, points) if key >= oldest_key}
     newest = layout.number_of(points[-1].key)
     for marker in markers:
@@ -294,7 +377,7 @@ def _keys(objects: Iterable[ObjectInfo]) -> Iterator[str]:
 
 
 def _difference(keys: Iterable[str], others: Iterator[str]) -> Iterator[str]:
-    """Yield the keys that are not among the others. Both are in order."""
+    """Yield the `keys` that are not among `others`. Both must be sorted."""
     other: str | None = ""
     for key in keys:
         while other is not None and other < key:

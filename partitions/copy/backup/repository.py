@@ -1,4 +1,5 @@
-"""Reads and writes the objects of a backup: with retries, and checked against their keys."""
+"""Reads and writes the objects of a backup, with retries, and verifies them against the checksums
+in their keys."""
 
 from __future__ import annotations
 
@@ -35,41 +36,42 @@ from partitions.object_stores.seam import (
 T = TypeVar("T")
 
 AT_ONCE: Final = 16
-"""Requests to the object store."""
+"""At most this many requests to the object store run concurrently."""
 PAUSES_S: Final = (0.2, 1.0, 3.0, 6.0)
-"""Between the attempts of one request."""
+"""A failed request to the object store is retried after each of these pauses."""
 DISCARD_PAUSE_S: Final = 600.0
-"""After the store has not let a marker be removed, that is not tried for this long."""
+"""After `discard` has failed to delete an object, it makes no further attempt for this long."""
 
 
 class ObjectAccessDenied(CopyRefused):
-    """The object store refuses a request."""
+    """The object store has denied a request, for example because the credentials lack a
+    permission."""
 
 
 OnDenied = Callable[[str, ObjectAccessDenied], None]
 
 
 class Objects(Protocol):
-    """The operations of an `ObjectStore`, to be awaited. They raise ObjectStoreError."""
+    """The operations of an `ObjectStore` as coroutines. They raise ObjectStoreError."""
 
     async def put(self, key: str, data: bytes) -> None:
         """Write an object, durably."""
 
     async def get(self, key: str, length: int) -> bytes:
-        """An object's first bytes."""
+        """Return the first `length` bytes of an object."""
 
     async def list(self, folder: str, after: str) -> ObjectListing:
-        """A page of the objects below a folder."""
+        """Return one page of the objects below a folder whose keys are greater than `after`."""
 
     async def folders(self, folder: str) -> tuple[str, ...]:
         """List the names of the folders directly in a folder, in order."""
 
     async def delete(self, keys: Sequence[str]) -> None:
-        """Remove objects."""
+        """Delete the objects with these keys. A missing object is not an error."""
 
 
 class Repository:
-    """A backup's URL. Methods raise CopyError."""
+    """Gives access to the objects of the backup at one URL. Methods raise CopyError."""
 
     def __init__(
         self, objects: Objects, network: Network, new_scratch: Callable[[], Scratch] | None = None
@@ -81,8 +83,10 @@ class Repository:
         self._scratch_in_use: Callable[[], Scratch | None] = lambda: None
 
     def packed(self, kind: type[T], items: Iterable[T] = ()) -> PackedList[T]:
-        """Return a list that may be as long as the history. All such lists share one scratch
-        space, which is freed with the last of them."""
+        """Return a compressed list, for items that may be as numerous as the backup's objects.
+
+        All such lists share one scratch space, which is freed with the last of them.
+        """
         scratch = self._scratch_in_use()
         if scratch is None and self._new_scratch is not None:
             scratch = self._new_scratch()
@@ -104,7 +108,8 @@ class Repository:
             await self.network.sleep(pause_s)
 
     async def each(self, works: Iterable[Callable[[], Awaitable[T]]]) -> list[T]:
-        """The results of several things, of which some are done at once. Raises the first error."""
+        """Run the coroutine functions, up to AT_ONCE concurrently, and return their results in
+        order. Raises the first error."""
         waiting, done, errors = enumerate(works), dict[int, T](), list[CopyError]()
 
         async def serve() -> None:
@@ -122,7 +127,8 @@ class Repository:
         return [done[number] for number in range(len(done))]
 
     async def put(self, key: str, data: bytes) -> None:
-        """Write an object. A locked bucket may refuse one that it has already."""
+        """Write an object. A failure is ignored if the object exists with this content, because a
+        bucket with object lock may refuse to overwrite it."""
         try:
             await self._retrying(partial(self._objects.put, key, data))
         except CopyError as error:
@@ -133,7 +139,7 @@ class Repository:
             raise
 
     async def exists(self, key: str) -> bool:
-        """Is there an object with this key?"""
+        """Return whether the backup has an object with this key."""
         try:
             await self._retrying(partial(self._objects.get, key, 1))
         except BackupDamaged:
@@ -141,14 +147,16 @@ class Repository:
         return True
 
     async def mark_version(self) -> None:
-        """Make earlier releases refuse this backup, because they do not know its rules."""
+        """Write the object that makes releases of format version 1 refuse this backup, whose rules
+        they do not know."""
         try:
             await self.get(layout.VERSION_KEY, len(layout.VERSION_DATA))
         except BackupDamaged:
             await self.put(layout.VERSION_KEY, layout.VERSION_DATA)
 
     async def get(self, key: str, size_max: int) -> bytes:
-        """An object whose key has its checksum."""
+        """Read an object, and verify it against the checksum in its key. Raises BackupDamaged if it
+        is missing or corrupt."""
         data = await self._retrying(partial(self._objects.get, key, size_max + 1))
         if not layout.is_intact(key, data):
             raise BackupDamaged(f"the object {key} is damaged: its checksum is wrong")
@@ -161,7 +169,8 @@ class Repository:
     async def each_page(
         self, folder: str, visit: Callable[[Sequence[ObjectInfo]], None], after: str = ""
     ) -> None:
-        """List all of them, in order."""
+        """Call `visit` with each page of the objects below a folder, in key order, starting after
+        the key `after`."""
         while True:
             page = await self.page(folder, after)
             visit(page.objects)
@@ -170,7 +179,7 @@ class Repository:
             after = page.objects[-1].key
 
     async def listed(self, folder: str) -> list[ObjectInfo]:
-        """Return the objects of a folder that has few."""
+        """Return all objects below a folder as one list. Use it only for small folders."""
         found: list[ObjectInfo] = []
         await self.each_page(folder, found.extend)
         return found
@@ -180,7 +189,8 @@ class Repository:
         return await self._retrying(partial(self._objects.folders, folder))
 
     async def delete(self, keys: Iterable[str], on_denied: OnDenied | None = None) -> None:
-        """Remove objects. With `on_denied`, one that the store refuses to remove stops no other."""
+        """Delete objects. If `on_denied` is given, it is called for each denied key, and the other
+        keys are still deleted."""
 
         async def delete_one(key: str, on_denied: OnDenied) -> None:
             try:
@@ -197,8 +207,8 @@ class Repository:
                 await self.each(partial(delete_one, key, on_denied) for key in some)
 
     async def discard(self, keys: Iterable[str]) -> None:
-        """Try to remove objects that do no harm if they stay. A writer needs no permission to
-        delete."""
+        """Try to delete objects that do no harm if they stay. Errors are ignored, so that a backup
+        writer needs no permission to delete."""
         if self.network.now_s() < self._discards_from_s:
             return
         try:
@@ -208,7 +218,8 @@ class Repository:
             self._discards_from_s = self.network.now_s() + DISCARD_PAUSE_S
 
     async def markers(self, first: int = 0) -> PackedList[str]:
-        """Return the keys of the announcements and drafts, from the drafts of a cycle on."""
+        """Return the keys of the cycles' announcements and drafts that sort after the announcement
+        of cycle `first`."""
         found = self.packed(str)
         await self.each_page(
             layout.CYCLES,
@@ -218,7 +229,8 @@ class Repository:
         return found
 
     async def points(self, first: int = 0) -> PackedList[ObjectInfo]:
-        """Return the recovery points from a cycle on, with pruned ones that are still there."""
+        """List the recovery points from cycle `first` on, including pruned ones that have not been
+        deleted yet."""
         found = self.packed(ObjectInfo)
         await self.each_page(
             layout.nested(layout.POINTS) if first else layout.POINTS,
@@ -228,13 +240,17 @@ class Repository:
         return found
 
     async def newest_points(self, count: int) -> list[str]:
-        """Return the keys of the last recovery points."""
+        """Return the keys of the newest `count` recovery points, oldest first."""
         found = await self._newest_below(layout.nested(layout.POINTS), layout.POINT_LEVELS, count)
         return found if len(found) == count else await self._newest_by_time(count)
 
     async def _newest_by_time(self, count: int) -> list[str]:
-        """Version 1 has its points in one folder, by time. This looks for the last page: back from
-        now in growing steps, and then by bisection."""
+        """Find the newest recovery points of a backup in format version 1, without listing all of
+        them.
+
+        That version keeps its points in one folder, ordered by time. The search for the last page
+        goes back from now in growing steps, and then bisects.
+        """
         page = await self.page(layout.POINTS, "")
         keys = _point_keys(page.objects)
         if len(keys) > 1:
@@ -272,14 +288,18 @@ class Repository:
         return BackupMissing("there is no backup at this URL")
 
     async def point(self, key: str) -> RecoveryPoint:
-        """A recovery point."""
+        """Read and validate the recovery point with this key. Raises BackupDamaged if it is missing
+        or corrupt."""
         return layout.decode_point(key, await self.get(key, layout.POINT_BYTES_MAX))
 
     async def segments(
         self, folder: str, first: int = 0, *, only_nested: bool = False
     ) -> PackedList[BackupSegment]:
-        """Return those of one copy of a partition, in order. Those that begin before `first` may
-        be left out, and with `only_nested` those of version 1 are."""
+        """List the segments in the folder of one partition's copy, ordered by their first offset.
+
+        Segments that begin before offset `first` may be omitted. `only_nested` omits those of
+        format version 1.
+        """
         former, present, nested = (
             self.packed(BackupSegment),
             self.packed(BackupSegment),
@@ -307,8 +327,12 @@ def _point_keys(objects: Iterable[ObjectInfo]) -> list[str]:
 
 
 def cover(segments: Iterable[BackupSegment], start: int, end: int) -> Iterator[BackupSegment]:
-    """Yield the segments to read for a range of offsets, and a gap for each part that none has.
-    Segments are in order, and overlap if several writers have made them."""
+    """Yield the segments to read for a range of offsets, and a gap (a segment without a key) for
+    each missing part.
+
+    `segments` must be ordered by their first offset. They overlap if several writers made them, and
+    then the one that reaches furthest is chosen.
+    """
     waiting, at = iter(segments), start
     following = next(waiting, None)
     while at < end:

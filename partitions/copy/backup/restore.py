@@ -1,4 +1,5 @@
-"""Restores a backup into a cluster. All that can be refused is refused before anything changes."""
+"""Restores a backup into a cluster. Every check that can refuse the restore runs before anything is
+changed."""
 
 from __future__ import annotations
 
@@ -56,31 +57,39 @@ from partitions.records import iter_records, split_batches
 from partitions.registry.state import RegistryState
 
 COMPARISONS_MAX: Final = 5
-"""A partition whose leader is changing cannot be compared, so that is tried again."""
+"""The final comparison is attempted this many times, because a partition cannot be compared while
+its leader changes."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreOptions:
-    """How the chosen things are restored."""
+    """The options that control how the selected topics and users are restored."""
 
     settings: Mapping[str, str] = field(default_factory=dict)
-    """Of every topic, in place of its own."""
+    """These settings override the saved ones in every restored topic."""
     replication_factor: int | None = None
     acting: Collection[str] = ()
+    """The names of settings with side effects that the user has allowed with `--with-setting`."""
     passphrase: Passphrase | None = None
     without_credentials: bool = False
     bytes_per_second: int | None = None
     redelivers: bool = False
-    """Delay topics whose state is not in the backup deliver all their records."""
+    """If this is set, delay topics whose state is not in the backup deliver all their records
+    again."""
     credentials: tuple[str, str] | None = field(default=None, repr=False)
     """The user and the password with which the client authenticates."""
     matching: clients.Matching | None = None
-    """Without it, every regular expression of a subscription counts as matching."""
+    """Matches topic names against a subscription's regular expression. With None, every expression
+    counts as matching."""
 
 
 class BackupRestore:
-    """One restore: `prepare` checks and plans it, `copy` carries it out, and `open` ends it. The
-    same again goes on where it was interrupted. Methods raise CopyError and ClientError."""
+    """One restore: `prepare` checks and plans it, `copy` writes the data, and `open` lets producers
+    use the topics.
+
+    Repeating an interrupted restore with the same arguments resumes it. Methods raise CopyError and
+    ClientError.
+    """
 
     plan: RestorePlan
     target: ClusterTarget
@@ -96,13 +105,15 @@ class BackupRestore:
         self.store: bytes | None = None
         """The snapshot of the key-value store, which the caller restores."""
         self.additions = schemas.Additions()
-        """The schemas that are added, unless their topic is restored as it is."""
+        """The schemas to merge into the cluster's registry. It is empty if the registry's topic is
+        restored unchanged."""
         self.replicas: dict[str, int] = {}
-        """The replication factors, by topic."""
+        """Maps each restored topic's name to the replication factor that it gets."""
         self.comparison = CopyComparison([])
         """After `copy`, this says how the cluster compares with the plan."""
         self.is_opening = False
-        """An earlier run has written everything, and was interrupted while it opened the topics."""
+        """An earlier run has written everything, and was interrupted while it opened the topics to
+        producers."""
         self._repository = repository
         self._client = client
         self._choice = choice
@@ -117,11 +128,11 @@ class BackupRestore:
 
     @property
     def differences(self) -> list[str]:
-        """A sentence for each thing that is not as it was."""
+        """Return a message for each way in which the restored cluster differs from the source."""
         return list(self.target.differences)
 
     async def prepare(self) -> None:
-        """This changes nothing."""
+        """Plan the restore, and check it against the cluster without changing anything there."""
         await imports.require(self._client)
         listed = await ClusterTarget(self._client).existing()
         present = {name: entries for name, (_, entries) in listed.items()}
@@ -134,6 +145,9 @@ class BackupRestore:
         topics = self._with_delay_topics(
             [self._with_settings(topic) for topic in plan.description.topics]
         )
+        # The registry's topic is copied like any other only if it is restored whole, under its own
+        # name, and nothing is in its way. Otherwise its schemas are merged into the cluster's
+        # registry.
         own = next((topic for topic in topics if topic.name == plan.description.registry), None)
         is_taken = own and (own.name != name or (name in present and self._obstacle(own, present)))
         merges = own is None or bool(is_taken) or choice.time_ms is not None
@@ -162,7 +176,12 @@ class BackupRestore:
         )
 
     async def copy(self) -> list[CopyFault]:
-        """Write everything. Returns why some records are missing; then the topics stay closed."""
+        """Write the schemas, records, group offsets and everything else, and compare the result
+        with the plan.
+
+        Returns the faults that left records missing. If there are any, the topics must stay closed
+        to producers.
+        """
         if self._adds_schemas:
             await schemas.add(
                 self._client, self.additions, self.target.differs, self._registry_name
@@ -183,14 +202,16 @@ class BackupRestore:
         return faults
 
     async def _compare_schemas(self) -> None:
-        """The registry has stayed open while the records were copied, so it is read again."""
+        """Read the registry again and report missing schemas, because clients could change it while
+        the records were copied."""
         if self._adds_schemas or self.additions.versions:
             registry = await schemas.read_registry(self._client, self._registry_name)
             for text in self.additions.differences(registry):
                 self.target.differs(text)
 
     async def _compare(self) -> None:
-        """Brokers cut the state of a delay topic to its records, so that is not compared."""
+        """Compare the cluster with the plan. Delay states are left out, because brokers trim them
+        to the restored records."""
         topics = [replace(topic, delay_states=[]) for topic in self._closed]
         for attempt in range(COMPARISONS_MAX):
             await self._client.network.sleep(attempt / 4)
@@ -206,8 +227,13 @@ class BackupRestore:
             self.target.differs(text)
 
     async def open(self, last_step: Callable[[], Awaitable[None]] | None = None) -> None:
-        """Let producers write to the topics. An open topic has no copy state, so the last one tells
-        until the end that the others are this restore's. `last_step` is done once it does."""
+        """Open the restored topics to producers, by removing their copy state (the setting
+        `import.source`).
+
+        An open topic no longer shows that it belongs to this restore. So the last topic first gets
+        a checksum of all names, and is opened after the others: a rerun after a crash recognizes
+        the restore by it. `last_step` runs once that checksum is stored, before any topic opens.
+        """
         names = [topic.name for topic in self._closed]
         if names:
             copy_state = self.target.copy_state(self.plan.description, self._closed[-1])
@@ -235,7 +261,8 @@ class BackupRestore:
             self.target.differs(text)
 
     def _begun_with(self, keys: PackedList[str], present: Mapping[str, Entries]) -> PackedList[str]:
-        """Return the recovery points that there were when this restore was begun."""
+        """Return the recovery points that existed when an interrupted run of this restore began, so
+        that it resumes from the same one."""
         choice = self._choice
         wanted = {new or old for old, new in choice.topics.items()}
         for name, entries in present.items():
@@ -288,7 +315,8 @@ class BackupRestore:
         return self.target.obstacle(self.plan.description, topic, present[topic.name])
 
     def _check_names(self, topics: list[SourceTopic], present: Mapping[str, Entries]) -> None:
-        """Each topic is new, or was begun by this restore."""
+        """Raise Exists unless each topic is either absent from the cluster or was begun by this
+        restore."""
         for topic in topics:
             if topic.name in present and (cause := self._obstacle(topic, present)):
                 raise Exists(
@@ -306,8 +334,8 @@ class BackupRestore:
             self.target.differs(text)
 
     def _with_settings(self, topic: SourceTopic) -> SourceTopic:
-        """With the settings that were asked for, and without a limit that would delete restored
-        records at once."""
+        """Return the topic with the user's settings applied, and with any retention limit lifted
+        that would delete restored records at once."""
         given = {} if topic.name == self.plan.description.registry else dict(self._options.settings)
         if not topic.delay_target:
             given.pop(DELAY_TARGET, None)
@@ -376,7 +404,8 @@ class BackupRestore:
             )
 
     async def _with_own_credentials(self, saved: list[CopiedUser]) -> list[CopiedUser]:
-        """If this user has the saved password already, only its further mechanisms are added."""
+        """Return the users to restore. If the restoring user already has the saved password, its
+        credentials stay, and only missing mechanisms are added."""
         credentials = self._options.credentials
         if not credentials or not (
             own := await own_credentials.equivalents(self._client, saved, *credentials)
@@ -413,7 +442,8 @@ class BackupRestore:
     # --- schemas
 
     async def _registry_of(self, point: RecoveryPoint) -> SourceTopic | None:
-        """Return the registry's topic. Version 1 does not name it, so there its records tell."""
+        """Return the schema registry's topic in a recovery point, or None. Format version 1 does
+        not name it, so there it is recognized by its records."""
         if id(point) not in self._registries:
             found = next(
                 (t for t in point.description.topics if t.name == point.description.registry), None
@@ -433,7 +463,8 @@ class BackupRestore:
         return False
 
     async def _plan_schemas(self, topics: list[SourceTopic], *, whole: SourceTopic | None) -> None:
-        """`whole` is the registry's topic, if all its schemas are wanted."""
+        """Decide which schemas to add to the cluster's registry. `whole` is the registry's topic if
+        all its schemas are wanted, and otherwise None."""
         if whole and (history := await self._history(self.plan.origins[whole.id])):
             self.additions.update(history.for_all())
             if count := history.state.skipped:
@@ -450,8 +481,11 @@ class BackupRestore:
         self._adds_schemas = bool([*self.additions.lacking(self._registry, self.target.differs)])
 
     async def _history(self, origin: TopicOrigin) -> schemas.RegistryHistory | None:
-        """The schemas as of a topic's time. Those of later times are there too, in case clocks
-        differ, but later deletions are not."""
+        """Replay the saved schema registry up to the time to which a topic is restored.
+
+        Schemas registered later are included, in case clocks differ, but later deletions are not
+        applied.
+        """
         point = origin.latest
         topic = await self._registry_of(point)
         found = copy_in(point, SourcePartition(topic.id, 0)) if topic else None
@@ -472,7 +506,11 @@ class BackupRestore:
         return self._histories[folder, span.end]
 
     async def _used(self, topic: SourceTopic, history: schemas.RegistryHistory) -> set[int | bytes]:
-        """The schemas that a topic's records name. They are only read if the answer matters."""
+        """Return the ids of the schemas that a topic's records refer to.
+
+        If the cluster's registry already has all saved schemas, no record is read, and the result
+        is empty.
+        """
         if history.is_within(self._registry):
             return set()
         known = history.known()

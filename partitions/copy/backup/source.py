@@ -1,4 +1,4 @@
-"""A backup as the source of a copy. It only reads."""
+"""Reads a backup as the source of a copy, for a restore. It never writes to the backup."""
 
 from __future__ import annotations
 
@@ -27,11 +27,11 @@ from raftlog.thresholds import threshold
 
 CHUNK_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
 SEGMENTS_MAX = threshold(256, tiny=(1,))
-"""Of one read."""
+"""One call of `BackupSource.read` fetches at most this many segments."""
 
 
 class BackupSource:
-    """Implements `CopySource`, for what a `RestorePlan` has chosen."""
+    """Implements `CopySource` for the topics and segments that a `RestorePlan` has chosen."""
 
     def __init__(
         self,
@@ -41,31 +41,36 @@ class BackupSource:
         *,
         on_damage: Callable[[str], None] | None = None,
     ) -> None:
-        """`segments` cover the offsets of each partition in `description`; one without a key is
-        missing. With `on_damage`, what is lost becomes a gap, and that gets a sentence about it."""
+        """Serve `segments`, which must cover each partition's offsets in `description`. A segment
+        without a key is missing.
+
+        If `on_damage` is given, it gets a message about each lost range, which then becomes a gap
+        instead of a fault.
+        """
         self._on_damage = on_damage
         self._repository = repository
         self._description = description
         self._segments = segments
 
     async def describe(self) -> ClusterDescription:
-        """See `CopySource`."""
+        """Return the planned description of the cluster, which never changes."""
         return self._description
 
     async def hidden(self, names: Collection[str]) -> list[str]:
-        """See `CopySource`."""
+        """Return no names, because a backup hides no topics from its reader."""
         return []
 
     async def check(
         self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
     ) -> dict[SourcePartition, CopyPosition | CopyFaultCause]:
-        """See `CopySource`. A recovery point never changes."""
+        """Report no changed positions, because the history in a recovery point never changes."""
         return {}
 
     async def read(
         self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int
     ) -> dict[SourcePartition, CopyChunk | CopyFaultCause]:
-        """See `CopySource`. Small segments are joined."""
+        """Read the next chunk of each wanted partition, about `bytes_max` in all. Small segments
+        are joined into one chunk."""
         found: dict[SourcePartition, CopyChunk | CopyFaultCause] = {}
         chosen: list[tuple[SourcePartition, BackupSegment, int]] = []
         for partition, (position, end) in wanted.items():
@@ -116,7 +121,8 @@ class BackupSource:
 async def read_segment(
     repository: Repository, segment: BackupSegment, start: int, end: int
 ) -> CopyChunk | CopyFaultCause:
-    """What a segment has of a range of offsets."""
+    """Return the batches that a segment has between offsets `start` and `end`, or the reason why
+    they are lost."""
     start, end = max(start, segment.start), min(end, segment.end)
     if not segment.key:
         return CopyChunk(start, end, b"") if segment.is_extra else absent(start, end)
@@ -132,6 +138,6 @@ async def read_segment(
 
 
 def absent(start: int, end: int) -> CopyFaultCause:
-    """For offsets that no segment has."""
+    """Return the fault for a range of offsets that no segment of the backup contains."""
     text = f"{offsets_text(start, end)} are lost: the backup has no object with them"
     return CopyFaultCause(CopyFaultKind.DAMAGED, start, end, text)

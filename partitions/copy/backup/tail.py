@@ -14,11 +14,13 @@ from partitions.copy.model import CopyChunk, CopyFaultCause, CopyFaultKind
 
 READ_BYTES: Final = 1024 * 1024
 READS_MAX: Final = 200
-"""A compacted topic's copy has its whole history. Beyond this, a new copy is less work."""
+"""A comparison with the source gives up after this many reads. The backup of a compacted topic
+keeps its whole history, so beyond this a new copy is less work."""
 
 
 class BackupTail:
-    """`read` is a `Read` of the segments in one folder. It raises CopyError."""
+    """Reads batches back from the segments of one partition's copy. Its method `read` is a `Read`,
+    and raises CopyError."""
 
     def __init__(self, repository: Repository, folder: str) -> None:
         self._repository = repository
@@ -28,7 +30,8 @@ class BackupTail:
         self._reads = 0
 
     async def read(self, start: int, end: int) -> CopyChunk | CopyFaultCause:
-        """Return the batches of the next few segments."""
+        """Return the batches from offset `start` on, as far as a few segments reach and at most up
+        to `end`."""
         self._reads += 1
         if self._reads > READS_MAX:
             text = "the source has compacted too much of the copy to compare the two"
@@ -49,8 +52,11 @@ class BackupTail:
         return CopyChunk(start, min(end, starts[-1]), b"".join(parts))
 
     async def _list(self, offset: int) -> PackedList[BackupSegment]:
-        """Keys have the first offsets, so this lists from ever further back until a segment has
-        this offset. A long history is not listed."""
+        """List the segments from the one that contains `offset` on, without listing a long history.
+
+        Keys sort by first offset, so the listing starts ever further back until a segment contains
+        the offset.
+        """
         distance = 1
         while self._segments is None or (
             self._listed_from and not next(cover(self._segments, offset, offset + 1)).key

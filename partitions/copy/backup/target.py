@@ -1,4 +1,5 @@
-"""A backup as the target of a copy: a segment for each chunk, and a recovery point each cycle."""
+"""Writes a backup as the target of a copy: one segment for each chunk, and one recovery point for
+each cycle."""
 
 from __future__ import annotations
 
@@ -33,8 +34,8 @@ from partitions.records import imported, split_batches
 
 
 class BackupTarget:
-    """Implements `CopyTarget`. Each cycle is announced in `cycles` before it describes the
-    source."""
+    """Implements `CopyTarget` for a backup. The caller must announce each cycle in `cycles` before
+    it describes the source."""
 
     keeps_generations = True
 
@@ -48,7 +49,8 @@ class BackupTarget:
     ) -> None:
         self.cycles = BackupCycles(repository)
         self.is_full = is_full
-        """While this is set, no copy is continued that was there before the first cycle."""
+        """While this is set (`--full`), only copies that this writer has begun are continued, so
+        every partition is copied again."""
         self.store_failed = False
         """The last cycle could not read the key-value store."""
         self._repository = repository
@@ -60,18 +62,25 @@ class BackupTarget:
         self._published = 0
         self._other_bases: dict[str, RecoveryPoint] = {}
         self._listed: set[SourcePartition] = set()
-        """These partitions have no segments beyond their positions. A cycle that makes no recovery
-        point may leave some, which nothing of another history may be written beside."""
+        """These partitions are known to have no segments beyond their positions. A cycle that
+        publishes no recovery point may leave such segments, and records from another history of the
+        source must not be written beside them. So the set is cleared after such a cycle."""
 
     @property
     def has_published(self) -> bool:
-        """Has this writer made a recovery point?"""
+        """Return whether this writer has published at least one recovery point."""
         return bool(self._published)
 
     async def begin(
         self, description: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
     ) -> dict[str, CopyFaultCause]:
-        """Continue each partition's newest copy that is neither condemned nor incomplete."""
+        """Set `positions` to where each partition's copy continues in this cycle.
+
+        The candidates are this writer's own positions and those of earlier recovery points. The
+        newest one wins that a prune has not condemned, that has lost no segments, and that no full
+        copy has replaced. If none is left, the partition is copied again from its start, as a new
+        generation.
+        """
         cycles, now_ms = self.cycles, self._repository.network.wall_ms()
         await cycles.claim(description.cluster_id)
         if cycles.has_lost_objects:
@@ -133,8 +142,11 @@ class BackupTarget:
         return not self.cycles.decided.condemns(partition, at.generation, start)
 
     async def _read_other_bases(self, description: ClusterDescription) -> dict[str, RecoveryPoint]:
-        """Return, by key, the recovery points that are continued besides the newest: that of a new
-        full copy, and the last ones with topics that were left out since."""
+        """Return, by key, the recovery points besides the newest whose copies may be continued.
+
+        These are the point of a new full copy, and the last points of topics that were left out and
+        are now back.
+        """
         base, decided = self.cycles.point, self.cycles.decided
         if base is None:
             return {}
@@ -172,14 +184,15 @@ class BackupTarget:
         return lowest
 
     async def held(self) -> Collection[str]:
-        """See `CopyTarget`."""
+        """Return the names of the topics in the recovery point that this cycle builds on."""
         base = self.cycles.point
         return [topic.name for topic in base.description.topics] if base else []
 
     async def _resumed(
         self, partition: SourcePartition, known: CopyPosition | None, span: OffsetSpan
     ) -> CopyPosition | None:
-        """The position after the segments that a writer has left without a recovery point."""
+        """Advance `known` over the segments that a writer has stored without publishing a recovery
+        point, for example before a crash."""
         if (known and known.offset >= span.end) or span.start == span.end == 0:
             return known
         start = known.offset if known else span.start
@@ -197,7 +210,7 @@ class BackupTarget:
         return known
 
     def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
-        """See `CopyTarget`."""
+        """Return a function that reads batches back from the partition's copy in the backup."""
         return BackupTail(self._repository, layout.folder_of(partition, position.generation)).read
 
     async def write(
@@ -205,7 +218,8 @@ class BackupTarget:
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """See `CopyTarget`."""
+        """Store each chunk as a segment, and return a fault for each chunk with a batch that is too
+        large to restore."""
 
         async def put(partition: SourcePartition, chunk: CopyChunk) -> None:
             folder = layout.folder_of(partition, positions[partition].generation)
@@ -227,7 +241,7 @@ class BackupTarget:
         positions: Mapping[SourcePartition, CopyPosition],
         faults: list[CopyFault],
     ) -> None:
-        """See `CopyTarget`."""
+        """Store the users and the key-value store, and publish the cycle's recovery point."""
         cycles, store = self.cycles, await self._store()
         self.store_failed = store.has_failed
         if store.omitted:
@@ -245,13 +259,15 @@ class BackupTarget:
 
 
 def _with_sane_time(position: CopyPosition, now_ms: int) -> CopyPosition:
-    """A time in the future does not say which tombstones the copy has seen."""
+    """Reset a position's `since_ms` to 0 if it lies in the future, because it then cannot tell
+    which tombstones the copy has seen."""
     is_wrong = position.since_ms > now_ms + history.CLOCK_ERROR_MS
     return position._replace(since_ms=0) if is_wrong else position
 
 
 def _refusal(chunk: CopyChunk) -> CopyFaultCause | None:
-    """Say why no cluster would take a chunk back."""
+    """Return a fault if the chunk has a batch that is too large for any cluster to import, and
+    otherwise None."""
     limit = imported.BATCH_BYTES_MAX
     for header, _ in split_batches(chunk.batches) if len(chunk.batches) > limit else ():
         if header.size > limit:

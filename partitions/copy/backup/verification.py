@@ -1,4 +1,5 @@
-"""Reads all that the recovery points need, and compares the newest with what was asked for."""
+"""Verifies a backup: reads every object that its recovery points need, and reports what the newest
+point lacks."""
 
 from __future__ import annotations
 
@@ -29,21 +30,22 @@ from partitions.copy.pace import CopyPace
 
 BATCH: Final = 1000
 _Copy = tuple[SourcePartition, int]
-"""A partition, with the generation of its copy."""
+"""Identifies one copy of a partition, as (partition, generation)."""
 
 
 class Verified(NamedTuple):
-    """What `verify` has read, and found."""
+    """The result of verifying a backup: how much was read, and which problems were found."""
 
     points: int
     objects: int
     bytes: int
     faults: list[CopyFault]
-    """Offsets that cannot be restored."""
+    """The ranges of offsets that cannot be restored."""
     damage: list[str]
-    """What is wrong with other objects."""
+    """A message for each missing or damaged object other than a segment."""
     differences: list[str]
-    """What the source had, and the newest recovery point has never got."""
+    """A message for each thing that the source had, but that never reached the newest recovery
+    point."""
     notices: list[str]
     compared: dict[str, dict[str, int]]
 
@@ -55,13 +57,15 @@ async def verify(
     bytes_per_second: int | None = None,
     on_progress: Callable[[int], None] = lambda size: None,
 ) -> Verified:
-    """Read all that any recovery point needs. `on_progress` gets the bytes so far."""
+    """Read and check every object that any recovery point needs. `on_progress` is called with the
+    bytes read so far."""
     keys = await history.point_keys(repository)
     reader = _Reader(repository, CopyPace(repository.network, bytes_per_second), on_progress)
     needs = await _needs_of(repository, keys)
     await reader.read(needs)
     log = DecisionLog(repository)
-    # What a prune has removed meanwhile is no damage.
+    # A concurrent prune removes objects, which looks like damage. So judge the findings again by
+    # the points that remain, and start over if none of those that were read remains.
     while (oldest := (await log.read()).oldest_point) > keys[0] and (
         needs.damage or reader.lost or reader.damage
     ):
@@ -127,7 +131,7 @@ def _overlaps(spans: Iterable[OffsetSpan], cause: CopyFaultCause) -> bool:
 
 
 class _Needs:
-    """Collects what recovery points refer to."""
+    """Collects the offset ranges and files that a series of recovery points refers to."""
 
     def __init__(self, files: PackedList[BackupFile]) -> None:
         self.spans: dict[_Copy, list[OffsetSpan]] = {}
@@ -135,7 +139,8 @@ class _Needs:
         self.files = files
         self.new_files: list[BackupFile] = []
         self.missed: list[CopyFault] = []
-        """The source has deleted these records between two recovery points."""
+        """The records that the source deleted between two recovery points, before the backup had
+        copied them."""
         self.damage: list[str] = []
         self.newest: RecoveryPoint | None = None
 
@@ -175,7 +180,7 @@ def _joined(spans: Iterable[OffsetSpan]) -> list[OffsetSpan]:
 
 
 def _within(segments: Iterable[BackupSegment], spans: list[OffsetSpan]) -> Iterator[BackupSegment]:
-    """Yield the segments and the gaps that touch these spans, which are apart and in order."""
+    """Yield the segments and gaps that overlap `spans`, which must be sorted and disjoint."""
     number = 0
     for segment in cover(segments, spans[0].start, spans[-1].end):
         while spans[number].end <= segment.start:
@@ -194,7 +199,8 @@ class _Reader:
         self.lost: list[tuple[_Copy, CopyFaultCause]] = []
         self.damage: dict[str, str] = {}
         self.sealed: bytes | None = None
-        """These are the newest credentials. Earlier ones may have had another passphrase."""
+        """The newest encrypted file, on which the passphrase is tested. Earlier files may have had
+        another passphrase."""
         self._repository = repository
         self._pace = pace
         self._on_progress = on_progress

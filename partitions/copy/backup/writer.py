@@ -1,4 +1,5 @@
-"""The copier of `quorate backup create`."""
+"""Runs the cycles of `quorate backup create`, and retries those that collide with a prune or
+another writer."""
 
 from __future__ import annotations
 
@@ -18,18 +19,21 @@ from partitions.copy.model import BackupDamaged, CopySource, CopyUnavailable, Of
 from raftlog.backoff import Backoff
 
 PAUSES_S: Final = 1.0, 30.0
-"""The first and the longest one, before a cycle that follows a failure of the object store."""
+"""After a failure of the object store, the next cycle waits for a backoff between these two
+bounds."""
 ATTEMPTS: Final = 6
-"""A cycle is begun this often, if prunes or other writers outdate it."""
+"""A backup cycle is attempted at most this many times if prunes or other writers keep invalidating
+it."""
 
 
 async def cluster_id_of(client: Client) -> str:
-    """Ask a cluster for its id, as its description has it."""
+    """Return the cluster's id, or "unknown" if it reports none, as in `ClusterDescription`."""
     return (await client.metadata([])).cluster_id or "unknown"
 
 
 class BackupWriter(Copier):
-    """Announces each cycle, and repeats one that is outdated before it is published."""
+    """A `Copier` into a backup. It announces each cycle, and repeats a cycle that a prune or
+    another writer has invalidated."""
 
     def __init__(
         self,
@@ -47,8 +51,11 @@ class BackupWriter(Copier):
         self._pause_s = 0.0
 
     async def cycle(self) -> CopyCycle:
-        """Once a recovery point has shown that URL and credentials are right, every error of the
-        object store counts as one that passes."""
+        """Run one backup cycle, after a backoff if the last one failed.
+
+        Once a published recovery point has proved the URL and the credentials right, every error of
+        the object store is raised as the transient CopyUnavailable.
+        """
         if self._pause_s:
             await self._network.sleep(self._pause_s)
         try:
@@ -83,7 +90,11 @@ class BackupWriter(Copier):
         return await super()._cycle()
 
     async def _handed_over(self, done: CopyCycle) -> CopyCycle:
-        """A full copy takes long, so other writers may have made newer points from the old one."""
+        """Make the other writers continue from the finished full copy.
+
+        A full copy takes long, so they may have published newer points from the old copy meanwhile.
+        One more cycle then puts the full copy into the newest point.
+        """
         if not await self.target.cycles.hand_over():
             done = await self._published()
             await self.target.cycles.hand_over()

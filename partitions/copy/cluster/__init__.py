@@ -1,6 +1,13 @@
 """A live cluster as the source and as the target of a copy.
 
-`source` and `target` move the records. `describing` reads all else that a cluster has, `settings`
-decides which settings a target gets, `state` writes groups, ACLs, quotas and users, and `schemas`
-adds schemas to a registry that has some already. `copy_states` says of what a topic is the copy.
+source, target  read and write the records
+describing      reads everything else: topics, settings, groups, ACLs, quotas and users
+settings        decides which settings a target gets
+state           writes settings, ACLs, quotas and users
+groups          writes the offsets of consumer and share groups
+journal         records in the target what a mirror has written there
+delay_topics    copies the delivery state of delay topics
+registry_topic  finds the schema registry's topic
+schemas         adds schemas to a registry that already has some
+copy_states     the topic setting that names the source of a topic being copied
 """

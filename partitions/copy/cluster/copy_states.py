@@ -1,9 +1,11 @@
-"""The *copy state* of a topic that is being filled, and its form in the setting `import.source`.
+"""Encodes the *copy state* of a topic that a mirror or a restore is filling, in its setting
+`import.source`.
 
     mirror    CLUSTER/TOPIC_ID [stopped: REASON]
     restore   CLUSTER/TOPIC_ID restore of POINT_MS [until TIME_MS] [with all records] [opening CRC]
 
-Copiers of earlier releases compare these texts, so the form stays. Only this module knows it.
+Copiers of earlier releases compare these texts, so the format must not change. Only this module
+parses it.
 """
 
 from __future__ import annotations
@@ -25,7 +27,8 @@ _ALL_RECORDS: Final = " with all records"
 
 
 class RestoreScope(NamedTuple):
-    """What a restore was asked for. Only a restore with the same scope continues it."""
+    """The arguments with which a restore was started. Only a restore with the same scope may resume
+    it."""
 
     point_ms: int
     """This was the time of the newest recovery point when the restore began."""
@@ -34,22 +37,25 @@ class RestoreScope(NamedTuple):
 
 
 class CopyState(NamedTuple):
-    """Names the cluster and the topic of which a topic is the copy."""
+    """Names the source cluster and topic from which a topic is being mirrored or restored."""
 
     cluster_id: str
     topic_id: str
     restore: RestoreScope | None = None
-    """A mirror has None."""
+    """The arguments of the restore that fills the topic, or None if a mirror fills it."""
     stopped: str | None = None
-    """Says why a mirror is not continued, and is None while it is."""
+    """The reason why the topic's mirroring has stopped, or None while it continues."""
     opening: str = ""
-    """A restore that only has to open its topics gives the last one a checksum of their names."""
+    """A checksum of all restored topics' names. A restore sets it on its last topic when it only
+    has to open them to producers."""
     stopped_by: CopyFaultKind | None = None
-    """`decode` sets this if the stored reason tells its kind, which only OVERTAKEN does."""
+    """The kind of fault that stopped the mirror. `decode` can only recognize OVERTAKEN in the
+    stored reason, and otherwise leaves None."""
 
 
 def encode(copy_state: CopyState) -> str:
-    """Return the setting's value. A reason is cut to one line of limited length."""
+    """Return the value for the setting `import.source`. The reason for a stop is cut to one line of
+    limited length."""
     text = f"{copy_state.cluster_id}/{copy_state.topic_id}"
     if (scope := copy_state.restore) is not None:
         until = "" if scope.until_ms is None else f"{_UNTIL}{scope.until_ms}"
@@ -60,7 +66,8 @@ def encode(copy_state: CopyState) -> str:
 
 
 def decode(text: str) -> CopyState | None:
-    """Read the setting's value. Returns None if the topic is open, or another tool fills it."""
+    """Parse the value of `import.source`. Returns None if the topic is open to producers, or
+    another tool fills it."""
     head, _, reason = text.partition(_STOPPED)
     source, is_restore, scope = head.partition(_RESTORE)
     cluster_id, slash, topic_id = source.rpartition("/")
@@ -81,7 +88,8 @@ def decode(text: str) -> CopyState | None:
 
 
 def text_in(entries: Entries) -> str:
-    """Return the value among a topic's settings, which is empty if the topic is open."""
+    """Return the value of `import.source` among a topic's settings. It is empty if the topic is
+    open to producers."""
     entry = entries.get(imports.SOURCE)
     return "" if entry is None else entry.value or ""
 

@@ -1,7 +1,9 @@
-"""Copies what delay topics know besides their records, and decides where the copies deliver.
+"""Copies the state of delay topics (which records are delivered or cancelled), and decides where
+the copies deliver.
 
-A delay topic that is being filled delivers nothing. It is bound to its target when it is opened,
-and an open delay topic that is not bound holds its records until somebody sets its target again.
+A delay topic delivers nothing while it is being filled. It is *bound* to its target topic when it
+is opened to producers. An open delay topic that is not bound holds its records until somebody sets
+its target again.
 """
 
 from __future__ import annotations
@@ -22,8 +24,11 @@ Exported = Mapping[TopicPartition, bytes | ClientError]
 async def with_states(
     client: Client, topics: list[SourceTopic], before: Exported, ids: Collection[str]
 ) -> list[SourceTopic]:
-    """Give delay topics the states that they had `before` the ends of the topics were read. `ids`
-    are those of all topics in the cluster."""
+    """Return `topics`, with the exported states `before` attached to the delay topics among them.
+
+    The states must have been exported before the topics' end offsets were read. `ids` are the ids
+    of all topics in the cluster.
+    """
     known = {partition: data for partition, data in before.items() if isinstance(data, bytes)}
     busy = set()
     for some in pages(known):
@@ -32,6 +37,8 @@ async def with_states(
         )
         busy |= {p for p, own in said.items() if isinstance(own, ClientError) or own.overdue}
     after = await delays.export_state(client, list(known))
+    # If a partition was delivering meanwhile, the target topic's copy may have records that the
+    # state does not count as delivered. Those may be delivered twice.
     states = {p: DelayState(data, p in busy or after[p] != data) for p, data in known.items()}
 
     def delay_topic(topic: SourceTopic) -> SourceTopic:
@@ -53,8 +60,8 @@ async def with_states(
 
 
 async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -> None:
-    """Tell delay topics that are being filled which of their records are done. Raises
-    Unavailable."""
+    """Import into delay topics that are being filled which of their records are delivered or
+    cancelled. Raises CopyUnavailable."""
     for topic_partition, error in (await delays.import_state(client, states)).items():
         if error is not None:
             raise CopyUnavailable(
@@ -66,9 +73,11 @@ async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -
 async def open_topics(
     client: Client, names: Iterable[str], targets: Mapping[str, str]
 ) -> list[str]:
-    """Open topics, and bind the delay topics among them to these targets. One request does both for
-    a delay topic, so no interruption leaves it unbound. Returns a sentence for each that cannot be
-    bound."""
+    """Open topics to producers, and bind the delay topics among them to their `targets`.
+
+    One request does both for a delay topic, so an interruption cannot leave it unbound. Returns a
+    warning for each delay topic that could not be bound.
+    """
     names, unbound = list(names), []
     for name in filter(targets.__contains__, names):
         change = {imports.SOURCE: None, DELAY_TARGET: targets[name]}
@@ -83,7 +92,8 @@ async def open_topics(
 
 
 def unbound_text(delay_topic: str, target: str, why: str) -> str:
-    """Return the sentence for a delay topic that is opened without delivering."""
+    """Return the warning for a delay topic that is opened without a target, and so delivers
+    nothing."""
     cure = hint("quorate topic alter", delay_topic, options=f"--config {DELAY_TARGET}={target}")
     return (
         f"{delay_topic} holds its records and delivers none, because {why}; to deliver them: {cure}"
@@ -91,7 +101,8 @@ def unbound_text(delay_topic: str, target: str, why: str) -> str:
 
 
 def stateless_text(delay_topic: str, *, redelivers: bool) -> str:
-    """Return the sentence for a delay topic whose copy does not say which records are done."""
+    """Return the warning for a delay topic whose copy does not say which records were already
+    delivered."""
     effect = (
         "all its records are delivered, so some may arrive twice or though they were cancelled"
         if redelivers
@@ -101,7 +112,8 @@ def stateless_text(delay_topic: str, *, redelivers: bool) -> str:
 
 
 def repeats_text(delay_topic: str, target: str) -> str:
-    """Return the sentence for a delay topic whose state is older than the copy of its target."""
+    """Return the warning for a delay topic that may deliver twice, because its state is older than
+    the copy of its target."""
     return f"the last records that {delay_topic} has delivered may arrive twice in {target}"
 
 
@@ -115,10 +127,16 @@ def for_restore(
     is_cut: bool,
     differs: Callable[[str], None],
 ) -> list[SourceTopic]:
-    """Point each delay topic at the copy of its target. `new_names` has all restored topics by
-    their old names. Into other topics, delay topics only deliver if that `is_asked` for. With
-    `keeps_target`, the user has named the target. `is_cut` means that the records end between two
-    recovery points."""
+    """Return the topics of a restore, with each delay topic pointed at the restored copy of its
+    target.
+
+    - `new_names` maps the old name of every restored topic to its new one.
+    - `is_asked` means that the user allows delivery into topics that this restore does not bring.
+    - `keeps_target` means that the user has named the target.
+    - `redelivers` means that a delay topic without a saved state delivers all its records.
+    - `is_cut` means that the restored records end between two recovery points.
+    - `differs` is called with each warning.
+    """
 
     def restored(delay_topic: SourceTopic) -> SourceTopic:
         target = delay_topic.delay_target

@@ -1,4 +1,4 @@
-"""Reads all that a cluster has, except the records, with Kafka's requests."""
+"""Reads everything that a cluster has except its records, through Kafka's protocol."""
 
 from __future__ import annotations
 
@@ -60,11 +60,12 @@ HIDDEN_GROUPS: Final = (
 HIDDEN_TOPICS: Final = (
     "topics may be hidden from this user, and those are not copied: a super user sees them all"
 )
-"""As `ClusterDescription.omitted` has them."""
+"""This warning and the two above appear in `ClusterDescription.omitted`."""
 _ANY_NAME: Final = "quorate-copy-any-name"
-"""A name that no ACL is meant for."""
+"""No ACL is expected to name this topic or group, so a request for it shows what the user may do by
+default."""
 _ANY_VALUE: Final = 1
-"""In each field of a filter for ACLs."""
+"""This code means ANY in each enumerated field of a DescribeAcls filter."""
 _TOPIC_RESOURCE: Final = 2
 _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
@@ -76,7 +77,8 @@ _ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)
 
 
 def id_of(topic: Listed) -> str:
-    """Kafka before 2.8 has no ids, so there the name stands for one."""
+    """Return a topic's id in hex. Kafka before 2.8 has no topic ids, so there a hash of the name is
+    used."""
     if any(topic.topic_id):
         return topic.topic_id.hex()
     return sha256((topic.name or "").encode()).hexdigest()[:32]
@@ -90,8 +92,14 @@ async def describe_cluster(
     finder: RegistryFinder | None = None,
     known: Iterable[CopiedGroup] = (),
 ) -> ClusterDescription:
-    """The cluster now. The order of the questions is a rule of the package. A caller that describes
-    again and again keeps one `finder`, and passes the groups that it has `known`."""
+    """Describe the cluster's current state, with the topics that `wanted` selects.
+
+    A caller that describes repeatedly should reuse one `finder`, and pass the groups of the last
+    description as `known`.
+    """
+    # The order matters: group offsets and delay states, then the partitions' end offsets, and the
+    # end of the schemas last. Each then only refers to data that lies within the ends which are
+    # read after it.
     before, positions, denied = await group_positions(client, known)
     registry = await (finder or RegistryFinder(client)).name(before)
 
@@ -111,7 +119,8 @@ async def describe_cluster(
     schemas = _topics_of(after, lambda name: name == registry and is_chosen(name))
     spans |= await _spans(client, schemas)
     entries |= await _topic_settings(client, schemas)
-    # Offsets are asked for by name, so they may be those of another topic if the id has changed.
+    # Offsets are requested by topic name. If a topic's id has changed meanwhile, they may belong to
+    # its successor, so the topic is left out.
     ids = {id_of(topic) for topic in after.topics}
     listed = schemas | {name: topic for name, topic in listed.items() if id_of(topic) in ids}
     topics = [_topic(listed[n], entries[n], spans, watermarks) for n in listed if entries.get(n)]
@@ -170,8 +179,11 @@ async def with_entries(
 async def _with_doubts(
     client: Client, found: ClusterDescription, wanted: Callable[[str], bool], *, sees_groups: bool
 ) -> ClusterDescription:
-    """Say what brokers may have left out of their lists. They list all groups for a user who may
-    describe the cluster, which is also the permission to read the ACLs."""
+    """Add warnings to the description if brokers may have hidden topics or groups from this user.
+
+    Brokers list all groups for a user who may describe the cluster, which is also the permission to
+    read the ACLs.
+    """
     is_restricted = NO_ACLS in found.omitted
     if is_restricted or await _hide_topics(client, found.acls, wanted):
         found = replace(found, omitted=[HIDDEN_TOPICS, *found.omitted])
@@ -182,7 +194,8 @@ async def _with_doubts(
 
 
 async def _optional(work: Awaitable[T], what: str, omitted: list[str]) -> T | None:
-    """None if the cluster has no such thing, or if this user may not see it."""
+    """Await a request, and return None if the cluster lacks the feature or denies access. A denial
+    is noted in `omitted`."""
     try:
         return await work
     except ClientError as error:
@@ -197,7 +210,8 @@ async def _optional(work: Awaitable[T], what: str, omitted: list[str]) -> T | No
 
 
 async def latest_metadata(client: Client) -> wire.metadata.MetadataResponse:
-    """From the controller if that is a broker: another one may not know the newest topics yet."""
+    """Fetch the metadata of all topics, from the controller if that is a broker, because other
+    brokers may not know the newest topics yet."""
 
     async def attempt() -> wire.metadata.MetadataResponse:
         to: Destination = ANY
@@ -217,7 +231,8 @@ async def latest_metadata(client: Client) -> wire.metadata.MetadataResponse:
 
 
 async def hidden(client: Client, names: Iterable[str]) -> list[str]:
-    """Those of these topics that this user may not describe, whether they exist or not."""
+    """Return the topics among `names` that this user may not describe, whether or not they
+    exist."""
     denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
     found = []
     for some in pages(sorted(names)):
@@ -229,8 +244,11 @@ async def hidden(client: Client, names: Iterable[str]) -> list[str]:
 async def _hide_topics(
     client: Client, given: list[AclBinding], wanted: Callable[[str], bool]
 ) -> bool:
-    """Brokers leave hidden topics out of their lists, but refuse them by name. So this asks for
-    the names and prefixes of the ACLs, and for one that has no ACL."""
+    """Return whether ACLs hide any wanted topic from this user.
+
+    Brokers silently omit hidden topics from listings, but refuse a request by name. So this
+    requests the names and prefixes in the ACLs, and one name that has no ACL.
+    """
     names = {acl.resource_name for acl in given if acl.resource_type == _TOPIC_RESOURCE}
     return bool(given and await hidden(client, {_ANY_NAME, *filter(wanted, names - {"*"})}))
 
@@ -300,8 +318,11 @@ def _topic(
 async def described(
     client: Client, kind: ConfigOwnerType, names: Iterable[str]
 ) -> dict[str, Entries]:
-    """All settings of these resources. A topic that does not exist has none, and one whose settings
-    this user may not read is left out."""
+    """Return all settings of the named resources, by name.
+
+    A topic that does not exist has no entries. A topic whose settings this user may not read is
+    left out.
+    """
     found: dict[str, Entries] = {}
     denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
     accept, schema = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, denied], wire.describe_configs
@@ -328,12 +349,14 @@ async def _topic_settings(client: Client, topics: Mapping[str, Listed]) -> dict[
 
 
 def delay_target(entries: Entries) -> str:
-    """Return the topic into which a topic with these settings delivers, or an empty text."""
+    """Return the target of a delay topic with these settings, or an empty string for any other
+    topic."""
     return (entries[DELAY_TARGET].value or "") if DELAY_TARGET in entries else ""
 
 
 def values_of(entries: Entries, source: ConfigSource) -> dict[str, str]:
-    """The settings that come from this source. A topic's own include its read-only state."""
+    """Return the values of the settings that come from `source`. For DYNAMIC_TOPIC, that includes
+    the read-only settings in which quorate keeps a topic's state."""
     of_topic = source is ConfigSource.DYNAMIC_TOPIC
     return {
         key: entry.value
@@ -344,12 +367,13 @@ def values_of(entries: Entries, source: ConfigSource) -> dict[str, str]:
 
 
 def _is_state(entry: wire.describe_configs.DescribeConfigsResourceResult) -> bool:
-    """Other vendors mark ordinary defaults as read-only."""
+    """Return whether a setting is read-only state in quorate. The flag alone is not enough, because
+    other vendors set it on ordinary defaults."""
     return entry.read_only and entry.name in TOPIC_CONFIGS and TOPIC_CONFIGS[entry.name].read_only
 
 
 async def cluster_settings(client: Client) -> dict[str, str | None]:
-    """The dynamic defaults of all brokers. A secret has no value."""
+    """Return the cluster-wide dynamic broker settings. The value of a secret is None."""
     entries = (await configs.describe(client, ConfigOwnerType.BROKER, [""])).get("", {})
     source = ConfigSource.DYNAMIC_DEFAULT_BROKER
     return {key: entry.value for key, entry in entries.items() if entry.config_source == source}
@@ -358,22 +382,26 @@ async def cluster_settings(client: Client) -> dict[str, str | None]:
 # --- groups
 
 _Positions = dict[tuple[str, bool], dict[TopicPartition, progress.GroupPosition]]
-"""By a group's name, and whether it is a share group."""
+"""Maps (group name, whether it is a share group) to the group's position in each partition."""
 
 
 class GroupPositions(NamedTuple):
-    """Where all groups of a cluster continue."""
+    """The committed offsets of all consumer groups of a cluster, and the start offsets of its share
+    groups."""
 
     metadata: wire.metadata.MetadataResponse
-    """It was read before the positions."""
+    """The cluster's metadata as it was just before the groups' offsets were read."""
     positions: _Positions
     denied: list[str]
-    """A sentence for each group that this user may not read."""
+    """A message for each group whose offsets this user may not read."""
 
 
 async def group_positions(client: Client, known: Iterable[CopiedGroup] = ()) -> GroupPositions:
-    """Read the offsets of all groups. The `known` ones are asked for even if they are not listed,
-    because Kafka lists only some groups while its coordinators start, and reports no error."""
+    """Read the offsets of all groups.
+
+    The `known` groups are requested even if they are not listed, because Kafka lists only some
+    groups while its coordinators start, and reports no error.
+    """
     kinds = {group.name: group.is_share for group in known if group.offsets}
     return await client.retrying(lambda: _group_positions(client, kinds))
 
@@ -381,7 +409,10 @@ async def group_positions(client: Client, known: Iterable[CopiedGroup] = ()) -> 
 async def positions_by_name(
     client: Client, group: str, is_share: bool
 ) -> dict[TopicPartition, progress.GroupPosition]:
-    """Ask a group's coordinator, which gives an error unless it knows. A deleted group has none."""
+    """Fetch one group's offsets from its coordinator. A deleted group has none.
+
+    Unlike a listing, this is reliable: a coordinator that is not ready returns an error.
+    """
     kind = descriptions.GroupProtocol.SHARE if is_share else descriptions.GroupProtocol.CLASSIC
     try:
         return await progress.positions(client, group, kind)
@@ -392,7 +423,11 @@ async def positions_by_name(
 
 
 async def _group_positions(client: Client, known: Mapping[str, bool]) -> GroupPositions:
-    """One attempt. A broker does not list the groups of a coordinator that is moving to it."""
+    """Make one attempt to read all groups' offsets.
+
+    A broker does not list the groups of a coordinator that is moving to it. So this raises a
+    retriable error unless all coordinators stayed in place during the listing.
+    """
     before = await latest_metadata(client)
     listed, failures = await descriptions.list_groups(client)
     coordinators = _coordinators(before)
@@ -431,7 +466,8 @@ def _coordinators(metadata: wire.metadata.MetadataResponse) -> list[tuple[int, i
 async def _high_watermarks(
     client: Client, partitions: Sequence[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """The lag of a share group counts up to these, and not up to the last stable offsets."""
+    """Return the partitions' high watermarks. A share group's lag counts up to these, not up to the
+    last stable offsets."""
     ends = await offsets.list_offsets(client, dict.fromkeys(partitions, offsets.LATEST))
     return {
         partition: end.offset for partition, end in ends.items() if not isinstance(end, ClientError)
@@ -458,8 +494,11 @@ def _groups_in(
 
 
 def _done(position: progress.GroupPosition, span: OffsetSpan | None, watermark: int | None) -> int:
-    """Return at most how many records after a share group's start offset are done. If its
-    coordinator does not know the lag, all of them may be."""
+    """Return an upper bound on how many records after a share group's start offset are already
+    acknowledged.
+
+    If the coordinator does not know the lag, that is all of them.
+    """
     later = (span.end if span else watermark or 0) - position.offset
     if watermark is not None and position.lag is not None:
         later = min(later, watermark - position.offset - position.lag)
@@ -467,7 +506,7 @@ def _done(position: progress.GroupPosition, span: OffsetSpan | None, watermark: 
 
 
 async def group_settings(client: Client) -> dict[str, dict[str, str]]:
-    """Those that are set, by group."""
+    """Return the dynamic settings of each group that has any, by group name."""
     request = wire.list_config_resources.ListConfigResourcesRequest(
         resource_types=[ConfigOwnerType.GROUP]
     )
@@ -482,7 +521,8 @@ async def group_settings(client: Client) -> dict[str, dict[str, str]]:
 
 
 async def list_acls(client: Client) -> list[AclBinding]:
-    """All ACLs. The error is SECURITY_DISABLED if the cluster has them turned off."""
+    """Return all ACLs of the cluster, sorted. Raises ClientError with SECURITY_DISABLED if ACLs are
+    turned off."""
     request = wire.describe_acls.DescribeAclsRequest(
         resource_type_filter=_ANY_VALUE,
         resource_name_filter=None,
@@ -508,12 +548,13 @@ async def list_acls(client: Client) -> list[AclBinding]:
 
 
 async def acls_if_readable(client: Client) -> list[AclBinding]:
-    """Return no ACLs if they are turned off, or if this user may not read them."""
+    """Return the cluster's ACLs, or an empty list if they are turned off or this user may not read
+    them."""
     return await _optional(list_acls(client), "", []) or []
 
 
 async def quotas(client: Client) -> list[Quota]:
-    """All quotas."""
+    """Return all client quotas of the cluster, in a stable order."""
     request = wire.describe_client_quotas.DescribeClientQuotasRequest(components=[], strict=False)
     found = [
         Quota(tuple(sorted([(p.entity_type, p.entity_name) for p in e.entity])), v.key, v.value)
@@ -524,14 +565,14 @@ async def quotas(client: Client) -> list[Quota]:
 
 
 async def user_names(client: Client) -> set[str]:
-    """Of the users who authenticate with SCRAM."""
+    """Return the names of the users who have SCRAM credentials."""
     request = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(users=None)
     return {each.user for each in (await client.request(ANY, request)).results}
 
 
 def cannot_be_exported(omission: str) -> bool:
-    """Is this sentence of `ClusterDescription.omitted` about something that the source gives to
-    nobody?"""
+    """Return whether a message in `ClusterDescription.omitted` is about something that no user
+    could have exported from the source."""
     return omission.startswith(_SECRET) or omission.endswith(_NO_EXPORT)
 
 

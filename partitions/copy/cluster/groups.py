@@ -1,4 +1,4 @@
-"""Writes the offsets of groups to a cluster."""
+"""Writes the offsets of consumer groups and share groups to a target cluster."""
 
 from __future__ import annotations
 
@@ -25,14 +25,15 @@ Positions = dict[TopicPartition, GroupPosition]
 
 
 async def positions_of(client: Client, group: CopiedGroup) -> Positions:
-    """Return where a group of this name and kind continues in a cluster."""
+    """Return the offsets that the cluster has for the group with this name and type."""
     return await progress.positions(
         client, group.name, GroupProtocol.SHARE if group.is_share else GroupProtocol.CLASSIC
     )
 
 
 async def commit(client: Client, group: CopiedGroup, changes: Positions) -> None:
-    """Set offsets of a group that has no members."""
+    """Commit offsets for a consumer group, or set a share group's start offsets. The group must
+    have no members."""
 
     async def attempt() -> None:
         plain = {partition: each.offset for partition, each in changes.items()}
@@ -66,7 +67,8 @@ async def commit(client: Client, group: CopiedGroup, changes: Positions) -> None
 
 
 class GroupWriter:
-    """Adds the offsets that the cluster lacks. Those that it has are kept and named."""
+    """Commits the group offsets that a target cluster lacks. Existing offsets are kept, and
+    reported if they differ."""
 
     def __init__(self, client: Client, state: StateWriter) -> None:
         self._client = client
@@ -74,11 +76,13 @@ class GroupWriter:
         self._written: dict[str, Offsets] = {}
 
     def forget(self) -> None:
-        """Look at all groups again the next time, also at those that have not moved."""
+        """Clear the cache of written offsets, so that the next `write` also checks groups that have
+        not moved."""
         self._written = {}
 
     async def write(self, groups: list[tuple[CopiedGroup, Offsets]]) -> None:
-        """Commit these offsets of groups."""
+        """Commit the given offsets of each group, skipping groups that are unchanged since the last
+        call."""
         self._written = {g.name: self._written.get(g.name, {}) for g, _ in groups}
         changed = [(group, own) for group, own in groups if own != self._written[group.name]]
         for some in pages(changed):

@@ -1,11 +1,14 @@
-"""What mirrors have made in their target, as a compacted topic there.
+"""Records what mirrors have written to their target cluster, in a compacted topic there: the
+*journal*.
 
-A mirror changes only what it made, so it has to know that after any pause, and so has a second
-copier. It records a value before it writes it, beside the one that it replaces. Whatever the target
-has with another value is somebody else's. So a lost record only makes a mirror leave more alone.
-A process whose user lacks permissions on the topic keeps its records in memory.
+A mirror only changes what it created itself. It must know what that is after any restart, and so
+must a second copier. So it records a value before it writes it, together with the value that it
+replaces. Whatever the target has with another value belongs to somebody else. A lost record
+therefore only makes a mirror leave more alone. A process whose user lacks permissions on the topic
+keeps its records in memory.
 
-A record's key is the JSON of [source cluster, section, key], and its value a list of texts.
+A record's key is the JSON of [source cluster, section, key], and its value is a list of strings.
+The constants below name the sections.
 """
 
 from __future__ import annotations
@@ -24,30 +27,39 @@ from partitions.errors import ErrorCode
 from partitions.records import Record, build_batch, iter_records, split_batches
 
 OFFSETS: Final = "offsets"
-"""By group and partition: the offset that the group has committed itself, then the mirror's."""
+"""This section maps a group and partition to the last offset that the group committed in the target
+itself (or -1), followed by the offsets that a mirror may have written."""
 COPIES: Final = "copies"
-"""By the id of a topic in the source: the id of its copy."""
+"""This section maps a source topic's id to the id of its copy in the target."""
 PROMOTED: Final = "promoted"
-"""By the id of a topic in the source: the ends of its partitions when it was opened."""
+"""This section maps a source topic's id to the end offsets of its copy at the time of promotion."""
 OPENED: Final = "opened"
-"""By the id of a copy in the target: its name. Once it is open, it counts as promoted."""
+"""This section maps a copy's topic id to its name. Once such a topic is open to producers, it
+counts as promoted."""
 TOPIC_SETTINGS: Final = "topic settings"
-"""By the id of a topic in the source: the JSON of each set of settings that its copy may have."""
+"""This section maps a source topic's id to the sets of settings that a mirror may have given its
+copy, each as JSON."""
 DOUBTS: Final = "doubts"
-"""By partition of a copy: the offset before which it may lack tombstones, until it is compared."""
+"""This section maps a copy's partition to the offset before which it may lack tombstones. The entry
+is removed when the keys have been compared."""
 CURRENT: Final = "current"
-"""By partition of a compacted topic: when its copy was complete, and where it ended then."""
+"""This section maps a compacted topic's partition to the time when its copy was last complete, and
+its end offset then."""
 PURGED: Final = "purged"
-"""By the id of a topic in the source: the sentence about the first purge."""
+"""This section maps a source topic's id to the notice about the first time that it purged records
+before they were copied."""
 DELAY_TOPICS: Final = "rooms"  # the stored spelling
-"""By the id of a delay topic in the source: nothing if its copy has got a state, or STATELESS."""
+"""This section maps a source delay topic's id to an empty list once its copy has received a
+delivery state, or else to STATELESS."""
 STATELESS: Final = "stateless"
-"""The source is of a release that does not export the state of delay topics."""
+"""This journal value means that the source runs a release that cannot export the state of delay
+topics."""
 SELECTIONS: Final = "selections"
-"""By the JSON of the patterns of `--topic`: those of `--exclude`."""
+"""This section maps the JSON of a mirror run's `--topic` patterns to its `--exclude` patterns."""
 INHERITED: Final = "inherited"
-"""Its keys are the subjects that a mirror without a journal has copied, until they are claimed.
-The empty key stays, so that this happens once."""
+"""This section lists the subjects (such as ACLs) that a mirror of an earlier release copied without
+a journal, until their entries are recorded as the mirror's. The empty key stays, so that this
+migration happens only once."""
 
 DENIED: Final = (
     f"this user lacks CREATE, READ or WRITE on the topic {JOURNAL}, so ACLs, quotas and resets of "
@@ -65,21 +77,26 @@ _SETTINGS: Final = {
 
 
 class MirrorJournal:
-    """The records about one source. Each `CopySubject` of `entries` is a section too."""
+    """Reads and writes the journal of what mirrors have written to a target cluster, for one source
+    cluster.
+
+    Besides the sections named in this module, each `CopySubject` of `entries` has a section.
+    """
 
     def __init__(self, client: Client) -> None:
         self.is_denied = False
-        """The target has refused this user, and is not asked again."""
+        """The target has denied this user access to the journal topic, so records are only kept in
+        memory from now on."""
         self._client = client
         self._cluster_id = ""
         self._topic_id: bytes | None = None
         self._offset = 0
         self._sections: dict[tuple[str, str], dict[str, list[str]]] = {}
-        """By source cluster and name."""
+        """The journal's content, keyed by (source cluster id, section name)."""
 
     @property
     def exists(self) -> bool:
-        """Has `load` found the topic?"""
+        """Return whether the last `load` found the journal topic in the target cluster."""
         return self._topic_id is not None
 
     def section(self, name: str) -> Mapping[str, list[str]]:
@@ -93,7 +110,7 @@ class MirrorJournal:
         ]
 
     async def create(self, brokers: int) -> None:
-        """Create the topic, and wait until the brokers list it."""
+        """Create the journal topic, and wait until the brokers list it."""
         client = self._client
         self.is_denied = self.is_denied or bool(await hidden(client, [JOURNAL]))
         if self.is_denied:
@@ -114,7 +131,8 @@ class MirrorJournal:
         await client.retrying(find)
 
     async def load(self, cluster_id: str) -> None:
-        """Read what is recorded about this source, if the topic exists."""
+        """Select the source cluster whose records are used, and read the journal topic if it
+        exists."""
         if self.is_denied and cluster_id == self._cluster_id:
             return
         listed = (await latest_metadata(self._client)).topics
@@ -125,7 +143,8 @@ class MirrorJournal:
         await self.catch_up()
 
     async def catch_up(self) -> None:
-        """Read what other copiers have recorded meanwhile. Several calls may run at once."""
+        """Read the journal records that other copiers have appended meanwhile. Concurrent calls are
+        safe."""
         if self.exists and not self.is_denied:
             with self._unless_denied():
                 await self._read()
@@ -149,7 +168,8 @@ class MirrorJournal:
                 raise CopyUnavailable(f"{JOURNAL} cannot be read at offset {before}")
 
     async def record(self, section: str, changes: Mapping[str, list[str] | None]) -> None:
-        """Make these values durable, unless they are recorded already. None removes a key."""
+        """Append the changed values of a section to the journal, and wait until they are durable.
+        None removes a key."""
         known = self.section(section)
         written = [
             Record(
@@ -169,6 +189,7 @@ class MirrorJournal:
     async def _append(self, written: list[Record]) -> None:
         batch = bytes(build_batch(written, base_timestamp=0))
         offset = await records.produce(self._client, _PARTITION, batch, idempotent=True)
+        # If no other copier has appended in between, these records need not be read back.
         if offset == self._offset:
             self._offset += len(written)
 

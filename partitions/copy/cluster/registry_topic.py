@@ -1,7 +1,8 @@
 """Finds the topic of a cluster's schema registry, which may have any name.
 
-Brokers of quorate have it as a setting. Kafka's do not, and a registry can be started with another
-topic than the brokers know. Then it is recognized by its first record.
+Brokers of quorate have the name as a setting. Kafka's brokers do not, and a registry can be started
+with another topic than the setting names. In those cases the topic is recognized by its first
+record.
 """
 
 from __future__ import annotations
@@ -34,7 +35,7 @@ _KEY_TYPES: Final = ("SCHEMA", "CONFIG", "MODE", "NOOP", "CONTEXT", "DELETE_SUBJ
 
 
 def holds_schemas(batches: bytes | memoryview) -> bool:
-    """Is the first record of these batches one that a registry has written?"""
+    """Return whether the first record of these batches has the key format of a schema registry."""
     with suppress(KafkaError, MsgspecError, ValueError, RecursionError):
         for _, batch in split_batches(batches):
             for record in iter_records(batch, errors="replace"):
@@ -43,14 +44,16 @@ def holds_schemas(batches: bytes | memoryview) -> bool:
 
 
 class RegistryFinder:
-    """Looks into each topic of one cluster only once."""
+    """Finds the schema registry's topic in one cluster, and caches the verdict on each topic that
+    it inspects."""
 
     def __init__(self, client: Client) -> None:
         self._client = client
         self._holds_schemas: dict[tuple[str, bytes], bool] = {}
 
     async def name(self, metadata: wire.metadata.MetadataResponse) -> str:
-        """Return the topic's name. If there is none, it is the name that the brokers expect."""
+        """Return the name of the schema registry's topic. If the cluster has none, return the name
+        that its brokers expect."""
         # The broker that is asked describes only itself.
         nodes = [str(broker.node_id) for broker in metadata.brokers]
         brokers = await configs.describe(
@@ -75,7 +78,8 @@ class RegistryFinder:
         )
 
     async def _look_into(self, ids: dict[str, bytes]) -> None:
-        """A compacted topic that is empty or cannot be read is left to the next time."""
+        """Inspect the topics, and cache whether each holds schemas. A compacted topic that is empty
+        or unreadable is inspected again next time."""
         client, compacted = self._client, []
         found = await configs.describe(
             client, ConfigOwnerType.TOPIC, ids, [_POLICY], accept=ALL_ERRORS
@@ -97,8 +101,10 @@ class RegistryFinder:
 
 
 async def name_in_target(client: Client, name_in_source: str) -> str:
-    """Return the topic in which a target's registry looks for schemas. A target that has neither a
-    registry nor a name of its own for it takes the source's."""
+    """Return the name of the topic in which the target cluster's registry looks for schemas.
+
+    A target that has no registry, and no name configured for one, adopts the source's name.
+    """
     metadata = await client.metadata()
     name = await RegistryFinder(client).name(metadata)
     is_its_own = name != SCHEMAS or any(topic.name == name for topic in metadata.topics)

@@ -1,6 +1,8 @@
-"""Adds schemas to a cluster's registry under the ids that they had, without changing what is there.
+"""Adds schemas to a cluster's schema registry under their original ids, without changing existing
+ones.
 
-It writes as an instance of the registry does, so it is safe while others register schemas.
+It writes through the same protocol as an instance of the registry, so others may register schemas
+meanwhile.
 """
 
 from __future__ import annotations
@@ -27,18 +29,20 @@ CHANGE_BYTES: Final = 512 * 1024
 _HEADERS: Final = ("__key_schema_id", "__value_schema_id")
 _PARTS: Final = ("key", "value")
 Id = tuple[str, int]
-"""A context, and an id in it."""
+"""Identifies a schema as (registry context, schema id)."""
 
 
 class RegistryHistory:
-    """A registry's log: its state at the end, and every version that it has ever had."""
+    """Replays a schema registry's topic, and keeps both the final state and every subject version
+    that ever existed."""
 
     def __init__(self) -> None:
         self.state = RegistryState()
         self.ever: dict[Id, dict[tuple[str, int], SubjectVersion]] = {}
 
     def apply(self, record: Record, *, only_adds: bool = False) -> None:
-        """`only_adds`: ignore it unless it is a new version."""
+        """Apply one record of the registry's topic. With `only_adds`, it is ignored unless it
+        registers a new version."""
         subject_version = None
         with suppress(MsgspecError, ValueError, RecursionError):
             key = records.decode_key(record.key or b"")
@@ -53,23 +57,29 @@ class RegistryHistory:
             self.ever.setdefault(_id(version.schema), {})[subject_version] = version
 
     def is_within(self, state: RegistryState) -> bool:
-        """Has this registry all the schemas, under their ids?"""
+        """Return whether the registry `state` has every schema of this history, under the same
+        id."""
         every = (each.schema for own in self.ever.values() for each in own.values())
         return all((there := _find(state, each)) and is_same(there, each) for each in every)
 
     def clashes_with(self, state: RegistryState) -> bool:
-        """Is one of the ids another schema in this registry?"""
+        """Return whether the registry `state` uses any id of this history for a different
+        schema."""
         every = (each.schema for own in self.ever.values() for each in own.values())
         return any((there := _find(state, each)) and not is_same(there, each) for each in every)
 
     def known(self) -> set[int | bytes]:
-        """The ids and guids of all its schemas."""
+        """Return the ids and GUIDs of all schemas that the registry has ever had."""
         every = [each.schema for own in self.ever.values() for each in own.values()]
         return {each.id for each in every} | {each.guid for each in every}
 
     def for_topic(self, name: str, new_name: str, used: Collection[int | bytes]) -> Additions:
-        """The topic's subjects under its new name, the schemas with these ids or guids, and all
-        that they refer to. A record does not say in which context its id is."""
+        """Return the schemas that a restored topic needs.
+
+        These are the topic's subjects, renamed for `new_name`, the schemas whose id or GUID is in
+        `used`, and all that they reference. A record does not name the context of its schema id, so
+        an id matches in every context.
+        """
         state = self.state
         subjects = {
             names.joined(context, f"{name}-{part}"): names.joined(context, f"{new_name}-{part}")
@@ -90,7 +100,7 @@ class RegistryHistory:
         )
 
     def for_all(self) -> Additions:
-        """The whole state."""
+        """Return the registry's whole final state, as additions for another registry."""
         state = self.state
         return Additions(
             versions=[each for own in state.subjects.values() for each in own.values()],
@@ -122,18 +132,20 @@ def _id(schema: StoredSchema) -> Id:
 
 
 def _find(state: RegistryState, schema: StoredSchema) -> StoredSchema | None:
-    """What has this schema's id there."""
+    """Return the schema that the registry `state` has under the id of `schema`, or None."""
     return state.context(schema.context).schemas.get(schema.id)
 
 
 def is_same(one: StoredSchema, other: StoredSchema) -> bool:
-    """Do they decode records alike?"""
+    """Return whether two schemas have the same type, text and references, and so decode records
+    alike."""
     mine = one.type, one.value.schema, one.targets()
     return mine == (other.type, other.value.schema, other.targets())
 
 
 def named_by(batches: bytes) -> set[int | bytes]:
-    """The ids and guids that records may name, in Confluent's framing."""
+    """Return the schema ids and GUIDs that the records' keys, values and headers appear to carry in
+    Confluent's wire format."""
     found: set[int | bytes] = set()
     for _, batch in split_batches(batches):
         with suppress(KafkaError):  # no consumer can read it either
@@ -148,23 +160,26 @@ def named_by(batches: bytes) -> set[int | bytes]:
 
 @dataclass
 class Additions:
-    """What a registry is to have."""
+    """The subject versions, compatibility settings and modes that a restore must add to a schema
+    registry."""
 
     versions: list[SubjectVersion] = field(default_factory=list)
     configs: dict[str | None, records.Config] = field(default_factory=dict)
     modes: dict[str | None, str] = field(default_factory=dict)
     max_ids: dict[str, int] = field(default_factory=dict)
-    """By context: no id up to this one is to be given to a new schema."""
+    """Maps a registry context to the highest schema id that is reserved, and must not be given to a
+    new schema."""
 
     def update(self, other: Additions) -> None:
-        """Add what the other one has."""
+        """Merge the additions of `other` into these."""
         self.versions += other.versions
         self.configs |= other.configs
         self.modes |= other.modes
         self.max_ids |= other.max_ids
 
     def check(self, state: RegistryState) -> None:
-        """Raises CopyRefused if records would be decoded with other schemas than their own."""
+        """Raise CopyRefused if the registry `state` has a different schema under one of the ids or
+        referenced versions, because records would be decoded wrongly."""
         referred = {
             subject_version for each in self.versions for subject_version in each.schema.targets()
         }
@@ -186,7 +201,8 @@ class Additions:
                     )
 
     def differences(self, state: RegistryState) -> Iterator[str]:
-        """Yield a sentence for each thing that a registry does not serve, after all was added."""
+        """Yield a message for each of these additions that the registry `state` still does not
+        serve after they were written."""
         taken = self._diverged_subjects(state)  # `lacking` has named these.
         for each in self.versions:
             what = f"version {each.number} of subject {each.subject}"
@@ -214,7 +230,8 @@ class Additions:
         }
 
     def lacking(self, state: RegistryState, differs: Callable[[str], None]) -> Iterator[Record]:
-        """The records for what `state` lacks. Raises CopyRefused."""
+        """Yield the records that add to the registry `state` what it lacks. Raises CopyRefused on a
+        clash of schema ids."""
         self.check(state)
         versions = list(self._lacking_versions(state, differs))
         yield from versions
@@ -227,8 +244,11 @@ class Additions:
     def _lacking_versions(
         self, state: RegistryState, differs: Callable[[str], None]
     ) -> Iterator[Record]:
-        """A subject that has gone another way there keeps its latest version: it only gets the
-        schemas whose ids are missing, as soft-deleted versions."""
+        """Yield the records for the subject versions that the registry lacks.
+
+        A subject whose versions have diverged there keeps its latest version. It only gets the
+        schemas whose ids are missing, as soft-deleted versions.
+        """
         referred = {
             subject_version for each in self.versions for subject_version in each.schema.targets()
         }
@@ -268,7 +288,7 @@ def _lacking(
 
 
 async def read_registry(client: Client, name: str = topic.DEFAULT) -> RegistryState:
-    """The state of a cluster's registry, whose topic exists."""
+    """Read the current state of a cluster's schema registry from its topic, which must exist."""
     try:
         return await review.read(client, name, client.timeout_s)
     except RegistryRefusal as error:
@@ -278,7 +298,8 @@ async def read_registry(client: Client, name: str = topic.DEFAULT) -> RegistrySt
 async def add(
     client: Client, additions: Additions, differs: Callable[[str], None], name: str = topic.DEFAULT
 ) -> None:
-    """Write what the registry lacks; its topic is created if need be. Raises CopyError."""
+    """Write the additions that a cluster's schema registry lacks, creating its topic if necessary.
+    Raises CopyError."""
     own = Client(client.network, client.routes.in_turn(), retry=writer.RETRY)
     try:
         with closing(own):

@@ -10,7 +10,8 @@ from partitions.copy.model import SourceTopic
 
 
 def follows_source(name: str) -> bool:
-    """Does a topic's copy have this setting exactly if its source has, without being asked?"""
+    """Return whether a topic setting is copied by default, so that the copy has it exactly if the
+    source has."""
     known = TOPIC_CONFIGS.get(name)
     return known is None or (known.copied and not known.side_effects)
 
@@ -21,8 +22,11 @@ def accepted(
     acting: Collection[str],
     left_out: Callable[[str], None],
 ) -> dict[str, str]:
-    """The settings that a target can have. `acting`: those that were asked for although they act.
-    `left_out` gets a sentence for each of the others."""
+    """Return the settings among `given` that may be copied to a target cluster.
+
+    A setting with side effects, such as the URL of an object store, is only copied if `acting`
+    names it. `left_out` is called with a message for each setting that is invalid or withheld.
+    """
     kept = {}
     for name, value in sorted(given.items()):
         try:
@@ -41,7 +45,8 @@ def accepted(
 
 
 def of_topic(topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
-    """Its own settings, and the inherited ones for which the target has other `defaults`."""
+    """Return the topic's own settings, plus the inherited ones whose value differs from the
+    target's `defaults`."""
     differing = {
         name: value
         for name, value in topic.inherited.items()
@@ -51,7 +56,8 @@ def of_topic(topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
 
 
 def is_same(name: str, value: str, default: str | None) -> bool:
-    """Does a value of a topic's setting mean the same as this default, or the built-in one?"""
+    """Return whether `value` of a topic setting is equivalent to `default`, or to the built-in
+    default if that is None."""
     known = TOPIC_CONFIGS[name]
     default = known.default if default is None else default
     try:

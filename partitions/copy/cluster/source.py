@@ -1,8 +1,9 @@
-"""A live cluster, Kafka or quorate, as the source of a copy. It only reads.
+"""Reads a live cluster, Kafka or quorate, as the source of a copy. It never writes there.
 
-A log only goes back if its broker stops, or if its leader changes. So a copy is compared with the
-source once for each connection to its leader, and only that connection may continue it. An unclean
-election of Kafka may return to the same connection, and shows in the leader epochs.
+A partition's log can only lose records if its broker stops or its leader changes. So a copy is
+compared with the source once for each connection to the leader, and only that connection may
+continue it. An unclean leader election in Kafka may return to the same connection, but it shows in
+the leader epochs.
 """
 
 from __future__ import annotations
@@ -56,7 +57,8 @@ from partitions.records import parse_header, split_batches
 from raftlog.thresholds import threshold
 
 PARTITION_BYTES = threshold(4 * 1024 * 1024, tiny=(2000,))
-"""The size of a chunk, unless one batch is larger."""
+"""A fetch requests at most this many bytes per partition, which limits a chunk unless a single
+batch is larger."""
 WAIT_MS: Final = 250
 CHECKS_AT_ONCE: Final = 16
 CHECK_BYTES: Final = 1024 * 1024
@@ -66,7 +68,7 @@ Fetched = wire.fetch.PartitionData
 
 
 class ClusterSource:
-    """Implements `CopySource`."""
+    """Implements `CopySource` for a live cluster, by fetching with `read_committed`."""
 
     def __init__(
         self,
@@ -75,7 +77,8 @@ class ClusterSource:
         wanted: Callable[[str], bool] = lambda name: True,
         users: bool = False,
     ) -> None:
-        """`wanted` chooses topics by name. `users`: export their credentials."""
+        """Copy the topics whose names `wanted` accepts. With `users`, SCRAM credentials are
+        exported too."""
         self._client = client
         self._wanted = wanted
         self._users = users
@@ -84,10 +87,11 @@ class ClusterSource:
         self._finder = RegistryFinder(client)
         self._sees_all_groups = False
         self._checked: dict[SourcePartition, tuple[ClientConnection, int, int]] = {}
-        """The connection that has the log of a copy, and that copy's generation and end."""
+        """Maps a partition to the leader connection on which its copy was verified, with that
+        copy's generation and end offset."""
 
     async def describe(self) -> ClusterDescription:
-        """See `CopySource`."""
+        """Describe the cluster's current topics, groups, settings, ACLs, quotas and users."""
         found = await describe_cluster(
             self._client,
             self._wanted,
@@ -104,13 +108,13 @@ class ClusterSource:
         return found
 
     async def hidden(self, names: Collection[str]) -> list[str]:
-        """See `CopySource`."""
+        """Return the wanted topics among `names` that this user may not describe."""
         return await hidden(self._client, filter(self._wanted, names))
 
     async def read(
         self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int
     ) -> dict[SourcePartition, CopyChunk | CopyFaultCause]:
-        """See `CopySource`. One fetch from each leader."""
+        """Read the next chunk of each wanted partition, with one fetch request to each leader."""
         partitions = {
             self._partition(topic_partition): topic_partition for topic_partition in wanted
         }
@@ -147,6 +151,8 @@ class ClusterSource:
                 result = CopyFaultCause(kind, at.offset, want.end, text)
             if isinstance(result, CopyFaultCause):
                 found[topic_partition] = result
+            # A chunk from a connection on which the copy was not verified is dropped. The copier
+            # checks the partition, and reads again.
             elif result and self._is_checked(topic_partition, at, connections[partition]):
                 self._checked[topic_partition] = connections[partition], at.generation, result.end
                 found[topic_partition] = result
@@ -155,8 +161,12 @@ class ClusterSource:
     async def _purges(
         self, read: Mapping[SourcePartition, CopyChunk | CopyFaultCause]
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """Find the deletions that no group suffers from. The cluster description's offsets are too
-        old for that, because an application commits just before it purges."""
+        """Reclassify deleted records as a harmless purge where every consumer group had already
+        read them.
+
+        The groups' offsets are read again, because an application commits just before it purges, so
+        those in the cycle's description are too old.
+        """
         overtaken = {
             topic_partition: cause
             for topic_partition, cause in read.items()
@@ -240,7 +250,8 @@ class ClusterSource:
         return chunk if chunk.end > chunk.start else None
 
     async def _out_of_range(self, partition: TopicPartition, offset: int) -> CopyFaultCause | None:
-        """None if the partition has the offset after all."""
+        """Return why the source lacks `offset` (deleted or truncated), or None if it has the offset
+        after all."""
         start = await self._offset(partition, offsets.EARLIEST)
         if offset < start:
             return CopyFaultCause(
@@ -261,7 +272,8 @@ class ClusterSource:
     async def _diverged(
         self, partition: TopicPartition, position: CopyPosition, data: memoryview
     ) -> CopyFaultCause | None:
-        """Has the source lost copied records, and given their offsets to others (KIP-320)?"""
+        """Return a fault if the leader epochs show that the source lost copied records and reused
+        their offsets (KIP-320)."""
         if position.epoch < 0 or position.epoch == parse_header(data).leader_epoch:
             return None
         schema = wire.offset_for_leader_epoch
@@ -285,7 +297,8 @@ class ClusterSource:
     async def check(
         self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
     ) -> dict[SourcePartition, CopyPosition | CopyFaultCause]:
-        """See `CopySource`."""
+        """Verify that the source still has the log that each copy ends with, unless that is known
+        for the current connection to its leader."""
         partitions = {self._partition(p): p for p, at in positions.items() if at.first < at.offset}
 
         async def connect(
@@ -351,7 +364,11 @@ class ClusterSource:
         at: CopyPosition,
         read_back: ReadBack,
     ) -> CopyPosition | CopyFaultCause:
-        """The last batch is enough, if the source has it as it was. Else the records decide."""
+        """Return the position if the source continues the copy, and otherwise the fault.
+
+        If the source still has the copy's last batch unchanged, that is proof enough. Otherwise the
+        records are compared.
+        """
         partition = self._partition(topic_partition)
         fetched = await self._fetch_one(leader, topic_partition, at.offset - 1, 1)
         batches = split_batches(whole(fetched.records or b"")) if fetched else []
@@ -372,7 +389,7 @@ class ClusterSource:
     async def _fetch_one(
         self, leader: Address, partition: SourcePartition, offset: int, bytes_max: int
     ) -> Fetched | None:
-        """Return None if the offset is out of range."""
+        """Fetch from one partition, and return None if the offset is out of range."""
         asked = {self._partition(partition): (partition, offset)}
         (fetched,) = (await self._fetch(leader, asked, bytes_max)).values()
         if not isinstance(fetched, ClientError):

@@ -1,4 +1,31 @@
-"""Writes settings, ACLs, quotas and users to a cluster."""
+"""Writes settings, ACLs, quotas and users to a target cluster, without overwriting what others have
+put there.
+
+Each of these is an *entry*, with a key and a value (`partitions.copy.entries`). A restore only adds
+the entries that the target lacks. A mirror also follows changes and removals, but only of entries
+that it wrote itself. Its journal lists, for each key, the values that it may have written: its
+*claims*. An entry whose value in the target is not claimed is *foreign*, and stays.
+
+The invariant is that a value is claimed before it is written, and that the old value stays claimed
+until the write has succeeded. So after a crash at any point, the mirror recognizes its own work.
+For example, a quota goes through these states:
+
+    step                             source  target  claims
+    1. it is created in the source   10      -       -
+       the mirror claims it          10      -       [10, 10]   twice: about to be added
+       writes it                     10      10      [10, 10]
+       and settles the claim         10      10      [10]
+    2. it is changed in the source   20      10      [10]
+       the mirror claims both        20      10      [10, 20]   either may survive a crash
+       writes and settles            20      20      [20]
+    3. it is removed in the source   -       20      [20]
+       the mirror removes it         -       -       [20]
+       and drops the claim           -       -       -
+
+Had an operator set the target's quota to 15 after step 1, it would be foreign: steps 2 and 3 would
+leave it at 15. A quota of 10 that the target had before the mirror began is never claimed, and
+stays too.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +68,11 @@ HAS_MEMBERS: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.NON_EMPTY_GROUP)
 
 
 class StateWriter:
-    """Adds what the cluster lacks. What it has with another value is kept and named. Only what a
-    journal shows to be a mirror's work is changed or removed as in the source."""
+    """Adds the settings, ACLs, quotas and users that a target cluster lacks.
+
+    An existing entry with another value is kept and reported. It is only changed or removed to
+    follow the source if the journal shows that a mirror wrote it.
+    """
 
     def __init__(
         self,
@@ -53,11 +83,16 @@ class StateWriter:
         differs: Callable[[str], None],
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
-        """`differs` gets a sentence for each thing that is not as in the source. `in_use` is asked
-        before each change, for what must stay as it is."""
+        """Write through `client`. A restore passes no `journal`.
+
+        `acting` names the settings with side effects that may be copied. `differs` is called with a
+        message for each difference from the source. `in_use` is called before each change, to learn
+        which entries must stay as they are.
+        """
         self.differs = differs
         self.refusals = 0
-        """So many changes were refused, other than those of groups that are in use here."""
+        """The number of changes that the target has refused, not counting those refused because a
+        group has members."""
         self._client = client
         self._journal = journal
         self._acting = acting
@@ -65,11 +100,13 @@ class StateWriter:
         self._written: dict[CopySubject, Mapping[str, ClusterEntry[object]]] = {}
 
     def forget(self) -> None:
-        """Look at the cluster again the next time, even if the source has not changed."""
+        """Clear the cache of written entries, so that the target is read again even if the source
+        has not changed."""
         self._written = {}
 
     async def attempt(self, what: str, work: Awaitable[None]) -> None:
-        """A refusal by the cluster is a difference. Other errors are raised."""
+        """Await a change of the target, and report a definite refusal as a difference. Retriable
+        errors and unknown outcomes are raised."""
         try:
             await work
         except ClientError as error:
@@ -87,13 +124,21 @@ class StateWriter:
         read: Callable[[], Awaitable[Mapping[str, ClusterEntry[T]]]],
         write: Callable[[list[ClusterEntry[T]], list[ClusterEntry[T]]], Awaitable[None]],
     ) -> None:
-        """`read` returns what the cluster has. `write` gets the entries to set and to remove."""
+        """Make the target's entries of one subject follow `wanted`. The module's docstring has an
+        example.
+
+        `read` returns the target's current entries. `write` takes the entries to set, and those to
+        remove.
+        """
+        # If the source's entries could not be read, their absence must not count as a removal.
         is_unseen = subject in source.unseen and not wanted
         if is_unseen or self._written.get(subject) == wanted:
             return
+        # Step 1: compare. `made` has the journal's claims, and is a live view of them.
         made = self._journal.section(subject) if self._journal else {}
         present = await read() if wanted or made else {}
         equal = {k: [e.value] for k, e in wanted.items() if k in present and present[k] == e}
+        # A mirror of an earlier release kept no journal. Once, claim all that equals the source.
         if self._journal and subject in self._journal.section(INHERITED):
             await self._record(subject, equal)
             await self._record(INHERITED, {subject: None})
@@ -104,26 +149,31 @@ class StateWriter:
                 self.differs(entries.kept_text(foreign[entry.name], entry))
             elif key not in equal:
                 changes[key] = entry
-        # A setting that an earlier run was asked to copy is not wanted, but still in the source.
+        # Step 2: find the claimed keys that the source has removed. A setting that an earlier run
+        # was asked to copy is not in `wanted`, but is still in the source, so it stays.
         in_source = entries.of_description(source)[subject]
         revoked = [key for key in made if key not in in_source]
+        # Entries that promoted topics depend on are neither changed nor removed.
         kept = await self._kept(source, subject, [*changes, *revoked], present)
         changes = {key: entry for key, entry in changes.items() if key not in kept}
         revoked = [key for key in revoked if key not in kept]
         removals = [
             present[k] for k in revoked if k in present and present[k].value in made.get(k, ())
         ]
+        # Step 3: claim the old and the new value, and only then write.
         claims = {key: [present.get(key, new).value, new.value] for key, new in changes.items()}
         await self._record(subject, claims)
         refusals = self.refusals
         await write(list(changes.values()), removals)
         if self._journal and (claims or revoked):  # Another copier may have changed the claims.
             await self._journal.catch_up()
+        # After a refusal it is unknown which values the target has, so all claims stay.
         if self.refusals != refusals:
             return
         dropped = {key: made.get(key, []) for key in revoked}
-        # Once a value is written, the former one or its absence would be the operator's doing. A
-        # former password is nobody's, because of its salt, so a slower copier may still write it.
+        # Step 4: narrow each claim to the written value, and drop those of removed keys. From now
+        # on, the former value or its absence would be the operator's doing. A former password stays
+        # claimed: its salt is unique, so only a slower copier can write it again.
         settled = {
             key: [entry.value]
             for key, entry in wanted.items()
@@ -132,7 +182,8 @@ class StateWriter:
             if subject is not CopySubject.USER or len({*own}) == 1
         }
         await self._record(subject, claims | settled | dict.fromkeys(revoked))
-        # What another copier has written meanwhile keeps its claim, so that it is removed later.
+        # Step 5: a slower copier may have written a removed entry again meanwhile. Such an entry
+        # gets its claim back, so that the next cycle removes it.
         present = await read() if dropped else {}
         back = {k: own for k, own in dropped.items() if k in present and present[k].value in own}
         await self._record(subject, back)
@@ -146,7 +197,8 @@ class StateWriter:
         keys: list[str],
         present: Mapping[str, ClusterEntry[T]],
     ) -> set[str]:
-        """Name and return those of these keys that must not follow the source."""
+        """Return the `keys` that must not follow the source because the target depends on them, and
+        report each."""
         if not keys or self._in_use is None or self._journal is None:
             return set()
         in_use, in_source = (
@@ -165,7 +217,11 @@ class StateWriter:
     # --- settings
 
     async def cluster_settings(self, source: ClusterDescription, *, has_others: bool) -> None:
-        """`has_others`: the cluster has topics of its own, which new defaults would change."""
+        """Write the source's cluster-wide dynamic settings.
+
+        `has_others` means that the target has topics of its own. A new default would change them,
+        so it is only added if the user has named it.
+        """
 
         async def read() -> dict[str, Setting]:
             found = await describing.cluster_settings(self._client)
@@ -210,7 +266,8 @@ class StateWriter:
     async def _write_settings(
         self, kind: ConfigOwnerType, changes: list[Setting], removals: list[Setting]
     ) -> None:
-        """A group's settings depend on each other. Those of the cluster are tried one by one."""
+        """Apply changes and removals of settings. A group's go in one request, because they depend
+        on each other, and the cluster's one by one."""
         values = {each.thing: each.value for each in changes} | dict.fromkeys(
             [each.thing for each in removals]
         )

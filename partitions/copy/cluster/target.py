@@ -1,8 +1,8 @@
-"""A cluster of quorate as the target of a copy.
+"""Writes to a quorate cluster as the target of a copy.
 
-A topic is created as one that is being filled, with a copy state that names its source. Only a
-topic with this copy state is ever written to, so nothing is overwritten, and a copy goes on where
-it has ended.
+Each topic is created closed to producers, as *being filled*, with a copy state that names its
+source. Only a topic with the matching copy state is ever written to. So nothing is overwritten, and
+an interrupted copy resumes at the topic's end offsets.
 """
 
 from __future__ import annotations
@@ -60,12 +60,13 @@ from raftlog.thresholds import threshold
 
 CALL_BYTES = threshold(8 * 1024 * 1024, tiny=(2000,))
 RECHECK_S: Final = 10.0
-"""What a copier remembers of its target is checked again after this time."""
+"""A copier verifies its cached view of the target cluster again after this many seconds."""
 _TOO_NEW: Final = (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, ErrorCode.UNKNOWN_TOPIC_ID)
 
 
 class ClusterTarget:
-    """Implements `CopyTarget`."""
+    """Implements `CopyTarget` for a quorate cluster, which imports batches at their original
+    offsets."""
 
     keeps_generations = False
 
@@ -79,11 +80,15 @@ class ClusterTarget:
         restore: RestoreScope | None = None,
         in_use: Callable[[ClusterDescription, CopySubject], Awaitable[InUse]] | None = None,
     ) -> None:
-        """With a `journal`, what this has made follows the source, unless it is `in_use`. `acting`:
-        the settings to copy although they act. `restore` goes into the copy states, which tells
-        copies of one topic apart."""
+        """Write to the cluster behind `client`.
+
+        With a `journal`, entries that a mirror has written follow the source, unless they are
+        `in_use`. `acting` names the settings that are copied despite their side effects. `restore`
+        becomes part of the copy states, so that different restores of one topic are told apart.
+        """
         self.differences: dict[str, None] = {}
-        """A sentence for each thing that is not as in the source, in order."""
+        """An ordered set with a message for each way in which the target differs from the
+        source."""
         self._client = client
         self._replication_factor = replication_factor
         self._acting = acting
@@ -94,24 +99,26 @@ class ClusterTarget:
         self._groups = GroupWriter(client, self.state)
         self._recheck_s = 0.0
         self._topics: dict[str, SourceTopic] = {}
-        """Those that are being filled, by the source's id."""
+        """The topics that are being filled, keyed by their id in the source."""
         self._ids: dict[str, bytes] = {}
-        """The ids that they have here."""
+        """Maps a topic's id in the source to the id of its copy in the target."""
         self._delay_topics: set[str] = set()
-        """The source's ids of those that are delay topics here."""
+        """The source ids of the topics whose copies are delay topics."""
         self._delay_states: dict[SourcePartition, bytes] = {}
         self._starts: dict[SourcePartition, int] = {}
 
     def differs(self, text: str) -> None:
-        """Note that something is not as in the source."""
+        """Record a message about a way in which the target differs from the source."""
         self.differences[text] = None
 
     def copy_state(self, source: ClusterDescription, topic: SourceTopic) -> CopyState:
-        """Return the state that the copy of a topic has."""
+        """Return the copy state that marks a topic in the target as this copier's copy of
+        `topic`."""
         return CopyState(source.cluster_id, topic.id, self._restore)
 
     async def open(self, names: Collection[str]) -> None:
-        """End the filling of these topics: producers may write to them."""
+        """Finish filling these topics, so that producers may write to them and delay topics
+        deliver."""
         targets = {
             t.name: t.delay_target
             for t in self._topics.values()
@@ -121,7 +128,7 @@ class ClusterTarget:
             self.differs(text)
 
     async def compare(self, source: ClusterDescription) -> CopyComparison:
-        """Read the cluster, and compare it with what it should have."""
+        """Describe the target cluster, and compare it with `source`."""
         names = {topic.name for topic in source.topics}
         return compare(
             source,
@@ -131,7 +138,8 @@ class ClusterTarget:
     # --- topics
 
     async def existing(self) -> dict[str, tuple[describing.Listed, describing.Entries]]:
-        """The topics that the cluster has, with their settings."""
+        """Return the metadata and settings of the target's topics by name, without internal topics
+        and the journal."""
 
         async def attempt() -> dict[str, tuple[describing.Listed, describing.Entries]]:
             metadata = await describing.latest_metadata(self._client)
@@ -149,7 +157,8 @@ class ClusterTarget:
     def obstacle(
         self, source: ClusterDescription, topic: SourceTopic, entries: describing.Entries
     ) -> CopyFaultCause | None:
-        """Why the topic with these settings, which has the name of `topic`, cannot be filled."""
+        """Return why an existing topic with the settings `entries` cannot receive the copy of
+        `topic`, or None if it can."""
         found = copy_states.text_in(entries)
         copy_state = copy_states.decode(found)
         if copy_state and copy_state._replace(opening="") == self.copy_state(source, topic):
@@ -162,7 +171,11 @@ class ClusterTarget:
     async def begin(
         self, source: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
     ) -> dict[str, CopyFaultCause]:
-        """See `CopyTarget`."""
+        """Write the cluster's settings, create or update the topics, and fill in `positions` from
+        their end offsets.
+
+        Returns, by source topic id, why a topic cannot be written.
+        """
         await imports.require(self._client)
         present = await self.existing()
         others = [name for name, (_, own) in present.items() if self._is_other(source, own)]
@@ -193,7 +206,8 @@ class ClusterTarget:
         return refused
 
     def _is_other(self, source: ClusterDescription, entries: describing.Entries) -> bool:
-        """Is the topic with these settings open, or filled from elsewhere?"""
+        """Return whether the topic with these settings is open to producers, or is being filled by
+        another copy."""
         copy_state = copy_states.decode(copy_states.text_in(entries))
         return not copy_state or (copy_state.cluster_id, copy_state.restore) != (
             source.cluster_id,
@@ -201,11 +215,13 @@ class ClusterTarget:
         )
 
     async def held(self) -> Collection[str]:
-        """See `CopyTarget`. A restore has one cycle only."""
+        """Return no topics. A restore has only one cycle, so no topic can vanish from its
+        source."""
         return ()
 
     async def defaults(self) -> tuple[dict[str, str], int]:
-        """The settings that a new topic would have, and the number of brokers."""
+        """Return the settings that a new topic would get in the target, and the number of
+        brokers."""
         trial = wire.create_topics.CreatableTopic(
             name="quorate-copy-defaults", num_partitions=1, replication_factor=1
         )
@@ -220,7 +236,7 @@ class ClusterTarget:
         return {entry.name: entry.value for entry in entries if entry.value is not None}, brokers
 
     def settings_of(self, topic: SourceTopic, defaults: Mapping[str, str]) -> dict[str, str]:
-        """The settings that its copy gets."""
+        """Return the settings for a topic's copy, and report those that are left out."""
         return settings.accepted(
             settings.of_topic(topic, defaults),
             topic_definition,
@@ -229,7 +245,8 @@ class ClusterTarget:
         )
 
     def replicas_of(self, topic: SourceTopic, brokers: int) -> int:
-        """The replication factor that its copy gets."""
+        """Return the replication factor for a topic's copy: the requested one, or else the
+        source's, limited to the number of brokers."""
         if self._replication_factor is not None:
             return self._replication_factor
         if topic.replication_factor > brokers:
@@ -248,7 +265,8 @@ class ClusterTarget:
         *,
         validate_only: bool = False,
     ) -> CopyFaultCause | None:
-        """Create a topic's copy, unless there is a topic of its name. Returns why it is refused."""
+        """Create a topic's copy, unless a topic of that name exists. Returns the cause if the
+        cluster refuses, and otherwise None."""
         copy_state = copy_states.encode(self.copy_state(source, topic))
         given = self.settings_of(topic, defaults) | {imports.SOURCE: copy_state}
         sizes = len(topic.partitions), self.replicas_of(topic, brokers)
@@ -274,7 +292,8 @@ class ClusterTarget:
         return None
 
     async def _creating(self, topic: SourceTopic, given: Mapping[str, str]) -> None:
-        """A copy is about to be created with these settings. Only a mirror has to remember them."""
+        """A hook that runs before a copy is created with these settings. A mirror records them in
+        its journal."""
 
     async def _adopt(
         self,
@@ -312,19 +331,24 @@ class ClusterTarget:
     async def _change_settings(
         self, topic: SourceTopic, own: Mapping[str, str], changes: Mapping[str, str | None]
     ) -> None:
-        """The `changes` would make the copy's `own` settings those of its source."""
+        """Apply `changes`, which turn the copy's `own` settings into the source's. A mirror
+        overrides this to spare an operator's settings."""
         if changes:
             await self._alter(topic, changes)
 
     async def _alter(self, topic: SourceTopic, changes: Mapping[str, str | None]) -> bool:
-        """Return whether the cluster has accepted the changes."""
+        """Change the settings of a topic's copy, and return whether the cluster accepted the
+        changes."""
         refusals = self.state.refusals
         change = configs.alter(self._client, ConfigOwnerType.TOPIC, {topic.name: changes})
         await self.state.attempt(f"the settings of topic {topic.name}", change)
         return self.state.refusals == refusals
 
     async def _recheck(self, positions: dict[SourcePartition, CopyPosition]) -> None:
-        """Others may have changed the target, and a forced recovery may have cost it records."""
+        """Drop the caches, and the positions that no longer match the target's end offsets.
+
+        Others may have changed the target, and a forced recovery may have lost records there.
+        """
         self.state.forget()
         self._groups.forget()
         self._delay_states = {}
@@ -337,7 +361,8 @@ class ClusterTarget:
         self._recheck_s = self._client.network.now_s() + RECHECK_S
 
     async def _find(self, positions: dict[SourcePartition, CopyPosition]) -> None:
-        """Ask where the copies end that are not known."""
+        """Add the missing `positions`, by sending an empty import, whose response has the
+        partition's end offset."""
         partitions = [p for t in self._topics.values() for p, _ in t.spans() if p not in positions]
         for some in pages(partitions, 1000):
             ends = results(await self._append(dict.fromkeys(some, imports.ImportPiece(0, b"", 0))))
@@ -360,7 +385,8 @@ class ClusterTarget:
     async def _append(
         self, pieces: Mapping[SourcePartition, imports.ImportPiece]
     ) -> dict[SourcePartition, imports.Filled | ClientError]:
-        """A new topic or partition takes a moment to be known to all brokers."""
+        """Import the pieces, and retry those whose topic or partition is too new for its broker to
+        know."""
         network, found = self._client.network, dict[SourcePartition, imports.Filled | ClientError]()
         deadline_s = network.now_s() + self._client.timeout_s
         while True:
@@ -388,7 +414,8 @@ class ClusterTarget:
             await network.sleep(self._client.retry.backoff_s)
 
     def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
-        """See `CopyTarget`."""
+        """Return a function that reads batches back from the partition's copy in the target
+        cluster."""
         return partial(self._read, self._partition(partition))
 
     async def _read(
@@ -412,13 +439,16 @@ class ClusterTarget:
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """See `CopyTarget`."""
+        """Import the chunks at their original offsets, and return a fault for each partition that
+        failed."""
         calls: list[dict[SourcePartition, imports.ImportPiece]] = []
         size = CALL_BYTES
         for partition, chunk in chunks.items():
             if (size := size + len(chunk.batches)) > CALL_BYTES or not calls:
                 calls.append({})
                 size = len(chunk.batches)
+            # A copy's first chunk also moves the empty partition's log start offset to where the
+            # source's records begin.
             is_first = chunk.start == positions[partition].first
             calls[-1][partition] = imports.ImportPiece(
                 offset=0 if is_first else chunk.start,
@@ -442,7 +472,8 @@ class ClusterTarget:
         positions: Mapping[SourcePartition, CopyPosition],
         faults: list[CopyFault],
     ) -> None:
-        """See `CopyTarget`."""
+        """Complete a cycle: write delay states, log start offsets, groups, users, quotas and
+        ACLs."""
         stopped = {fault.topic for fault in faults if fault.kind is not CopyFaultKind.UNAVAILABLE}
         self._topics = {id: each for id, each in self._topics.items() if each.name not in stopped}
         await self._write_delay_topics(
@@ -466,7 +497,8 @@ class ClusterTarget:
     async def _write_delay_topics(
         self, topics: list[SourceTopic], positions: Mapping[SourcePartition, CopyPosition]
     ) -> None:
-        """If a backup does not say which records are done, all of them count as done."""
+        """Import the changed states of delay topics. If a backup has no state for one, all its
+        records count as delivered."""
         states = {}
         for topic in topics:
             for topic_partition in [
@@ -491,7 +523,8 @@ class ClusterTarget:
     def _offsets(
         self, group: CopiedGroup, positions: Mapping[SourcePartition, CopyPosition]
     ) -> Offsets:
-        """A group is never ahead of the records that are here."""
+        """Return a group's offsets for the target, each limited to the end of the copied
+        records."""
         found = {}
         for each in group.offsets:
             partition = SourcePartition(each.topic_id, each.partition)

@@ -1,9 +1,17 @@
-"""A mirror: the copier from a live cluster to a cluster of quorate, whose topics wait to be opened.
+"""A mirror copies a live cluster to a standby quorate cluster, whose topics stay closed to
+producers until they are *promoted*.
 
-A mirror keeps no state outside the target. The copy state of each topic names its source, and why
-its copy was stopped; `cluster.journal` has all else that mirrors have made there. `following`
-copies, `status` compares both clusters, and `promotion` opens the topics.
+A mirror keeps no state outside the target. Each topic's copy state names its source, and the reason
+if it was stopped. `cluster.journal` records everything else that mirrors have written. A mirror
+only changes what it wrote itself, and nothing that affects a promoted topic.
 
-A mirror changes only what it made (`groups`, `topic_settings`), and nothing that reaches a promoted
-topic (`promoted`). `tombstones` keeps deleted keys from coming back.
+    following       runs the mirror
+    groups          makes group offsets follow the source
+    topic_settings  makes topic settings follow the source
+    tombstones      keeps deleted keys from coming back in compacted topics
+    resuming        recovers a copy's last batch after a restart
+    status          compares both clusters
+    tails           reads the last records of partitions, to compare them
+    promotion       ends the mirror of some topics; `opening` is its last step
+    promoted        finds the topics that are already promoted
 """

@@ -1,4 +1,4 @@
-"""Keeps a cluster a copy of another one."""
+"""Runs a mirror, which keeps a standby cluster up to date with its source."""
 
 from __future__ import annotations
 
@@ -50,15 +50,18 @@ from partitions.copy.model import (
 from partitions.internal_topics import INTERNAL_TOPICS
 
 STALE_MS: Final = 5000
-"""After a longer cycle, ACLs and users are read again, so that no revoked one comes back."""
+"""If a cycle takes longer than this, it rereads the source's ACLs and users before it writes them,
+so that a revoked one does not come back."""
 
 
 class NothingToMirror(Exists):
-    """The target has all topics of the source, open for producers: as after a promotion."""
+    """The target already has all of the source's topics, open to producers, as it does after a
+    promotion."""
 
 
 class MirrorTarget(ClusterTarget):
-    """A target that remembers its stopped topics, and leaves promoted ones alone."""
+    """The `ClusterTarget` of a mirror. It keeps a journal, remembers stopped topics, and leaves
+    promoted ones alone."""
 
     def __init__(
         self,
@@ -69,7 +72,8 @@ class MirrorTarget(ClusterTarget):
         acting: Collection[str],
         wanted: Callable[[str], bool],
     ) -> None:
-        """If `wanted` is a TopicSelection, it is recorded as what was asked for."""
+        """Mirror the topics that `wanted` accepts. If that is a TopicSelection, its patterns are
+        recorded in the journal for `status`."""
         self.journal = MirrorJournal(client)
         super().__init__(
             client,
@@ -86,13 +90,17 @@ class MirrorTarget(ClusterTarget):
         self._source = source
         self._held: set[str] = set()
         self._is_copy: dict[tuple[str, bytes], bool] = {}
-        """Remembers whether an open topic was promoted, by its ids in the source and here."""
+        """Caches whether an open topic is a promoted copy, keyed by its ids in the source and in
+        the target."""
 
     def obstacle(
         self, source: ClusterDescription, topic: SourceTopic, entries: describing.Entries
     ) -> CopyFaultCause | None:
-        """Refuse a topic whose copy state says that it was stopped. A source that was truncated may
-        grow again, so a stop has to outlast the process."""
+        """Return why an existing topic cannot be mirrored into, or None. That includes a stop
+        recorded in its copy state.
+
+        A truncated source may grow again and hide the loss, so a stop must outlast the process.
+        """
         copy_state = copy_states.decode(copy_states.text_in(entries))
         if (
             copy_state is not None
@@ -171,7 +179,12 @@ class MirrorTarget(ClusterTarget):
     async def _has_ended(
         self, source: ClusterDescription, open_names: Collection[str], copies: Collection[str]
     ) -> bool:
-        """A source without topics is a new one, unless it was cleared out after its promotion."""
+        """Return whether the mirror has nothing left to do, because its topics are all open to
+        producers.
+
+        A source without topics counts as a new cluster, unless the journal shows that it was
+        emptied after a promotion.
+        """
         if source.topics:
             return all(topic.name in open_names for topic in source.topics)
         await self.journal.load(source.cluster_id)
@@ -181,7 +194,11 @@ class MirrorTarget(ClusterTarget):
         return any(map(self._wanted, names)) and not any(map(self._wanted, copies))
 
     async def _load_journal(self, source: ClusterDescription, *, has_copies: bool) -> None:
-        """A mirror of a release without journals took all that equals its source for its work."""
+        """Load or create the journal, and record the topic selection.
+
+        If copies exist without a journal, an earlier release made them. Its work is then adopted:
+        all entries that equal the source count as the mirror's.
+        """
         journal = self.journal
         await journal.load(source.cluster_id)
         if not journal.exists:
@@ -197,7 +214,10 @@ class MirrorTarget(ClusterTarget):
             await journal.record(SELECTIONS, {key: sorted(selection.excluded)})
 
     async def _go_on_if_purged(self, source: ClusterDescription, topic: SourceTopic) -> None:
-        """Earlier releases stopped at every purge, and groups may have moved on since a stop."""
+        """Resume a topic that was stopped by deleted records, if all groups are now past them.
+
+        Earlier releases stopped at every purge, and groups may have advanced since a stop.
+        """
         spans = {
             TopicPartition(topic.name, topic_partition.partition): span
             for topic_partition, span in topic.spans()
@@ -214,8 +234,11 @@ class MirrorTarget(ClusterTarget):
     async def _position(
         self, topic_partition: SourcePartition, filled: imports.Filled
     ) -> CopyPosition:
-        """Timestamps of records are their producers' own. So the journal says how old the copy of a
-        compacted topic is."""
+        """Return the position at which a restarted mirror continues a partition.
+
+        The age of a compacted topic's copy comes from the journal, because record timestamps are
+        set by producers and prove nothing.
+        """
         position = await super()._position(topic_partition, filled)
         topic, partition = self._topics[topic_partition.topic_id], self._partition(topic_partition)
         if topic.tombstones_ms is None:
@@ -238,7 +261,11 @@ class MirrorTarget(ClusterTarget):
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> dict[SourcePartition, CopyFaultCause]:
-        """Record first what a later process could not tell from the records."""
+        """Import the chunks, after recording in the journal when a compacted copy began, and where
+        it may miss tombstones.
+
+        A restarted process could not tell either from the records.
+        """
         now_ms, begun, doubts = self._client.network.wall_ms(), {}, {}
         for partition, chunk in chunks.items():
             topic, at = self._topics[partition.topic_id], positions[partition]
@@ -253,8 +280,8 @@ class MirrorTarget(ClusterTarget):
     async def compare_keys(
         self, positions: Mapping[SourcePartition, CopyPosition], skipped: Collection[str]
     ) -> list[tuple[SourceTopic, int, CopyFaultCause]]:
-        """Settle the doubts about partitions that are copied to their ends, except in the topics
-        with these names."""
+        """Compare the keys of fully copied partitions that may have missed tombstones, and return
+        the faults. Topics in `skipped` are left out."""
         found = []
         for topic in [each for each in self._topics.values() if each.name not in skipped]:
             for topic_partition, span in topic.spans():
@@ -270,7 +297,8 @@ class MirrorTarget(ClusterTarget):
         return found
 
     def doubts(self) -> list[str]:
-        """Return a sentence for each partition whose keys still have to be compared."""
+        """Return a warning for each partition that may have missed tombstones, and whose keys are
+        not compared yet."""
         return [
             text
             for id, topic in self._topics.items()
@@ -278,7 +306,8 @@ class MirrorTarget(ClusterTarget):
         ]
 
     async def existing(self) -> dict[str, tuple[describing.Listed, describing.Entries]]:
-        """The journal is read afterwards, so that it knows the settings of other copiers."""
+        """List the target's topics, and then catch up on the journal, so that it explains any
+        settings that other copiers have written."""
         found = await super().existing()
         await self.journal.catch_up()
         return found
@@ -351,7 +380,7 @@ class MirrorTarget(ClusterTarget):
             await self._record_times(positions)
 
     async def stop(self, source: ClusterDescription, topic_id: str, fault: CopyFault) -> None:
-        """Write to a topic's copy state why it is not continued."""
+        """Stop mirroring a topic permanently, by writing the fault into its copy state."""
         if await imports.sources(self._client, [fault.topic]):
             reason = f"partition {fault.partition}: {fault.text}"
             copy_state = CopyState(source.cluster_id, topic_id, stopped=reason)
@@ -372,8 +401,8 @@ class Mirror(Copier):
         acting: Collection[str] = (),
         bytes_per_second: int | None = None,
     ) -> None:
-        """`wanted` chooses topics by name. Settings that act, such as the URL of an object store,
-        are only copied if `acting` names them."""
+        """Mirror the topics whose names `wanted` accepts. Settings with side effects, such as the
+        URL of an object store, are only copied if `acting` names them."""
         self.target = MirrorTarget(
             target,
             source=source,
@@ -392,7 +421,8 @@ class Mirror(Copier):
     async def _copy(
         self, tasks: dict[SourcePartition, PartitionCopyTask], description: ClusterDescription
     ) -> None:
-        """Keys are compared after the records, and before anything counts on these."""
+        """Copy the records, and then compare keys where tombstones may be missing, before group
+        offsets are written that rely on them."""
         await super()._copy(tasks, description)
         faulty = {fault.topic for fault in self._faults}
         for topic, partition, cause in await self.target.compare_keys(self.positions, faulty):

@@ -1,4 +1,10 @@
-"""Lets the groups of a mirror's target follow those of the source."""
+"""Makes the group offsets in a mirror's target follow those of the source.
+
+The journal has a list for each group and partition: the last offset that the group committed in the
+target itself (or -1), and then the offsets that a mirror may have written. For example, moving a
+group from 10 to 20 records [-1, 10, 20], commits 20, and records [-1, 20]. Any other offset found
+in the target is the group's own commit, and the mirror never goes below it.
+"""
 
 from __future__ import annotations
 
@@ -43,8 +49,8 @@ def _own_offset(recorded: Sequence[str], present: GroupPosition | None, wanted: 
 
 
 class GroupFollower(GroupWriter):
-    """Moves groups forward. It follows a reset or a deletion too, but undoes no commit in the
-    target."""
+    """Moves the target's groups along with the source's. It also follows offset resets and
+    deletions, but never undoes a commit made in the target."""
 
     def __init__(
         self, client: Client, state: StateWriter, source: Client, journal: MirrorJournal
@@ -88,6 +94,8 @@ class GroupFollower(GroupWriter):
                 changes[partition] = GroupPosition(offset, each.metadata)
             if partition in changes or not recorded:
                 claims[key] = [str(own), str(here.offset if here else offset), str(offset)]
+        # Both the old and the new offset are recorded before the commit, so that neither is
+        # mistaken for the group's own after a crash.
         await self._journal.record(OFFSETS, claims)
         changes = await _unless_moved(self._client, group, changes, present)
         await commit(self._client, group, changes)
@@ -98,8 +106,11 @@ class GroupFollower(GroupWriter):
     async def remove_deleted(
         self, source: ClusterDescription, topics: Mapping[str, SourceTopic]
     ) -> None:
-        """Remove the offsets that the source no longer has in these topics, which are given by
-        their ids. Those of a group that has committed in the target stay."""
+        """Delete the mirrored offsets that the source no longer has in `topics`, which are keyed by
+        id.
+
+        Offsets that a group has committed in the target itself stay.
+        """
         live = {_key(group, each) for group in source.groups for each in group.offsets}
         missing: dict[str, dict[TopicPartition, str]] = {}
         for key in self._journal.section(OFFSETS):
@@ -124,7 +135,8 @@ class GroupFollower(GroupWriter):
             results(await self._client.gather(works))
 
     async def _remove(self, group: CopiedGroup, keys: Mapping[TopicPartition, str]) -> None:
-        """A listing may be partial, so only the group's coordinator can confirm a deletion."""
+        """Delete a group's mirrored offsets, once its coordinator in the source confirms that they
+        are deleted. A listing of groups may be incomplete."""
         try:
             in_source = await describing.positions_by_name(self._source, group.name, group.is_share)
         except ClientError:  # The offsets stay, and `status` names them.
@@ -147,14 +159,16 @@ class GroupFollower(GroupWriter):
 
 
 def _is_the_mirrors(recorded: Sequence[str], offset: int) -> bool:
-    """Has a mirror written this offset, and the group itself never one?"""
+    """Return whether a mirror wrote this offset, and the group has never committed one in the
+    target itself."""
     return str(offset) in recorded[1:] and recorded[0] == "-1"
 
 
 async def _delete(
     client: Client, group: CopiedGroup, partitions: Collection[TopicPartition], present: Positions
 ) -> None:
-    """A share group can only lose the offsets of whole topics."""
+    """Delete a group's offsets in these partitions. A share group only loses those of topics whose
+    partitions are all included."""
     codes: Collection[int] = ()
     if group.is_share:
         names = {p.topic for p in partitions} - {p.topic for p in present if p not in partitions}
@@ -169,7 +183,8 @@ async def _delete(
 def surplus(
     source: ClusterDescription, copy: ClusterDescription, journal: MirrorJournal
 ) -> Iterator[ComparisonFinding]:
-    """Name the offsets that only the copies of the source's topics have."""
+    """Yield a finding for each group offset that a mirrored topic has in the target, but not in the
+    source."""
     by_name = {topic.name: topic for topic in source.topics}
     topics = {each.id: by_name[each.name] for each in copy.topics if each.name in by_name}
     live = {_key(group, each) for group in source.groups for each in group.offsets}
@@ -192,7 +207,8 @@ def surplus(
 async def _unless_moved(
     client: Client, group: CopiedGroup, changes: Positions, before: Positions
 ) -> Positions:
-    """Kafka has no conditional commit, so this looks once more just before it."""
+    """Return the changes for partitions whose offset is still as it was `before`. Kafka has no
+    conditional commit, so this is checked just before committing."""
     now = await positions_of(client, group) if changes else {}
     return {
         partition: change
@@ -203,8 +219,11 @@ async def _unless_moved(
 
 
 async def renew(client: Client, topics: Collection[str]) -> None:
-    """Commit the offsets in these topics once more. They do not expire while a topic is being
-    filled, and would do so at once when it is opened."""
+    """Commit the consumer groups' offsets in these topics again, to restart their retention time.
+
+    Offsets do not expire while a topic is being filled, and old ones would expire as soon as it is
+    opened.
+    """
 
     async def of_group(group: CopiedGroup) -> None:
         present = await positions_of(client, group)

@@ -1,4 +1,5 @@
-"""The last step of a promotion: opens the topics, and lets the delay topics deliver."""
+"""Performs the last step of a promotion: opens the topics to producers, and lets the delay topics
+deliver."""
 
 from __future__ import annotations
 
@@ -30,8 +31,8 @@ async def _delay_topic_targets(target: Client) -> dict[str, str]:
 async def split_delay_topics(
     target: Client, there: ClusterDescription, names: Collection[str]
 ) -> dict[str, str]:
-    """Return the delay topics, with their targets, where only one of the two is among these
-    topics."""
+    """Return the delay topics, each with its target topic, for which promoting `names` would open
+    only one of the two."""
     unbound = {topic.name for topic in there.topics if not topic.is_bound}
     return {
         delay_topic: topic
@@ -48,7 +49,8 @@ async def delay_topic_obstacles(
     *,
     redelivers: bool,
 ) -> list[str]:
-    """Say why records that wait would be lost if these topics were opened."""
+    """Return a message for each reason why delayed records would be lost if these topics were
+    promoted now."""
     found = [
         f"{delay_topic} delivers into {topic}, so the two must be promoted together"
         for delay_topic, topic in (await split_delay_topics(target, there, names)).items()
@@ -68,25 +70,30 @@ async def delay_topic_obstacles(
 
 
 class Opening:
-    """Opens the mirrored topics that have these partitions. It can be repeated if it is killed."""
+    """Opens mirrored topics to producers at the end of a promotion. It is safe to repeat after a
+    crash."""
 
     def __init__(
         self, target: Client, partitions: list[MirroredPartition], source: ClusterDescription | None
     ) -> None:
         self.differences: list[str] = []
-        """A sentence for each thing that does not go on exactly as in the source."""
+        """A message for each thing that will not continue exactly as in the source."""
         self._target = target
         self._unbound = {t.name for t in source.topics if not t.is_bound} if source else set()
         self._exported = {t.name for t in source.topics if t.delay_states} if source else set()
         self._has_state: dict[str, bool] = {}
-        """Says for the delay topics that are in the journal whether their copies have got a
+        """Maps each delay topic in the journal to whether its copy has received a delivery
         state."""
         self._ends: dict[str, list[int]] = {}
         for each in partitions:
             self._ends.setdefault(each.topic, []).append(-1 if each.end is None else each.end)
 
     async def run(self, *, redelivers: bool, is_forced: bool) -> None:
-        """`is_forced` means that the comparison has found something, or was not possible."""
+        """Record the promotion, renew the groups' offsets, prepare the delay topics, and then open
+        the topics.
+
+        `is_forced` means that the comparison with the source found differences, or was impossible.
+        """
         copies = {
             n: m for n, m in (await copy_states.mirrored(self._target)).items() if n in self._ends
         }
@@ -111,7 +118,8 @@ class Opening:
 
     @contextmanager
     def _unless_forced(self, effect: str, is_forced: bool) -> Iterator[None]:
-        """After a disaster, a step that fails must not keep the topics closed."""
+        """In a forced promotion, report an error of the enclosed step instead of raising it. After
+        a disaster, nothing may keep the topics closed."""
         try:
             yield
         except (ClientError, CopyError) as error:
@@ -142,8 +150,8 @@ class Opening:
     async def _prepare(
         self, delay_topic: str, topic: str, *, redelivers: bool, is_forced: bool
     ) -> str | None:
-        """Settle which records a delay topic will deliver, or return why it has to hold them
-        all."""
+        """Decide which records a delay topic will deliver. Returns the reason if it must hold them
+        all, and otherwise None."""
         has_state = self._has_state.get(delay_topic) if is_forced else delay_topic in self._exported
         if has_state or (has_state is None and await self._has_progress(delay_topic)):
             if is_forced:
@@ -160,14 +168,19 @@ class Opening:
         ]
 
     async def _has_progress(self, delay_topic: str) -> bool:
-        """The journal may be lost, and that must not cost the records that wait."""
+        """Return whether a delay topic's copy has a delivery state. This is asked of the brokers,
+        so that a lost journal does not cost the waiting records."""
         states = results(
             await delays.export_state(self._target, self._topic_partitions(delay_topic))
         )
         return any(state != delays.all_done(0) for state in states.values())
 
     async def _without_state(self, delay_topic: str, *, redelivers: bool, is_forced: bool) -> None:
-        """Unless the promotion is forced, the source has said that no record waits."""
+        """Prepare a delay topic whose state was never copied: unless `redelivers`, mark all its
+        records as delivered.
+
+        If the promotion is not forced, the source has confirmed that no record is waiting.
+        """
         if redelivers or is_forced:
             self.differences.append(delay_topics.stateless_text(delay_topic, redelivers=redelivers))
         if not redelivers:

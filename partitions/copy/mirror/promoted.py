@@ -15,20 +15,23 @@ from partitions.copy.model import ClusterDescription, CopySubject, SourceTopic
 
 
 class OpenTopics(NamedTuple):
-    """The topics of a target that take producers."""
+    """Summarizes the topics of a mirror's target that are open to producers."""
 
     promoted: dict[str, str]
-    """Their names, by their ids in the target."""
+    """Maps the id of each promoted topic in the target to its name."""
     has_any: bool
-    """There is one, promoted or not. The registry's own topic does not count: defaults do not
-    reach it."""
+    """Whether the target has any open topic, promoted or not. The schema registry's topic does not
+    count, because default settings do not affect it."""
 
 
 async def open_topics(
     target: Client, journal: MirrorJournal, source: ClusterDescription
 ) -> OpenTopics:
-    """Ask after the source was described: if no topic is promoted then, the cluster description has
-    nothing that happened after a promotion. The promoted topics of all sources count."""
+    """Find the target's open topics, and the promoted ones among them, from any source cluster.
+
+    Call this after `source` was described. If no topic is promoted by then, the description
+    contains nothing that happened after a promotion.
+    """
     present = await ClusterTarget(target).existing()
     await journal.catch_up()
     texts = {name: copy_states.text_in(entries) for name, (_, entries) in present.items()}
@@ -51,7 +54,8 @@ async def open_topics(
 async def in_use(
     target: Client, journal: MirrorJournal, source: ClusterDescription, subject: CopySubject
 ) -> InUse:
-    """Read as much of the target as is needed to judge the changes of one subject."""
+    """Return which entries of one subject the target's open topics depend on, reading only what
+    that subject needs."""
     promoted, has_any = await open_topics(target, journal, source)
     if not promoted or subject is CopySubject.SETTING:
         return InUse(promoted.values(), has_open_topics=has_any)
@@ -69,8 +73,10 @@ async def in_use_as_described(
     here: ClusterDescription,
     presumed: Collection[str],
 ) -> InUse:
-    """`here` is a cluster description of the target. The `presumed` topics are promoted, but not
-    recorded."""
+    """Return which entries the target's open topics depend on, judged from its description `here`.
+
+    The `presumed` topics count as promoted although the journal does not record them.
+    """
     promoted, has_any = await open_topics(target, journal, source)
     names = {topic.id: topic.name for topic in here.topics}
     groups = {
@@ -82,7 +88,8 @@ async def in_use_as_described(
 
 
 class PromotedTopics:
-    """Tells the promoted copies among a target's open topics from its own ones."""
+    """Distinguishes the promoted copies among a target's open topics from topics that were created
+    there."""
 
     def __init__(self, source: Client, target: Client, journal: MirrorJournal) -> None:
         self._source = source
@@ -91,9 +98,12 @@ class PromotedTopics:
         self._copies_in_source: Mapping[str, list[str]] | None = None
 
     async def has(self, topic: SourceTopic, copy_id: str, partitions: int) -> bool:
-        """Is the open topic with this id the copy of `topic`, or of a deleted one of its name? One
-        that an earlier release has promoted is not in the journal, and must have the source's last
-        records."""
+        """Return whether the open topic `copy_id` is a promoted copy of `topic`, or of a deleted
+        source topic with the same name.
+
+        A topic that an earlier release promoted is not in the journal. It is recognized by having
+        the source's last records.
+        """
         if recorded := self._journal.section(COPIES).get(topic.id):
             return recorded == [copy_id]
         if self.is_made_anew(topic, copy_id):
@@ -105,12 +115,14 @@ class PromotedTopics:
         )
 
     def is_made_anew(self, topic: SourceTopic, copy_id: str) -> bool:
-        """Is the open topic with this id the copy of another topic that the source once had?"""
+        """Return whether the source has recreated `topic` since the open topic `copy_id` was copied
+        from its predecessor."""
         copies = self._journal.section(COPIES)
         return topic.id not in copies and [copy_id] in copies.values()
 
     async def _is_original(self, topic_id: str) -> bool:
-        """When failing back, the records may be equal because the source has the copy."""
+        """Return whether the target's topic is the original, and the source's is its copy. That
+        happens in a failback, and also makes their records equal."""
         if self._copies_in_source is None:
             reverse = MirrorJournal(self._source)
             await reverse.load((await self._target.metadata([])).cluster_id or "")

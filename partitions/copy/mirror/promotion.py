@@ -34,33 +34,36 @@ from partitions.copy.model import (
 )
 
 QUIET_S: Final = 2.0
-"""The source counts as stopped when nothing in it has moved for this time."""
+"""The source counts as stopped once none of its end offsets has moved for this many seconds."""
 _WITHOUT_MEMBERS: Final = ("empty", "dead")
 _AT_ONCE: Final = 20
 
 
 class PromotionOutcome(NamedTuple):
-    """What a promotion has found."""
+    """The result of a promotion: whether the topics were opened, and what stood in the way."""
 
     partitions: list[MirroredPartition]
     obstacles: list[str]
-    """A sentence for each way in which the copy is not, or may not be, the source's last state."""
+    """A message for each way in which the copy is not, or may not be, the source's final state."""
     is_open: bool = False
     notices: tuple[str, ...] = ()
-    """What else is not as in the source, such as settings that were left out."""
+    """Messages about harmless differences from the source, such as settings that were left out."""
     compared: Mapping[str, Mapping[str, int]] | None = None
-    """The counts of the comparison, unless the source could not be asked."""
+    """The number of findings by subject and verdict, or None if the source could not be
+    compared."""
     is_split: bool = False
-    """Only one of a delay topic and its target was chosen, which no wait cures."""
+    """A delay topic was selected without its target topic, or the reverse. Waiting does not cure
+    that."""
 
     @property
     def is_stopped(self) -> bool:
-        """Is the copy of a topic stopped, so that waiting would not help?"""
+        """Return whether the mirror of any topic has stopped, so that waiting would not help."""
         return any(each.state is MirrorState.STOPPED for each in self.partitions)
 
 
 class Promotion:
-    """Promotes the mirrored topics that are `wanted`. A mirror that still runs does no harm."""
+    """Promotes the mirrored topics that `wanted` selects. It is safe while a mirror is still
+    running."""
 
     def __init__(
         self,
@@ -70,7 +73,8 @@ class Promotion:
         *,
         redelivers: bool = False,
     ) -> None:
-        """`redelivers`: a delay topic whose state could not be copied delivers all its records."""
+        """Prepare a promotion. `source` is None if its address is unknown. With `redelivers`, a
+        delay topic whose state could not be copied delivers all its records."""
         self._redelivers = redelivers
         self._description: ClusterDescription | None = None
         self._source = source
@@ -78,13 +82,17 @@ class Promotion:
         self._wanted = wanted
         self._network = target.network
         self.waits_for = ""
-        """The first obstacle, for a line of progress."""
+        """The first obstacle that the promotion is currently waiting for, to show as progress."""
 
     async def run(
         self, wait_s: float, *, force: bool = False, dry_run: bool = False
     ) -> PromotionOutcome:
-        """Open the topics once nothing stands against it, within `wait_s`; with `force`, after one
-        attempt in any case. A `dry_run` only compares. Raises ClientError and CopyError."""
+        """Wait up to `wait_s` until the copy equals the source, and then open the topics to
+        producers.
+
+        With `force`, they are opened after one attempt, whatever it finds. A `dry_run` only
+        compares. Raises ClientError and CopyError.
+        """
         mirrored = await copy_states.mirrored(self._target)
         names = set(filter(self._wanted, mirrored))
         if not names:
@@ -152,7 +160,8 @@ class Promotion:
             self.waits_for = obstacles[0]
 
     async def _is_split(self, now: MirrorStatus) -> bool:
-        """If both are wanted, a running mirror may be about to create the one that is missing."""
+        """Return whether the selection separates a delay topic from its target. If both are
+        selected and one is missing, a running mirror may still create it."""
         assert now.description is not None
         split = await split_delay_topics(
             self._target, now.description, {each.topic for each in now.partitions}
@@ -199,7 +208,8 @@ class Promotion:
         return list(dict.fromkeys(found))
 
     async def _of_groups(self, source: Client, there: ClusterDescription) -> list[str]:
-        """Members in the source may have read more than they have committed."""
+        """Return an obstacle for each group that still has members in the source, because they may
+        have read more than they committed."""
         listed, failures = await descriptions.list_groups(source)
         if failures:
             raise next(iter(failures.values()))
@@ -210,10 +220,13 @@ class Promotion:
     async def _tail(
         self, source: Client, there: ClusterDescription, partition: MirroredPartition
     ) -> str | None:
-        """Equal ends do not show equal records: a source may have lost some, and got others.
+        """Compare a partition's last records in both clusters, and return a message if they differ.
 
-        The mirror's own check (`continuity`) only runs once for each connection, and not in a dry
-        run. This one shares no state with it, so that one mistake cannot open a wrong copy."""
+        Equal end offsets do not prove equal records: the source may have lost some, and received
+        others. The mirror's own check (`continuity`) only runs once per connection, and not in a
+        dry run. This one shares no state with it, so that a single mistake cannot open a wrong
+        copy.
+        """
         topic_partition, end = TopicPartition(*partition[:2]), partition.end or 0
         (topic,) = [each for each in there.topics if each.name == topic_partition.topic]
         span = topic.partitions[topic_partition.partition]
@@ -240,7 +253,8 @@ def _of_delay_topics(now: MirrorStatus) -> list[str]:
 
 
 def _of_queues(now: MirrorStatus) -> list[str]:
-    """Name what share groups lose, because only their start offsets are mirrored."""
+    """Return notices about what share groups lose in a promotion, because only their start offsets
+    are mirrored."""
     assert now.description is not None
     topics, found = {topic.id: topic for topic in now.description.topics}, []
     for group in [each for each in now.description.groups if each.is_share]:
@@ -257,8 +271,11 @@ def _of_queues(now: MirrorStatus) -> list[str]:
 def _of_dead_letters(
     now: MirrorStatus, opened: Collection[str], closed: Collection[str]
 ) -> list[str]:
-    """Name the queues that are opened without their dead-letter topics. One that no worker has
-    read yet has no offsets, but its group has the topic's name."""
+    """Return a notice for each queue that is promoted without its dead-letter topic.
+
+    A queue that no worker has read yet has no offsets, so it is recognized by its group having the
+    topic's name.
+    """
     assert now.description is not None
     ids = {topic.id for topic in now.description.topics if topic.name in opened}
     return [
@@ -271,7 +288,8 @@ def _of_dead_letters(
 
 
 def _unfinished(partition: MirroredPartition, earlier_end: int | None) -> str | None:
-    """Say what a comparison at one moment does not show."""
+    """Return why a partition is not ready for promotion, or None. `earlier_end` is the source's end
+    offset at the previous check."""
     if partition.state is MirrorState.STOPPED:
         return None
     if partition.state is MirrorState.UNKNOWN:

@@ -1,4 +1,4 @@
-"""Works out from its records what a new process must know about the copy of a partition."""
+"""Recovers from the target's records what a restarted mirror must know about a partition's copy."""
 
 from __future__ import annotations
 
@@ -10,7 +10,12 @@ from partitions.records import split_batches
 async def last_batch(
     target: Client, partition: TopicPartition, filled: imports.Filled
 ) -> tuple[int, int] | None:
-    """Return what `CopyPosition.last_batch` needs, because the source's epochs are not stored."""
+    """Return the base offset and fingerprint of a copy's last batch, for `CopyPosition.last_batch`,
+    or None.
+
+    The target does not store the source's leader epochs, so this batch is what is compared with the
+    source.
+    """
     for offset in range(filled.end - 1, max(filled.log_start, filled.end - 2) - 1, -1):
         fetched = await records.fetch(target, partition, offset, max_bytes=1)
         for header, batch in split_batches(fetched.records or b"")[:1]:

@@ -1,4 +1,5 @@
-"""How far a mirror is, from both clusters. It only reads, and needs no running copier."""
+"""Reports how far a mirror has got, by comparing both clusters. It only reads, and needs no running
+copier."""
 
 from __future__ import annotations
 
@@ -44,7 +45,7 @@ class MirrorState(StrEnum):
     BEHIND = "behind"
     STOPPED = "stopped"
     UNKNOWN = "unknown"
-    """The source was not asked, or a leader has not answered."""
+    """The source was not queried, or a partition leader did not respond."""
 
 
 class MirroredPartition(NamedTuple):
@@ -54,30 +55,35 @@ class MirroredPartition(NamedTuple):
     partition: int
     state: MirrorState
     end: int | None
-    """The copy ends before this offset. It is None if the leader has not answered."""
+    """The end offset of the copy, or None if its leader did not respond."""
     source_end: int | None = None
-    """The source's last stable offset."""
+    """The last stable offset in the source, or None if it is unknown."""
     lag: int | None = None
-    """The offsets that the source has, and the copy lacks, also behind an open transaction."""
+    """The number of offsets that the copy lacks, including those held back by an open transaction
+    in the source."""
     reason: str | None = None
-    """Says why the copy is stopped, if it is."""
+    """The reason why the partition's mirroring has stopped, or None."""
 
 
 class MirrorStatus(NamedTuple):
-    """The mirrored topics of a cluster."""
+    """The state of a cluster's mirrored partitions, and how the cluster compares with its
+    source."""
 
     partitions: list[MirroredPartition]
     description: ClusterDescription | None
-    """Describes the same topics in the source. It is None if the source was not asked."""
+    """The source's description, limited to the topics that are not promoted yet. It is None if the
+    source was not queried."""
     comparison: CopyComparison
-    """Accounts for all that the source has."""
+    """The verdict on every topic, group, setting, ACL, quota and user of the source."""
 
 
 async def status(
     target: Client, source: Client | None, wanted: Callable[[str], bool]
 ) -> MirrorStatus:
-    """Compare the target with what is `wanted` of the source. The target is asked first, so a copy
-    that is ahead has a source that lost records."""
+    """Compare the target with the `wanted` topics of the source.
+
+    The target is read first. So if a copy is ahead, the source must have lost records.
+    """
     mirrored = await copy_states.mirrored(target)
     own = {name: copy_state for name, copy_state in mirrored.items() if wanted(name)}
     listed = (await target.metadata(own)).topics if own else []
@@ -122,8 +128,8 @@ async def unmatched_patterns(
 
 
 class _Audit:
-    """Sorts the source's topics into those that are mirrored, promoted, left out and stopped, and
-    has the mirrored ones compared."""
+    """Sorts the source's topics into mirrored, promoted, left out and stopped ones, and compares
+    the mirrored ones with their copies."""
 
     def __init__(
         self,
@@ -133,7 +139,7 @@ class _Audit:
         mirrored: Mapping[str, CopyState],
     ) -> None:
         self.reasons: dict[str, str | None] = {}
-        """Why topics are stopped, by name."""
+        """Maps a topic's name to the reason why its mirroring has stopped, or to None."""
         self._source = source
         self._target = target
         self._wanted = wanted
@@ -142,7 +148,8 @@ class _Audit:
         self._promoted = promoted.PromotedTopics(source, target, self._journal)
 
     async def run(self) -> tuple[ClusterDescription, list[ComparisonFinding]]:
-        """Return the source's description, with the topics that are still to be promoted."""
+        """Return the source's description, limited to the topics that are not promoted yet, and all
+        findings."""
         here = await describe_cluster(self._target, TopicSelection(), with_users=True)
         there = await describe_cluster(self._source, self._wanted, with_users=True)
         await self._journal.load(there.cluster_id)
@@ -176,7 +183,8 @@ class _Audit:
     async def _compare(
         self, there: ClusterDescription, here: ClusterDescription, presumed: list[str]
     ) -> list[ComparisonFinding]:
-        """Compare what the mirror still follows. What it must leave alone is a notice."""
+        """Compare everything that the mirror still follows. A difference that it must leave alone
+        is only a notice."""
         journal, copies = self._journal, {topic.name: topic for topic in here.topics}
         in_use = await promoted.in_use_as_described(self._target, journal, there, here, presumed)
         findings, topics = list(groups.surplus(there, here, journal)), []
@@ -198,7 +206,8 @@ class _Audit:
         return findings + compare(replace(there, topics=topics), here, made, in_use).findings
 
     def _as_asked_for(self, there: ClusterDescription) -> ClusterDescription:
-        """What every run of the mirror has left out is not missing, unless it is named now."""
+        """Mark the topics that every recorded run of the mirror has excluded as left out instead of
+        missing, unless `--topic` names them now."""
         runs = [
             TopicSelection(json.decode(patterns), excluded)
             for patterns, excluded in self._journal.section(SELECTIONS).items()
@@ -223,7 +232,8 @@ class _Audit:
     def _of_deleted_records(
         self, there: ClusterDescription, topic: SourceTopic, copy: SourceTopic
     ) -> Iterator[ComparisonFinding]:
-        """Name the purges. Other records that went before they were copied stop the topic."""
+        """Yield findings about records that the source deleted before they were copied. A purge is
+        a notice, and any other deletion a difference."""
         for text in self._journal.section(PURGED).get(topic.id, ()):
             yield ComparisonFinding(CopySubject.PARTITION, CopyVerdict.NOTICE, text)
         for number, (span, copied) in enumerate(
@@ -250,7 +260,8 @@ class _Audit:
         return ComparisonFinding(CopySubject.TOPIC, CopyVerdict.EQUAL)
 
     async def _of_unexported_users(self, there: ClusterDescription) -> list[ComparisonFinding]:
-        """Kafka gives out the names of its users, but not their credentials."""
+        """Return a notice for each user that the target lacks and that cannot be copied. Kafka
+        lists its users' names, but does not export their credentials."""
         lacking: Collection[str] = ()
         if CopySubject.USER in there.unseen:
             with suppress(ClientError):  # the cluster description has said that they are left out
@@ -260,7 +271,8 @@ class _Audit:
 
 
 def is_purged(source: ClusterDescription, topic: SourceTopic, partition: int) -> bool:
-    """Are all groups of a partition past the records that the source has deleted?"""
+    """Return whether all groups of a partition have read past the records that the source has
+    deleted."""
     span = topic.partitions[partition]
     if span is None or source.denied or HIDDEN_GROUPS in source.omitted:
         return False
@@ -279,7 +291,8 @@ def _with_topics(source: ClusterDescription, topics: list[SourceTopic]) -> Clust
 
 
 def _of_promoted_and_made_anew(topic: SourceTopic) -> ComparisonFinding:
-    """A client that was not moved may have created the topic again, and written to it."""
+    """Return the finding for a promoted topic that was recreated in the source, for example by a
+    client that was not moved."""
     text = f"{topic.name} is promoted, and the source has made a new topic of this name"
     if any(span and span.start < span.end for span in topic.partitions):
         text += ", whose records are not copied; save them, and delete it there or --exclude it"
@@ -292,7 +305,8 @@ def _of_promoted_and_made_anew(topic: SourceTopic) -> ComparisonFinding:
 def _of_presumed_copies(
     there: ClusterDescription, here: ClusterDescription
 ) -> Iterator[ComparisonFinding]:
-    """Equal last records do not show that the groups have moved too."""
+    """Yield the lagging groups of topics that are only presumed to be promoted. Equal last records
+    do not prove that the groups were copied too."""
     for each in compare(there, here).findings if there.topics else ():
         if each.subject is CopySubject.GROUP and each.verdict in (
             CopyVerdict.BEHIND,

@@ -11,12 +11,16 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.records import Record, iter_records, split_batches
 
 TAIL_OFFSETS: Final = 2
-"""So many offsets at a partition's end are compared, because the very last may be a marker's."""
+"""This many offsets at a partition's end are compared, because the very last one may be a
+transaction marker."""
 
 
 async def has_the_last_records(source: Client, target: Client, topic: SourceTopic) -> bool:
-    """Does the target have the last records of each partition, at their offsets? A topic without
-    records proves nothing, so the answer is no."""
+    """Return whether the target has the source's last records of each partition, at the same
+    offsets.
+
+    A topic without records proves nothing, so it gives False.
+    """
     is_shown = False
     for topic_partition, span in topic.spans():
         if span is None:
@@ -52,7 +56,8 @@ async def between(
 async def read_some(
     client: Client, topic_partition: TopicPartition, start: int, end: int
 ) -> tuple[list[Record], int]:
-    """Return the records of one fetch that consumers see, and the offset after them."""
+    """Fetch once with `read_committed`, and return the records and the offset at which to
+    continue."""
     part = await records.fetch(client, topic_partition, start, committed=True)
     aborted = [(e.first_offset, e.producer_id) for e in part.aborted_transactions or ()]
     unreadable = (

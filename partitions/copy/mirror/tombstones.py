@@ -1,8 +1,9 @@
-"""Makes sure that the copy of a compacted topic has no key that its source has deleted.
+"""Makes sure that the mirror of a compacted topic has no key that its source has deleted.
 
-A copy that is further behind than `delete.retention.ms` may pass offsets from which a tombstone is
-gone. It records that doubt, copies on to the end, and then compares the keys. An earlier comparison
-would prove nothing, because the source may remove a tombstone just after it.
+A copy that is further behind than `delete.retention.ms` may pass offsets from which compaction has
+removed a tombstone. The mirror records that *doubt* in its journal, copies on to the end, and then
+compares the keys. An earlier comparison would prove nothing, because the source may remove a
+tombstone just after it.
 """
 
 from __future__ import annotations
@@ -17,38 +18,42 @@ from partitions.copy.mirror import tails
 from partitions.copy.model import CopyFaultCause, CopyFaultKind, CopyUnavailable
 
 _PASSES_MAX: Final = 10
-"""So often a comparison reads on to the source's new end."""
+"""A comparison of keys follows the source's growing end offset at most this many times."""
 _PRECAUTION: Final = "precaution"
 
 
 class TooManyKeys(Exception):
-    """The copy has more than KEYS_MAX keys."""
+    """A partition's copy has more than KEYS_MAX keys, too many to compare in memory."""
 
 
 class Doubts:
-    """The partitions whose keys must be compared. They are known by the ids of their copies."""
+    """Tracks in the journal which partitions may have missed tombstones, so that their keys must be
+    compared. They are identified by the topic id of the copy."""
 
     def __init__(self, journal: MirrorJournal) -> None:
         self._journal = journal
 
     async def add(self, ends: Mapping[tuple[str, int], int]) -> None:
-        """Record that tombstones may be missing before these offsets, ahead of their chunks."""
+        """Record that tombstones may be missing before these end offsets. Call this before the
+        chunks are written."""
         await self._journal.record(
             DOUBTS, {_key(*at): [str(max(end, self.end(*at) or 0))] for at, end in ends.items()}
         )
 
     async def add_precaution(self, copy_id: str, partition: int, end: int) -> None:
-        """Have a copy compared of which the journal knows nothing, unless it is too large."""
+        """Schedule a comparison of keys for a copy that the journal knows nothing about. If the
+        copy proves too large to compare, that is no fault."""
         if self.end(copy_id, partition) is None:
             await self._journal.record(DOUBTS, {_key(copy_id, partition): [str(end), _PRECAUTION]})
 
     def end(self, copy_id: str, partition: int) -> int | None:
-        """Return the offset up to which a partition is in doubt, if it is."""
+        """Return the offset before which a partition's copy may lack tombstones, or None if there
+        is no doubt."""
         recorded = self._journal.section(DOUBTS).get(_key(copy_id, partition))
         return int(recorded[0]) if recorded else None
 
     def texts(self, name: str, copy_id: str, partitions: int) -> list[str]:
-        """Return a sentence for each partition of a copy that is in doubt."""
+        """Return a warning for each partition of a copied topic that may have missed tombstones."""
         return [
             f"{name}-{number}: the copy may have keys that the source has deleted"
             for number in range(partitions)
@@ -58,7 +63,8 @@ class Doubts:
     async def settle(
         self, source: Client, target: Client, topic_partition: TopicPartition, copy_id: str
     ) -> CopyFaultCause | None:
-        """Compare the keys, and end the doubt. Returns why the copy is not known to be right."""
+        """Compare a partition's keys with the source, and clear the doubt if none is stale.
+        Otherwise return the fault."""
         key = _key(copy_id, topic_partition.partition)
         if (recorded := self._journal.section(DOUBTS).get(key)) is None:
             return None
