@@ -1,4 +1,4 @@
-"""The Kafka client of the commands, the test suite, the simulation and the benchmarks. Sans-I/O.
+"""The sans-I/O Kafka client of the commands, the test suite, the simulation and the benchmarks.
 
 Its logic is coroutines over a `Network`, which is blocking sockets, trio's or a simulation's:
 
@@ -10,13 +10,18 @@ Its logic is coroutines over a `Network`, which is blocking sockets, trio's or a
 Rules:
 
 - Every failure is a `ClientError`, which says whether the request may have taken effect.
-- There is one loop of retries, `Client.retrying`. It repeats a write of unknown outcome only if
-  the caller says that this is harmless. With `NO_RETRY`, nothing is repeated.
+- There is one retry loop, `Client.retrying`. It repeats a write of unknown outcome only if the
+  caller says that this is harmless. With `NO_RETRY`, nothing is repeated.
 - Nothing runs in the background. Leaders and coordinators are looked up when they are needed, and
   forgotten when a request to them fails.
-- Operations (`topics`, `offsets` and the like) are functions of a client, and return data.
+- Operations are functions that take a client, and return data.
 
-Start reading at `client`, then `routing`, `retry` and `errors`.
+Modules:
+
+- The core is `client`, `routing`, `retry` and `errors`. Start reading there.
+- Connections are in `network`, `dialing`, `socket_base`, `sockets`, `trio_sockets` and `security`.
+- Operations are in `cluster`, `compaction`, `configs`, `delays`, `groups`, `health`, `imports`,
+  `offsets`, `pending_operations`, `records`, `tiering`, `topics`, `transactions` and `users`.
 """
 
 from __future__ import annotations

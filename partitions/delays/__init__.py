@@ -1,10 +1,18 @@
-"""Delay topics: brokers append their records to another topic when they are due.
+"""Delay topics: brokers append their records to another topic, the *target*, when they are due.
 
-`times` reads a record's due time from its headers, and `batches` does so for whole batches.
-`progress` says which records are done, and the `index` finds the others in the order of their
-times. `waiting` joins these with the `cancellations`, on every replica (`replicas`).
+Every replica knows which records still wait:
 
-The leader changes the `state` through `control_entries` in the log. Its `delivery` sends batches
-(`packing`) to the `targets`. What they refuse is `kept`, and `moving` takes it out of retention's
-way.
+- `times` parses the headers that give a record's due time, and `batches` does so for whole batches.
+- `progress` describes which records are *done*, which means that delivery has gone past them.
+- `index` finds the other records in the order of their due times.
+- `cancellations` tracks the cancelled records.
+- `waiting` combines the index, the progress and the cancellations.
+- `replicas` attaches all this to the broker's replicas.
+
+Only the leader delivers:
+
+- `state` is the leader's view of the partition, which it changes by writing `control_entries`.
+- `delivery` sends the due records to the `targets`, in batches that `packing` builds.
+- `kept` tracks the records that the target has refused.
+- `moving` copies those records to the end of the log, so that they do not block retention.
 """

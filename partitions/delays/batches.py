@@ -1,13 +1,18 @@
-"""The due times of the records in a delay topic's batches.
+"""Stamps the batches of a delay topic, reads their due times, and builds the target's batches.
 
-The leader writes two times into a batch's header. The maximum timestamp is its clock
-(LogAppendTime), from which `deliver-after` counts. The base timestamp, which clients ignore in such
-a batch, differs from it by the delay topic's default delay. So due times follow from the stored
-bytes alone, whatever the topic's settings are later. In a batch that a broker has passed on, it is
-the earlier of the two (feature level 9): a `deliver-at` in the past counts as served there, and
-gets the default delay too. It is 0 in the copy of a kept record.
+The leader writes two times into a batch's header, so that due times follow from the stored bytes
+alone, whatever the topic's settings are later. The maximum timestamp is the leader's clock
+(LogAppendTime), from which `deliver-after` counts. Clients ignore the base timestamp of such a
+batch, so it is free to store the topic's default delay:
 
-A record's *body* is its key, value and headers as they are encoded in a batch. Delivery copies it.
+    base timestamp   meaning
+    clock + default  the usual case
+    clock - default  a broker has delivered the batch here from another delay topic (feature
+                     level 9); a `deliver-at` in the past was served there, and is ignored
+    0                the batch is the copy of a kept record (see `moving`)
+
+A record's *body* is its key, value and headers as they are encoded in a batch. Delivery copies the
+body unchanged.
 """
 
 from __future__ import annotations
@@ -26,9 +31,9 @@ from partitions.records.validation import set_append_time, write_crc
 from raftlog.types import Buffer
 
 Entry = tuple[int, int, bytes]
-"""A record's due time, its offset, and its origin followed by its body."""
+"""An index entry is a record's due time in ms, its offset, and its origin followed by its body."""
 ORIGIN_BYTES: Final = 9
-"""The origin is the codec and the base offset of the batch in which the record came."""
+"""A record's origin is the codec (1 byte) and the base offset (8 bytes) of its original batch."""
 
 _BASE_TIMESTAMP_AT: Final = 27
 _TIME: Final = Struct(">q")
@@ -38,31 +43,35 @@ _AT: Final = DELIVER_AT.encode()
 _AFTER: Final = DELIVER_AFTER.encode()
 _NO_TIME: Final = -1
 _NULL: Final = 1
-"""The length -1, as it is encoded."""
+"""This is the zigzag varint of -1, the length of a null key."""
 
 
 def stamp_times(
     batch: bytearray | memoryview, now_ms: int, default_ms: int, past_is_served: bool = False
 ) -> None:
-    """Write the leader's clock and the default delay in place, and the new CRC."""
+    """Write the leader's clock, the default delay and a new CRC into a batch's header, in place.
+
+    With `past_is_served`, the batch comes from another delay topic, and a `deliver-at` header that
+    is not in the future is ignored.
+    """
     base = now_ms - default_ms if past_is_served and default_ms < now_ms else now_ms + default_ms
     _TIME.pack_into(batch, _BASE_TIMESTAMP_AT, base)
     set_append_time(batch, now_ms)
 
 
 def stamp_kept(batch: bytearray, now_ms: int) -> None:
-    """Mark the copy of a kept record in place."""
+    """Mark a batch in place as the copy of a refused record, so that the index skips it."""
     _TIME.pack_into(batch, _BASE_TIMESTAMP_AT, 0)
     set_append_time(batch, now_ms)
 
 
 def is_kept_copy(header: BatchHeader) -> bool:
-    """Has `stamp_kept` marked this batch?"""
+    """Return whether the batch is the copy of a refused record, as marked by `stamp_kept`."""
     return header.base_timestamp == 0 and header.append_time
 
 
 def stamp_delivery(batch: bytearray, now_ms: int, producer: int, epoch: int, sequence: int) -> None:
-    """Give a `delivery_batch` its time and its producer in place."""
+    """Write the timestamps, the producer fields and a new CRC into a `delivery_batch`, in place."""
     _TIMES_AND_PRODUCER.pack_into(
         batch, _BASE_TIMESTAMP_AT, now_ms, now_ms, producer, epoch, sequence
     )
@@ -72,9 +81,11 @@ def stamp_delivery(batch: bytearray, now_ms: int, producer: int, epoch: int, seq
 def check_times(
     data: bytes, count: int, now_ms: int, max_ms: int, name: str = "record {} of the batch"
 ) -> None:
-    """Check the times of `count` well-formed, decompressed records. Raises
-    KafkaError(INVALID_RECORD) for the first that is unreadable, or more than `max_ms` ahead. The
-    error calls it `name`, with its number in place of the braces."""
+    """Validate the due times of `count` well-formed, decompressed records.
+
+    Raise KafkaError(INVALID_RECORD) for the first record whose time cannot be parsed, or is more
+    than `max_ms` ahead. The message refers to the record as `name`, with its number in the braces.
+    """
     end = 0
     for number in range(count):
         _, at, end = _frame(data, end)
@@ -90,17 +101,20 @@ def check_times(
 
 
 class BatchEntries:
-    """Reads the records of a stored batch, some at a time."""
+    """Reads index entries (due time, offset, body) from one stored batch, a few at a time."""
 
     def __init__(self, header: BatchHeader, data: bytes) -> None:
-        """`data` are the decompressed records."""
+        """`data` holds the batch's records, already decompressed."""
         self.header = header
         self.data = data
         self.position = 0
 
     def read(self, low: int, most: int, entries: list[Entry]) -> None:
-        """Append at most `most` records from offset `low` on. An unreadable time, which Produce
-        refuses, counts as none. Raises KafkaError or IndexError for malformed records."""
+        """Append to `entries` at most `most` further records whose offsets are at least `low`.
+
+        A record whose due time cannot be parsed gets the default delay; Produce refuses such
+        records. Malformed records raise KafkaError or IndexError.
+        """
         data, header = self.data, self.header
         base, now_ms = header.base_offset, header.max_timestamp
         default_ms, served_ms = max(now_ms, header.base_timestamp), _NO_TIME
@@ -124,7 +138,10 @@ class BatchEntries:
 
 
 def record_of(offset: int, timestamp_ms: int, body: bytes) -> Record:
-    """A decoded body. Raises KafkaError(INVALID_RECORD) if it is malformed."""
+    """Decode an encoded key, value and headers into a Record.
+
+    Raise KafkaError(INVALID_RECORD) if the body is malformed.
+    """
     data = bytearray()
     _write_record(data, 0, body)
     return decode_record(data, 0, offset, timestamp_ms, "replace")[0]
@@ -133,7 +150,7 @@ def record_of(offset: int, timestamp_ms: int, body: bytes) -> Record:
 def delivery_batch(
     bodies: Sequence[Buffer], now_ms: int, codec: Codec = Codec.NONE, level: int | None = None
 ) -> bytearray:
-    """A batch of one or more records, without a producer."""
+    """Build a batch from one or more encoded record bodies, with no producer id or sequence."""
     data = bytearray()
     for number, body in enumerate(bodies):
         _write_record(data, number, body)
@@ -155,9 +172,13 @@ def _write_record(data: bytearray, number: int, body: Buffer) -> None:
 def _due_ms(
     data: bytes, at: int, now_ms: int, served_ms: int = _NO_TIME, is_stored: bool = False
 ) -> int:
-    """`times.due_ms` of the body at `at`, which decodes no other header. As in `records.scan`, the
-    usual lengths are read without a call; their lowest bit is the sign. A `deliver-at` up to
-    `served_ms` counts as none."""
+    """Return the due time of the record whose body starts at `at`, or -1 if it has none.
+
+    This is a fast version of `times.due_ms` that parses only the two delay headers. A `deliver-at`
+    up to `served_ms` is ignored.
+    """
+    # Skip the key and the value. As in `records.scan`, short lengths are read without a call: in a
+    # zigzag varint, bit 0x80 means that more bytes follow, and bit 0x01 is the sign.
     length = data[at]
     if length == _NULL:
         at += 1
@@ -203,7 +224,7 @@ def _after_bytes(data: bytes, at: int) -> int:
 
 
 def _frame(data: bytes, start: int) -> tuple[int, int, int]:
-    """Of the record at `start`: its offset delta, and the start and the end of its body."""
+    """Return the offset delta of the record at `start`, and where its body starts and ends."""
     size, at = data[start], start + 1
     if size > 0x7F:
         size, at = size & 0x7F | data[at] << 7, at + 1

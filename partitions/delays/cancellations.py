@@ -1,10 +1,13 @@
-"""The cancelled records of a partition, and the control entries that store them at a flat cost
-each.
+"""Tracks a partition's cancelled records, and stores them at a constant cost per record.
 
-The cancelled records are the union of all these control entries. New ones are added to the first of
-three *tiers*. A tier that would overflow passes its records on to the next, and the last one to a
-*page*. So a request writes one control entry, which is almost always small. A page is used again
-when most of its records have passed their time.
+The cancelled records are the union of several control entries, and only the latest entry of each
+kind counts. One entry for all would have to be rewritten whole for each request. Instead, new
+records go into the first of three *tiers*, which hold 16, 256 and 4,096 records. A tier that would
+overflow passes its records on to the next, and the last tier to one of 64 *pages*.
+
+For example, if tier 1 has 16 records and tier 2 has 100, the next cancellation writes tier 2 with
+117, and tier 1 counts as empty. So a request writes one control entry, which is almost always
+small. A page is reused when most of its records are past their due time.
 """
 
 from __future__ import annotations
@@ -19,17 +22,19 @@ from partitions.delays.progress import FIRST_KEY, LAST_KEY, NO_PROGRESS, Deliver
 from raftlog.thresholds import threshold
 
 CANCELLED_MAX: Final = 250_000
-"""A partition can have so many cancelled records whose time has not come."""
+"""A partition can have at most this many cancelled records that are not due yet."""
 FORMER_CANCELLED_MAX: Final = 10_000
-"""This is the limit below feature level 9, where one control entry has them all."""
+"""Below feature level 9 this lower limit applies, because one control entry has all
+cancellations."""
 PASSED_MAX: Final = 1000
-"""So many are remembered after their time, so that a repeated request is answered alike."""
+"""This many cancellations are remembered past their due time, so that a repeated request gets the
+same response."""
 TIER_FACTOR = threshold(16, tiny=(1, 2))
 _PAGE_RECORDS: Final = CANCELLED_MAX // len(control_entries.CANCELLED_PAGES) + 1
-"""There is always a page with fewer records that are still needed."""
+"""Given CANCELLED_MAX, some page always has fewer than this many records that are still needed."""
 _INSERTED_MAX: Final = 256
 _PAGES_TRIED: Final = 2
-"""If so many pages in use have no space, an unused one is taken."""
+"""After this many used pages have turned out to be full, an unused page is taken."""
 
 
 class Cancellations:
@@ -38,13 +43,15 @@ class Cancellations:
     def __init__(self) -> None:
         self.due_by_offset: dict[int, int] = {}
         self.passed: dict[int, int] = {}
-        """These have lately left `due_by_offset`, because deliveries or a trim went past them."""
+        """This has the due times, by offset, of cancelled records that delivery or a trim has
+        recently gone past."""
         self._keys: list[Key] = []
         self._read: dict[int, bytes] = {}
         self._done = NO_PROGRESS
 
     def follow(self, committed: Mapping[int, bytes], done: DeliveryProgress) -> None:
-        """Read the control entries that have changed, and forget the records that are done."""
+        """Read the control entries that have changed, and forget the cancellations that `done` has
+        gone past."""
         if done != self._done:
             self._forget(done)
         for kind, entry in committed.items():
@@ -80,23 +87,24 @@ class Cancellations:
         self._done = done
 
     def _reached_by(self, done: DeliveryProgress) -> list[Key]:
-        """Return the first keys, among which are all that this later progress has passed."""
+        """Return a prefix of the sorted keys that includes all that `done` has newly gone past."""
         cursors = [step.cursor for step in done.steps if step not in self._done.steps]
         return self._keys[: bisect_right(self._keys, max(cursors, default=FIRST_KEY))]
 
     def count(self, done: DeliveryProgress, until: Key = LAST_KEY) -> int:
-        """Count the records up to a key that are not done."""
+        """Count the cancelled records up to the key `until` that `done` has not gone past."""
         gone = _done_among([key for key in self._reached_by(done) if key <= until], done)
         return bisect_right(self._keys, until) - len(gone)
 
     def listed(self, after: Key, count: int) -> list[Key]:
-        """Return the next keys, in their order."""
+        """Return up to `count` (due time, offset) keys of cancelled records after `after`, in
+        order."""
         start = bisect_right(self._keys, after)
         return self._keys[start : start + count]
 
 
 def _merged(keys: list[Key], new: list[Key]) -> list[Key]:
-    """Insert into sorted keys. Unlike sorting, this does not compare all the old ones again."""
+    """Merge new keys into sorted keys. Unlike sorting, this does not compare all old keys again."""
     merged: list[Key] = []
     start = 0
     for key in sorted(new):
@@ -113,18 +121,20 @@ def _done_among(keys: list[Key], done: DeliveryProgress) -> dict[int, int]:
 
 
 class CancellationWriter:
-    """Decides for one leadership which control entry gets new cancellations."""
+    """Chooses the control entry that stores new cancellations. It lasts for one leadership."""
 
     def __init__(self, committed: Mapping[int, bytes], is_needed: Callable[[int], bool]) -> None:
         """`is_needed` tells whether the cancellation of an offset still has to be stored."""
         self._entries = {kind: committed.get(kind) for kind in control_entries.CANCELLED_KINDS}
         self._is_needed = is_needed
         self._pages = list(control_entries.CANCELLED_PAGES)
-        """The page that was looked at longest ago comes first."""
+        """The kinds of the pages are ordered so that the least recently examined comes first."""
 
     def add(self, new: Mapping[int, int], write: Callable[[int, bytes], None]) -> None:
-        """Write one control entry for these due times by offset. Nothing changes if `write`
-        raises."""
+        """Store new cancellations, given as due times by offset, by writing one control entry.
+
+        Nothing changes if `write` raises.
+        """
         rows = dict(new)
         for level, kind in enumerate(control_entries.CANCELLED_TIERS, 1):
             rows |= control_entries.decode_cancelled(kind, self._entries[kind])
@@ -136,6 +146,8 @@ class CancellationWriter:
         entry = control_entries.encode_cancelled(kind, rows)
         write(kind, entry)
         self._entries[kind] = entry
+        # The new entry has the rows of all lower tiers, so these count as empty. Their old entries
+        # stay in the log, which is harmless because readers take the union.
         self._entries |= dict.fromkeys(
             [tier for tier in control_entries.CANCELLED_TIERS if tier < kind]
         )

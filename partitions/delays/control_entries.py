@@ -1,7 +1,7 @@
-"""What a delay topic writes into its own log, as entries without offsets.
+"""Encodes the control entries that a delay topic writes into its own log. They have no offsets.
 
-The latest control entry of each kind counts. It only concerns records before it, so it may go with
-its segment: by then they are all below the log's start.
+Only the latest control entry of each kind counts. An entry only concerns records before it, so it
+may be deleted with its segment: by then all those records are below the log start offset.
 """
 
 from __future__ import annotations
@@ -25,8 +25,7 @@ from raftlog.cbor_schema import BOOL, Bytes, Int, Items, Maybe, tuple_of
 from raftlog.untrusted_cbor import decode_stored
 
 STEP, CANCELLED, REFUSED = 1, 2, 3
-"""These are the kinds of control entries of feature level 8. A leader of that level ignores
-others."""
+"""Feature level 8 has only these kinds of control entries, and its leaders ignore any other."""
 CANCELLED_TIERS: Final = range(4, 7)
 CANCELLED_PAGES: Final = range(64, 128)
 CANCELLED_KINDS: Final = frozenset([CANCELLED, *CANCELLED_TIERS, *CANCELLED_PAGES])
@@ -44,42 +43,48 @@ _END_OF_BATCH: Final = -1
 
 
 class DeliveryPlan(NamedTuple):
-    """What a step delivers: the records that `after` adds, unless cancelled or refused."""
+    """Describes the records that one delivery step sends to the target topic.
+
+    They are the records that `after` adds to the progress, except cancelled and refused ones.
+    """
 
     group: int
-    """The Raft group of the target's partition."""
+    """This is the Raft group of the target partition."""
     time_ms: int
-    """The leader's clock, by which they were all due."""
+    """This is the leader's wall clock at planning, when all the plan's records were due."""
     after: DeliveryProgress
     refused: tuple[int, ...]
     """The target refuses the records with these offsets."""
     layout: bytes | None = None
-    """This has the offsets of each batch (`encode_layout`). Below level 9, there is one batch."""
+    """This lists the offsets in each batch (see `encode_layout`). It is None below feature level 9,
+    where a step is one batch."""
     is_retry: bool = False
-    """If so, the layout names kept records."""
+    """If this is set, the plan retries records that the target refused earlier; `layout` lists
+    them."""
 
 
 class DeliveryStep(NamedTuple):
-    """How far the delay topic is."""
+    """Records how far a partition's delivery has come, and what is being delivered now."""
 
     number: int = 0
     done: DeliveryProgress = NO_PROGRESS
     plan: DeliveryPlan | None = None
-    """The target may or may not have its batches, of which the last one has the `number`."""
+    """This delivery may or may not have reached the target. Its last batch has the sequence
+    `number`."""
 
 
 class DeliveryRefusal(NamedTuple):
-    """A record that the target does not accept."""
+    """Describes a record that the target topic has refused, and that the delay topic keeps."""
 
     offset: int
     due_ms: int
     reason: str
     stored_at: int
-    """The log has it at this offset: its own, or that of its latest copy."""
+    """The record is stored at this offset, which is its own or that of its latest copy."""
 
 
 def encode_step(step: DeliveryStep) -> bytes:
-    """The content of the control entry STEP."""
+    """Encode a step as the content of a STEP control entry."""
     plan, fields, extension = step.plan, None, list[object]()
     if plan is not None:
         fields = [plan.group, plan.time_ms, encode_progress(plan.after), plan.refused]
@@ -89,7 +94,7 @@ def encode_step(step: DeliveryStep) -> bytes:
 
 
 def decode_step(data: bytes | None) -> DeliveryStep:
-    """None stands for a log without this control entry, here and below."""
+    """Decode a STEP control entry. None, for a log without one, gives the initial step."""
     if data is None:
         return DeliveryStep()
     items = _decoded(data)
@@ -103,18 +108,18 @@ def decode_step(data: bytes | None) -> DeliveryStep:
 
 
 def encode_layout(batches: Iterable[Sequence[int]]) -> bytes:
-    """Encode the offsets of a step's batches."""
+    """Encode which offsets of the delay topic go into each batch of a delivery step."""
     return _encode_numbers([number for batch in batches for number in (*batch, _END_OF_BATCH)])
 
 
 def decode_layout(data: bytes) -> list[list[int]]:
-    """Return the offsets of each batch."""
+    """Decode the result of `encode_layout` into one list of offsets for each batch."""
     groups = groupby(_decode_numbers(data), lambda number: number == _END_OF_BATCH)
     return [list(offsets) for is_end, offsets in groups if not is_end]
 
 
 def encode_cancelled(kind: int, due_by_offset: Mapping[int, int]) -> bytes:
-    """Encode a control entry of one of the CANCELLED_KINDS."""
+    """Encode cancelled records as a control entry of one of the CANCELLED_KINDS."""
     if kind == CANCELLED:
         return b"".join([_KEY.pack(*each) for each in due_by_offset.items()])
     offsets = sorted(due_by_offset)
@@ -122,7 +127,7 @@ def encode_cancelled(kind: int, due_by_offset: Mapping[int, int]) -> bytes:
 
 
 def decode_cancelled(kind: int, data: bytes | None) -> dict[int, int]:
-    """Return the due times by offset."""
+    """Return the due times, by offset, in an entry of cancellations. None gives an empty result."""
     if kind == CANCELLED or data is None:
         return dict(_KEY.iter_unpack(data or b""))
     numbers = _decode_numbers(data)
@@ -131,12 +136,12 @@ def decode_cancelled(kind: int, data: bytes | None) -> dict[int, int]:
 
 
 def encode_kept(rows: Iterable[DeliveryRefusal]) -> bytes:
-    """Encode one of the KEPT_PAGES."""
+    """Encode the rows of refused records as a control entry of one of the KEPT_PAGES."""
     return zlib.compress(cbor2.dumps([list(row) for row in rows]), 1)
 
 
 def decode_kept(kind: int, data: bytes | None) -> list[DeliveryRefusal]:
-    """Decode a control entry of one of the KEPT_KINDS."""
+    """Return the refused records in a control entry of one of the KEPT_KINDS, or none for None."""
     if data is None:
         return []
     if kind == REFUSED:
@@ -145,7 +150,7 @@ def decode_kept(kind: int, data: bytes | None) -> list[DeliveryRefusal]:
 
 
 def _encode_numbers(numbers: list[int]) -> bytes:
-    """The differences of neighbours are small, and compress well."""
+    """Store each number as its difference from the previous one, which compresses well."""
     return zlib.compress(pack(f">{len(numbers)}q", *map(sub, numbers, [0, *numbers])), 1)
 
 

@@ -1,15 +1,22 @@
-"""The leader of a delay topic's partition delivers its records, one step at a time.
+"""The leader of a delay topic's partition delivers its records, one *step* at a time.
 
 1. It takes the records that are due, and finds those that the target would refuse.
 2. It commits a *plan* to the delay topic's log: these records are the batches number m to n.
-3. It sends the batches, until the target's leader has committed them. That leader appends no batch
-   whose number is not above its log's last sequence number.
-4. The next control entry says that they are done. Usually that is the plan of the next step.
+3. It sends the batches until the target's leader has committed them. That leader only appends
+   batches whose numbers are above its log's last sequence number.
+4. The next control entry records that the step is done. Usually that entry is the next plan.
 
-A new leader finds the last plan in the log, and sends the same records with the same numbers. So
-it does not matter whose call arrives, or how often. Cancellations are control entries of the same
-log: one before the plan takes its record out, and one after it is too late. A plan of which the
-target has certainly got nothing is withdrawn, so that its records can be cancelled again.
+A new leader finds the last plan in the log, and sends the same records with the same numbers. So it
+does not matter whose call arrives, or how often:
+
+    the leader crashes      the next leader
+    before 2 is committed   plans anew, as nothing was sent
+    during 3                sends m to n, and the target appends those that it lacks
+    between 3 and 4         sends m to n, and the target appends nothing
+
+Cancellations are control entries of the same log: one before the plan removes its record, and one
+after it is too late. If the target has certainly received nothing of a plan, the plan is withdrawn,
+so that its records can be cancelled again.
 """
 
 from __future__ import annotations
@@ -41,21 +48,23 @@ STEP_RECORDS_MAX = threshold(2000, tiny=(1, 3))
 STEP_BYTES_MAX = threshold(512 * 1024, tiny=(500,))
 STEP_BATCHES_MAX = threshold(200, tiny=(1, 2))
 GAP_US: Final = 20_000
-"""The least time between the starts of two steps, unless records are left over."""
+"""Two delivery steps start at least this far apart, unless records are overdue."""
 CONCLUDE_US: Final = 200_000
-"""If no step follows within this time, a control entry says that the last one is done."""
+"""If no delivery step follows within this time, a control entry records that the last one is
+done."""
 SLEEP_MAX_US: Final = 500_000
-"""The wall clock may jump while records wait."""
+"""Delivery rereads the wall clock at least this often while records wait, because it may jump."""
 AGAIN_US: Final = 20_000
-"""The first pause after a failure; it doubles with each."""
+"""This is the backoff after a first failed delivery. It doubles with each further failure."""
 AGAIN_MAX_US: Final = 1_000_000
 PATIENCE_US: Final = 5_000_000
-"""Failures are reported when they last longer: a new leader is found sooner."""
+"""Delivery failures are reported only after this long, because a change of leader takes less."""
 
 
 @dataclass(slots=True)
 class Totals:
-    """Records since the broker's start."""
+    """Counts the records that this broker has delivered, or that targets have refused, since its
+    start."""
 
     delivered: int = 0
     refused: int = 0
@@ -63,14 +72,15 @@ class Totals:
 
 @dataclass(slots=True)
 class Retry:
-    """Somebody's request that a kept record be delivered."""
+    """Tracks a request to deliver a kept record again, which the target has refused before."""
 
     obstacle: str | None = None
-    """This is None until it was tried, and then empty if the record has arrived."""
+    """This is None until the retry has ended. Then it is the reason for the failure, or empty if
+    the record was delivered."""
 
 
 class PartitionDelivery:
-    """The deliveries of one leadership of one partition."""
+    """Delivers the due records of one partition to the target topic, for one leadership."""
 
     def __init__(
         self,
@@ -88,19 +98,23 @@ class PartitionDelivery:
         self._targets = targets
         self._totals = totals
         self._unsent = state.step.plan
-        """The plan, until the target has its batches."""
+        """This is the current plan until the target has committed its batches, and None
+        afterwards."""
         self._batches: dict[int, PackedBatch] | None = None
-        """These are the plan's batches, by number."""
+        """These are the current plan's batches, by sequence number. None means that they are not
+        built."""
         self._may_have_arrived = True
-        """Unless this is set, no call has appended anything of the plan, or ever will."""
+        """If this is False, no call has appended any batch of the current plan, or ever will. It
+        starts True, because an earlier leader may have sent the plan."""
         self._last_sequences: dict[int, int] = {}
-        """This has the target's last sequence number by its group, if no call has failed since it
-        was asked."""
+        """This caches the target's last sequence number, by its Raft group. Any failure clears
+        it."""
         self._retries: dict[int, Retry] = {}
         self._was_retry = False
         self._began_us = self._not_before_us = self._failed_us = 0
         self._failure = ""
-        """The reason of failures that have lasted for PATIENCE_US."""
+        """This is the latest error once delivery has been failing for PATIENCE_US, and otherwise
+        empty."""
         self._backoff = Backoff(AGAIN_US, AGAIN_MAX_US)
         self._news = Wakeup(reactor)
         self._task = Task(
@@ -109,7 +123,7 @@ class PartitionDelivery:
 
     @property
     def problem(self) -> str:
-        """Why records are not delivered; empty if there is no lasting reason."""
+        """Return why records are not being delivered, or "" if there is no lasting problem."""
         if self._replica.state is FILLING:
             return ""
         try:
@@ -119,21 +133,22 @@ class PartitionDelivery:
         return self._failure or self._index.problem
 
     def wake(self) -> None:
-        """There may be something new to do."""
+        """Make the delivery task check for new work."""
         self._news.set()
 
     def close(self) -> None:
-        """The leadership has ended."""
+        """Stop delivering, because the leadership has ended."""
         self.state.close()
         self._task.cancel()
 
     def retry(self, offset: int) -> Retry:
-        """Give a kept record to the target again."""
+        """Schedule another delivery of the refused record at `offset`. The result tracks the
+        outcome."""
         self.wake()
         return self._retries.setdefault(offset, Retry())
 
     def being_retried(self) -> set[int]:
-        """Return the offsets of the kept records that may be on their way."""
+        """Return the offsets of the refused records whose retry is queued or in flight."""
         plan = self._unsent
         return {*self._retries, *(_offsets_in(plan) if plan and plan.is_retry else ())}
 
@@ -149,7 +164,8 @@ class PartitionDelivery:
             await sleep(self._reactor, pause_us)
 
     async def _deliver_step(self) -> None:
-        """After a failure or a change of leader, this goes on with the plan that the log has."""
+        """Plan and carry out one step. After a failure or a change of leader, resume the log's
+        plan."""
         while self._unsent is None:
             await self._plan_step()
         plan, number = self._unsent, self.state.step.number
@@ -160,10 +176,13 @@ class PartitionDelivery:
             self._batches = await self._batches_of(plan, number)
         last_sequence = await self._send(plan, self._batches) if self._batches else number
         if last_sequence > number:
-            # Either another leader has gone on, and no control entry of this one is committed any
-            # more, or a forced recovery has taken entries from the delay topic's log.
+            # The target is ahead of this plan. Either a newer leader has gone on, and no control
+            # entry of this one can be committed any more, or a forced recovery has removed entries
+            # from the delay topic's log. In that case, new numbers continue from the target's.
             await self._abandon(last_sequence)
             return
+        # Remove the rows of retried records before any entry records that the step is done. In the
+        # other order, a crash could leave a delivered record open to a second retry.
         retried = _offsets_in(plan) if plan.is_retry else []
         if retried:
             self.state.keep([], retried)
@@ -175,7 +194,8 @@ class PartitionDelivery:
     # --- failures
 
     def _failed(self, reason: str) -> int:
-        """Return the pause before the next attempt."""
+        """Record a failed delivery attempt, and return the backoff in microseconds before the
+        next."""
         self._last_sequences.clear()
         if self._unsent is None:
             self._end_retries(dict.fromkeys(self._retries, reason))
@@ -202,8 +222,10 @@ class PartitionDelivery:
     # --- planning a step
 
     async def _until_work(self) -> bool:
-        """Wait until a record is due or has to be retried, and return whether one is due. If that
-        takes a while, a control entry says meanwhile that the last step is done."""
+        """Wait until a record is due or a retry is requested, and return whether a record is due.
+
+        If that takes a while, commit a control entry meanwhile that marks the last step as done.
+        """
         while True:
             step, now_ms = self.state.step, self._reactor.wall_ms()
             next_ms = None if self._replica.state is FILLING else self._index.next_due_ms()
@@ -221,7 +243,8 @@ class PartitionDelivery:
                 await self._news.wait(min(limits_us, default=None))
 
     async def _plan_step(self) -> None:
-        """Retries take turns with the records that are due."""
+        """Wait for work, and commit a plan for it. Retries alternate with the records that are
+        due."""
         is_due = await self._until_work()
         target = self._targets.find(self._replica)
         await self._learn_last_sequence(target.group)
@@ -237,8 +260,11 @@ class PartitionDelivery:
         await self._commit(self._plan(target, due, now_ms, reasons))
 
     async def _learn_last_sequence(self, group: int) -> None:
-        """After a forced recovery, the target may have numbers that the delay topic's log has lost.
-        It would take a new batch with such a number for a repetition."""
+        """Ask the target for its last sequence number, unless that is cached.
+
+        After a forced recovery, the target may have numbers that the delay topic's log has lost. It
+        would drop a new batch with such a number as a duplicate.
+        """
         if group not in self._last_sequences:
             ask = partial(self._targets.send, group, self._replica.topic_id, {}, 0)
             self._last_sequences = {group: await Call[int](ask)}
@@ -266,6 +292,7 @@ class PartitionDelivery:
     def _plan(
         self, target: DeliveryTarget, due: Due, now_ms: int, reasons: dict[int, str]
     ) -> DeliveryStep:
+        # Filter again: records may have been cancelled or trimmed while they were screened.
         start = self._replica.log_start_offset
         wanted = [each for each in self._not_cancelled(due.records) if each.offset >= start]
         batches, reasons = self._pack(target, wanted, reasons)
@@ -274,6 +301,8 @@ class PartitionDelivery:
             for each in wanted
             if each.offset in reasons
         ]
+        # The rows of refused records are written before the plan that skips them, so that no crash
+        # loses track of one. A row left by an earlier attempt goes if its record passes now.
         if refused or self.state.kept.undecided:
             self._refuse(
                 refused, [each.offset for each in due.records if each.offset not in reasons]
@@ -285,7 +314,8 @@ class PartitionDelivery:
     def _pack(
         self, target: DeliveryTarget, records: list[WaitingRecord], reasons: dict[int, str]
     ) -> tuple[list[PackedBatch], dict[int, str]]:
-        """Return the batches of the records that the target takes, and why it takes no others."""
+        """Return the batches of the accepted records, and the reasons by offset for refusing the
+        rest."""
         accepted, limit = [each for each in records if each.offset not in reasons], target.bytes_max
         is_apart = self.state.has_new_formats or not accepted
         batches = pack_apart(accepted, limit) if is_apart else [pack(accepted, limit)]
@@ -299,8 +329,10 @@ class PartitionDelivery:
         return [batch for batch in batches if len(batch.data) <= limit], reasons
 
     def _numbered(self, step: DeliveryStep, batches: list[PackedBatch]) -> DeliveryStep:
-        """Complete a step, and make these batches the ones to send."""
-        # The log may have lost all control entries to retention, but its indices never begin anew.
+        """Assign sequence numbers to the batches, queue them for sending, and return the full
+        step."""
+        # Numbers must never repeat. Retention may have deleted all control entries, but Raft
+        # indexes never restart, so the last index is a further lower bound.
         last = max(
             self.state.step.number, self._replica.log.last().index, *self._last_sequences.values()
         )
@@ -327,8 +359,10 @@ class PartitionDelivery:
             )
 
     async def _commit(self, step: DeliveryStep) -> None:
-        """Write a step to the delay topic's log. If it is not committed, this leadership is
-        over."""
+        """Write a step to the delay topic's log, and wait for its commit.
+
+        If the step is not committed, this leadership is over, and KafkaError is raised.
+        """
         self.state.write_step(step)
         self._unsent = step.plan
         await self.state.committed()
@@ -366,8 +400,10 @@ class PartitionDelivery:
     # --- carrying a plan out
 
     async def _batches_of(self, plan: DeliveryPlan, last: int) -> dict[int, PackedBatch]:
-        """Make the batches of an earlier leader's plan. A trim may have deleted records since, but
-        the others keep their numbers."""
+        """Rebuild the batches of an earlier leader's plan, by sequence number.
+
+        A trim may have deleted records since then, but the remaining batches keep their numbers.
+        """
         if plan.is_retry:
             found = await self._read_kept(_offsets_in(plan))
             records = {offset: record for offset, record in found.items() if record is not None}
@@ -387,7 +423,7 @@ class PartitionDelivery:
         }
 
     async def _send(self, plan: DeliveryPlan, batches: dict[int, PackedBatch]) -> int:
-        """Return the target's last sequence number."""
+        """Send a plan's batches to the target, and return the target's last sequence number."""
         delay_topic_id, time_ms = self._replica.topic_id, max(plan.time_ms, self._reactor.wall_ms())
         data = {number: batch.data for number, batch in batches.items()}
         is_first, self._may_have_arrived = not self._may_have_arrived, True
@@ -396,6 +432,8 @@ class PartitionDelivery:
                 partial(self._targets.send, plan.group, delay_topic_id, data, time_ms)
             )
         except NotAppended:
+            # Only a plan's first call proves that nothing has arrived. An earlier call with an
+            # unknown outcome may still append the batches, so then the plan has to stand.
             if is_first:
                 await self._abandon(self.state.step.number)
             raise
@@ -407,7 +445,10 @@ class PartitionDelivery:
         self._unsent = self._batches = None
 
     async def _abandon(self, number: int) -> None:
-        """No call can deliver the plan any more: its records wait as before."""
+        """Withdraw the current plan, so that its records wait again.
+
+        The caller must be sure that no call can deliver the plan any more.
+        """
         await self._commit(DeliveryStep(number, self.state.step.done))
         self._batches = None
 

@@ -1,9 +1,9 @@
-"""The records that the target has refused, which a delay topic keeps until they are retried or
-dropped.
+"""Tracks the *kept* records: those that the target has refused, until they are retried or dropped.
 
-Each has a row in one of several control entries, the *pages*, and a change writes only the pages
-that it concerns. A row is written before the plan that leaves its record out. That plan may be lost
-or withdrawn, so the row only counts when the delay topic's progress has passed the record.
+Each has a *row* in one of several control entries, the *pages*, and a change rewrites only the
+pages that it concerns. A row is written before the delivery plan that skips its record. That plan
+may be lost or withdrawn, so the row only counts once the delay topic's progress has passed the
+record.
 """
 
 from __future__ import annotations
@@ -18,21 +18,22 @@ from partitions.delays.progress import LAST_KEY, DeliveryProgress
 from raftlog.thresholds import threshold
 
 KEPT_MAX: Final = 1000
-"""A partition that keeps so many records refuses producers."""
+"""A partition that keeps this many refused records rejects Produce requests."""
 ROWS_MAX: Final = 100_000
-"""Records that were acknowledged before can still be refused. At this number, deliveries wait."""
+"""Records that were acknowledged earlier can still be refused beyond KEPT_MAX. At this number of
+refused records, delivery stops before it adds another."""
 PAGE_ROWS = threshold(64, tiny=(1, 2))
-"""A page gets no further rows while another one has fewer than this."""
+"""Pages of refused records fill evenly, in steps of this many rows."""
 
 
 class KeptRecords:
-    """The rows as one leadership has found and changed them."""
+    """Holds the leader's table of the records that the target has refused, for one leadership."""
 
     def __init__(self, committed: Mapping[int, bytes], write: Callable[[int, bytes], None]) -> None:
         self.rows: dict[int, DeliveryRefusal] = {}
-        """These are the rows that count, by offset."""
+        """These are the final refusals, by offset: delivery has gone past their records."""
         self.undecided: dict[int, DeliveryRefusal] = {}
-        """The records of these rows still wait."""
+        """These refusals are not final, because delivery has not gone past their records yet."""
         self._write = write
         self._pages: dict[int, dict[int, DeliveryRefusal]] = {}
         self._page_of: dict[int, int] = {}
@@ -46,7 +47,8 @@ class KeptRecords:
             self.undecided |= page
 
     def follow(self, done: DeliveryProgress, log_start: int) -> None:
-        """Count the rows whose records are done, and forget those that a trim has deleted."""
+        """Make the refusals final that delivery has gone past, and forget those that a trim has
+        deleted."""
         done = done.with_step(log_start, LAST_KEY)
         for row in list(self.undecided.values()):
             if done.is_done(row.due_ms, row.offset):
@@ -57,11 +59,15 @@ class KeptRecords:
                 del self.rows[row.offset], self._pages[self._page_of.pop(row.offset)][row.offset]
 
     def listed(self, after: int, count: int) -> list[DeliveryRefusal]:
-        """Return the next rows, in the order of their offsets."""
+        """Return up to `count` refused records with offsets above `after`, in the order of their
+        offsets."""
         return nsmallest(count, [row for row in self.rows.values() if row.offset > after])
 
     def change(self, stored: Iterable[DeliveryRefusal] = (), removed: Iterable[int] = ()) -> None:
-        """Add, replace and remove rows. Raises KafkaError, maybe after some pages were written."""
+        """Add or replace the rows in `stored`, and remove those of the offsets in `removed`.
+
+        KafkaError may be raised after some of the pages were already written.
+        """
         changes: dict[int, dict[int, DeliveryRefusal | None]] = {}
         former, free = self._pages[control_entries.REFUSED], self._page_with_space()
         stored, removed = list(stored), list(removed)
@@ -81,8 +87,10 @@ class KeptRecords:
         return min(control_entries.KEPT_PAGES, key=lambda kind: len(self._pages[kind]) // PAGE_ROWS)
 
     def _replace_former_entry(self, kind: int) -> None:
-        """Release 857b1237 has named its latest refusals in a control entry that has no space for
-        more."""
+        """Move the rows of the old REFUSED control entry to a page, and then empty that entry.
+
+        Release 857b1237 stored its latest refusals there, and the entry has no space for more.
+        """
         former = self._pages[control_entries.REFUSED].items()
         rows = {at: row for at, row in former if self._page_of.get(at) == control_entries.REFUSED}
         self._change_page(kind, rows)
@@ -102,13 +110,14 @@ class KeptRecords:
 
 
 class FirstKept:
-    """Finds for any replica where its committed control entries make retention stop."""
+    """Finds the first refused record that retention must not delete. It works on any replica."""
 
     def __init__(self) -> None:
         self._found: dict[int, tuple[bytes, int | None]] = {}
 
     def offset(self, committed: Mapping[int, bytes], log_start: int, limit: int) -> int:
-        """Return the first offset at which a kept record is stored, or `limit` if that is less."""
+        """Return the lowest offset at which a refused record is stored, or `limit` if that is
+        lower."""
         for kind in committed.keys() & control_entries.KEPT_KINDS:
             entry, first = self._found.get(kind, (None, None))
             if entry is not committed[kind] or (first is not None and first < log_start):

@@ -1,7 +1,11 @@
-"""Moves kept records out of retention's way.
+"""Moves records that the target has refused to the end of the log, so that retention can proceed.
 
-The leader appends a copy of each to the delay topic, in a batch that the index skips. When that is
-committed, the record's row points to the copy. A copy without a row is never read.
+The order of the steps makes a crash between any two of them harmless:
+
+1. The leader appends a copy of each record, in a batch that the index skips. A copy that no row
+   points to is never read.
+2. When the copy is committed, the leader points the record's row (see `kept`) to it.
+3. When the rows are committed, the leader trims the log.
 """
 
 from __future__ import annotations
@@ -31,8 +35,11 @@ READ_BYTES_MAX: Final = 512 * 1024
 async def read_kept(
     reactor: Reactor, state: LeaderState, index: DueIndex, rows: Sequence[DeliveryRefusal]
 ) -> dict[int, WaitingRecord | None]:
-    """Read the records of the first rows, at least one, by the offsets under which they are known.
-    None stands for a record that the log does not have. Raises KafkaError and ReadFailed."""
+    """Read the refused records of the first few rows, at least one, keyed by their original
+    offsets.
+
+    A value is None if the log does not have the record. This may raise KafkaError or ReadFailed.
+    """
     replica = state.replica
 
     async def read(row: DeliveryRefusal) -> WaitingRecord | None:
@@ -57,8 +64,10 @@ async def read_kept(
 
 
 async def move_kept(reactor: Reactor, state: LeaderState, index: DueIndex, limit: int) -> None:
-    """Move the records below `limit`, and trim the log there. After a failure, the next check of
-    retention begins again."""
+    """Copy the refused records below offset `limit` to the end of the log, and trim the log there.
+
+    After a failure, the next retention check starts over.
+    """
     replica = state.replica
     rows = sorted([row for row in state.kept.rows.values() if row.stored_at < limit])
     if len(rows) >= limit - replica.log.files_start:

@@ -1,8 +1,8 @@
-"""Makes batches of the records that are due.
+"""Packs due records into batches for the target topic.
 
-Neighbours in the order of delivery share a batch if they came in one, and it has that batch's
-codec. Consumers of a share group acquire whole batches, so they are served as without the delay
-topic.
+Records that are adjacent in the order of delivery share a batch if they were produced in one, and
+keep that batch's codec. Consumers of a share group acquire whole batches, so they get the same
+units of work as without the delay topic.
 """
 
 from __future__ import annotations
@@ -17,22 +17,28 @@ from partitions.delays.index import WaitingRecord
 from partitions.records import HEADER_BYTES, Codec
 
 _RECORD_BYTES: Final = 9
-"""A batch needs at most so many bytes for a record besides its body."""
+"""A record takes at most this many bytes in a batch, besides its key, value and headers."""
 _STRONGER: Final = ((Codec.GZIP, None), (Codec.ZSTD, 9))
-"""A producer may have compressed better than the broker does. Higher levels would take seconds."""
+"""These codecs and levels are tried on a batch that is too large, because its producer may have
+compressed better than the broker's default. Higher levels would take seconds."""
 _origin_of = attrgetter("origin")
 
 
 class PackedBatch(NamedTuple):
-    """A batch that has no time and no producer yet."""
+    """Holds a batch for the target topic, whose timestamps and producer fields are not filled in
+    yet."""
 
     offsets: list[int]
-    """Its records have these offsets in the delay topic."""
+    """The batch's records have these offsets in the delay topic."""
     data: bytearray
 
 
 def pack(records: Sequence[WaitingRecord], bytes_max: int) -> PackedBatch:
-    """Make one batch. It gets another codec only if it would be too large otherwise."""
+    """Pack the records into one batch with their original codec, or another if that exceeds
+    `bytes_max`.
+
+    The result may still be too large.
+    """
     bodies = [each.body for each in records]
     data = delivery_batch(bodies, 0, records[0].codec)
     if len(data) > bytes_max:
@@ -44,7 +50,10 @@ def pack(records: Sequence[WaitingRecord], bytes_max: int) -> PackedBatch:
 
 
 def pack_apart(records: Sequence[WaitingRecord], bytes_max: int) -> list[PackedBatch]:
-    """Make as many batches as the records came in. Only one of a single record can be too large."""
+    """Pack the records into one batch for each original batch, and split those above `bytes_max`.
+
+    Only a batch with a single record can still be too large.
+    """
     groups = [list(group) for _, group in groupby(records, _origin_of)]
     return [batch for group in groups for batch in _pack_or_halve(group, bytes_max)]
 
@@ -62,15 +71,18 @@ def _pack_or_halve(records: Sequence[WaitingRecord], bytes_max: int) -> list[Pac
 def whole_batches(
     records: list[WaitingRecord], batches_max: int, *, has_more: bool
 ) -> list[WaitingRecord]:
-    """Return the records of the first batches. If more are due, the last batch may be incomplete,
-    and is left for the next step unless it is the only one."""
+    """Return the records of at most `batches_max` original batches.
+
+    With `has_more`, the last batch may be incomplete, so it is left for the next step unless it is
+    the only one.
+    """
     sizes = [len(list(group)) for _, group in groupby(records, _origin_of)]
     count = max(1, len(sizes) - 1) if has_more else len(sizes)
     return records[: sum(sizes[: min(count, batches_max)])]
 
 
 def fitting(records: list[WaitingRecord], bytes_max: int) -> list[WaitingRecord]:
-    """Return as many records as one batch of this size has space for, and at least one."""
+    """Return as many of the first records as fit into a batch of `bytes_max`, and at least one."""
     size = HEADER_BYTES
     for count, record in enumerate(records):
         size += len(record.body) + _RECORD_BYTES

@@ -1,9 +1,18 @@
-"""Which records of a delay topic are done, in a few numbers however many there are.
+"""Describes which records of a delay topic are done, in a few numbers however many there are.
 
+A record is *done* when delivery has gone past it, whether it was delivered, cancelled or refused.
 Records are delivered in the order of their keys, (due time, offset). One cursor in that order is
 not enough, because a record may arrive with a time that the cursor has passed. So a cursor only
-applies below its *horizon*, the offset up to which the log was known when it moved. The steps form
-a staircase: horizons rise, and cursors fall. Usually there is one step.
+applies below its *horizon*, the offset up to which the log was known when it moved.
+
+For example, offsets 0 to 9 are delivered up to time 500. Then offset 10 arrives, due at 300:
+
+    event                               steps as (horizon, cursor)
+    offset 7, due at 500, is delivered  (10, (500, 7))
+    offset 10 is delivered              (10, (500, 7)), (11, (300, 10))
+    offset 8, due at 600, is delivered  (11, (600, 8)), which covers both earlier steps
+
+The steps form a staircase: horizons rise, and cursors fall. Usually there is one step.
 """
 
 from __future__ import annotations
@@ -12,15 +21,17 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 Key = tuple[int, int]
-"""A record's due time and offset."""
+"""A key is a record's due time in ms and its offset. Records are delivered in this order."""
 
 UNBOUNDED: Final = 2**63 - 1
 FIRST_KEY: Final[Key] = (-1, -1)
 LAST_KEY: Final[Key] = (UNBOUNDED, UNBOUNDED)
 STEPS_MAX: Final = 16
-"""With so many steps, the records below the last horizon are delivered before any newer one."""
+"""When the progress has this many steps, the records below the last horizon are delivered before
+any newer one, so that it stops growing."""
 STORED_STEPS_MAX: Final = 2 * STEPS_MAX
-"""The copy of a delay topic also has a step for the start of the original's log."""
+"""Stored progress may have more steps, because the copy of a delay topic also has one for the start
+of the original's log."""
 _VERSION: Final = b"\x01"
 _STEP: Final = Struct(">qqq")
 
@@ -33,17 +44,17 @@ class ProgressStep(NamedTuple):
 
 
 class DeliveryProgress(NamedTuple):
-    """The records that one of the steps covers are done."""
+    """Describes which records delivery has gone past: those that any of the steps covers."""
 
     steps: tuple[ProgressStep, ...] = ()
 
     @property
     def horizon(self) -> int:
-        """No record from this offset on is done."""
+        """Return the offset from which on no record is done."""
         return self.steps[-1].horizon if self.steps else 0
 
     def done_below(self, key: Key) -> int:
-        """The offset below which records with this key, or an earlier one, are done."""
+        """Return the offset below which all records with this key, or an earlier one, are done."""
         below = 0
         for horizon, cursor in self.steps:
             if cursor < key:
@@ -52,25 +63,32 @@ class DeliveryProgress(NamedTuple):
         return below
 
     def is_done(self, due_ms: int, offset: int) -> bool:
-        """Has this record left the delay topic?"""
+        """Return whether delivery has gone past the record with this due time and offset."""
         return offset < self.done_below((due_ms, offset))
 
     def with_step(self, horizon: int, cursor: Key) -> DeliveryProgress:
-        """With these records done too, and without steps that others cover."""
+        """Return the progress in which records below `horizon` are also done up to the key
+        `cursor`.
+
+        Steps that the new one covers are dropped.
+        """
         if horizon <= self.done_below(cursor):
             return self
         kept = [step for step in self.steps if step.horizon > horizon or step.cursor > cursor]
         return DeliveryProgress(tuple(sorted([*kept, ProgressStep(horizon, cursor)])))
 
     def union(self, other: DeliveryProgress) -> DeliveryProgress:
-        """The records that are done in either."""
+        """Return the progress that covers every record that is done in this one or in `other`."""
         united = self
         for horizon, cursor in other.steps:
             united = united.with_step(horizon, cursor)
         return united
 
     def joined(self, first_waiting: Key) -> DeliveryProgress:
-        """The same records in fewer steps, given the first key below the horizon that waits."""
+        """Return equivalent progress with fewer steps, if possible.
+
+        `first_waiting` is the first key among the records below the horizon that still wait.
+        """
         passed = [step.cursor for step in self.steps if step.cursor < first_waiting]
         return self.with_step(self.horizon, passed[0]) if passed else self
 
@@ -79,12 +97,13 @@ NO_PROGRESS: Final = DeliveryProgress()
 
 
 def encode_progress(progress: DeliveryProgress) -> bytes:
-    """A version byte, and 24 bytes for each step."""
+    """Encode delivery progress as a version byte, and 24 bytes for each step."""
     return _VERSION + b"".join([_STEP.pack(horizon, *cursor) for horizon, cursor in progress.steps])
 
 
 def decode_progress(data: bytes) -> DeliveryProgress:
-    """Raises ValueError for anything that `encode_progress` does not write."""
+    """Decode delivery progress. Raise ValueError for anything that `encode_progress` does not
+    write."""
     count, rest = divmod(len(data) - 1, _STEP.size)
     if data[:1] != _VERSION or rest or count > STORED_STEPS_MAX:
         raise ValueError(f"these {len(data)} bytes are not the progress of a delay topic")

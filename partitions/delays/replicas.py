@@ -1,6 +1,7 @@
-"""The replicas of delay topics on this broker.
+"""Runs the replicas of delay topics on this broker.
 
-Each keeps its index up to date, and holds retention back. The one that leads also delivers.
+Each replica keeps its index up to date, and stops retention from deleting records that still wait.
+The leader also delivers.
 """
 
 from __future__ import annotations
@@ -28,12 +29,14 @@ from raftlog.seams import Reactor
 from raftlog.tasks import Task
 
 _TASK_NAME = "waiting rooms"
-"""This is the value of a metric's label, so it keeps its released spelling."""
+"""This task name is the value of a metric's label, so it keeps its released spelling."""
 
 
 class DelayPartition:
-    """What one replica of a delay topic knows and does. Implements
-    `partitions.replicas.interface.DelayHooks`."""
+    """Maintains the index of one replica of a delay topic, and delivers while that replica leads.
+
+    It implements `partitions.replicas.interface.DelayHooks`.
+    """
 
     def __init__(
         self,
@@ -75,13 +78,15 @@ class DelayPartition:
                 self._task.after(0)
 
     def _follow(self) -> None:
-        """The log or the leadership has changed."""
+        """Update the index, and start or stop delivery, after the log or the leadership has
+        changed."""
         replica = self.replica
         self.index.wake()
         if self._delivery is not None and not self._delivery.state.is_current:
             self._delivery.close()
             self._delivery = None
         self.waiting.follow()
+        # A new leader waits until no control entry is pending, so that it sees the last plan.
         if self._delivery is None and replica.is_leader and not replica.log.states.controls:
             level = self._targets.feature_level
             self._delivery = PartitionDelivery(
@@ -93,25 +98,31 @@ class DelayPartition:
             )
 
     def wake_delivery(self) -> None:
-        """The index has more records, or the settings have changed."""
+        """Wake the delivery task, if any, because the index has more records or settings have
+        changed."""
         if self._delivery is not None:
             self._delivery.wake()
 
     @property
     def delivery(self) -> PartitionDelivery | None:
-        """None unless this replica leads."""
+        """Return the running delivery, or None unless this replica leads and delivers."""
         delivery = self._delivery
         return delivery if delivery is not None and delivery.state.is_current else None
 
     def leading(self) -> PartitionDelivery:
-        """The same for a request. Raises NOT_LEADER_OR_FOLLOWER."""
+        """Return the running delivery, or raise KafkaError(NOT_LEADER_OR_FOLLOWER) if there is
+        none."""
         if (delivery := self.delivery) is None:
             text = f"this node does not deliver {self.replica.topic}-{self.replica.partition} now"
             raise KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, text)
         return delivery
 
     def count(self) -> DelayBacklog | None:
-        """On the leader; None while the index is loaded. Raises WouldBlock."""
+        """Count the leader's waiting and overdue records, or return None while the index is
+        loading.
+
+        This may raise WouldBlock.
+        """
         backlog = self.waiting.count(self._reactor.wall_ms())
         if backlog is None:
             return None
@@ -120,7 +131,10 @@ class DelayPartition:
         return self._backlog
 
     def kept_count(self) -> int:
-        """Return how many refused records need a decision here, which a copy's do not."""
+        """Return how many refused records an operator has to retry or drop.
+
+        The result is 0 on a follower, and in a topic that is being filled as a copy of another.
+        """
         delivery = self.delivery
         return (
             0
@@ -129,13 +143,15 @@ class DelayPartition:
         )
 
     def lacks_partitions(self) -> bool:
-        """Has the target more partitions, so that producers spread keys differently there?"""
+        """Return whether the target has more partitions, so that producers spread keys differently
+        there."""
         with suppress(KafkaError):
             return self._targets.find(self.replica).extra_partitions > 0
         return False
 
     def backlog(self) -> DelayBacklog:
-        """The last count, which is a new one unless that needs the disk."""
+        """Return the counts of waiting and overdue records, or the previous ones if counting needs
+        the disk."""
         self._refresh(self.count)
         return self._backlog
 
@@ -152,7 +168,7 @@ class DelayPartition:
         self._first_waiting = max(self._first_waiting, self.waiting.first_offset() or 0)
 
     def _make_way(self, state: LeaderState, first_kept: int) -> None:
-        """Begin to move the kept records, if nothing else holds retention back."""
+        """Start moving refused records to the end of the log, if only they hold retention back."""
         replica = self.replica
         wanted = replica.log.retention_target(self._reactor.wall_ms(), replica.high_watermark)
         limit = min(wanted or 0, self._first_waiting)
@@ -212,7 +228,7 @@ class DelayPartition:
 
 
 class DelayPartitions:
-    """One per broker."""
+    """Holds all replicas of delay topics on one broker, and reports on their health."""
 
     def __init__(self, *, reactor: Reactor, indexes: Indexes, targets: Targets) -> None:
         self.totals = Totals()
@@ -222,7 +238,8 @@ class DelayPartitions:
         self._delay_partitions: dict[PartitionReplica, DelayPartition] = {}
 
     def open(self, replica: PartitionReplica) -> None:
-        """This running replica belongs to a delay topic."""
+        """Start indexing and delivery for a running replica of a delay topic, or wake them if
+        started."""
         if replica not in self._delay_partitions:
             replica.delay_partition = self._delay_partitions[replica] = DelayPartition(
                 reactor=self._reactor,
@@ -235,7 +252,7 @@ class DelayPartitions:
         self._delay_partitions[replica].wake_delivery()
 
     def led(self) -> list[DelayPartition]:
-        """The partitions that this broker delivers."""
+        """Return the partitions of delay topics that this broker leads and delivers."""
         return [
             delay_partition
             for delay_partition in self._delay_partitions.values()
@@ -243,7 +260,7 @@ class DelayPartitions:
         ]
 
     def problems(self) -> Iterator[tuple[str, str, str]]:
-        """The topics whose records are not delivered, with their targets and the reasons."""
+        """Yield (delay topic, target topic, reason) for each partition whose delivery is stuck."""
         for delay_partition in self.led():
             if problem := delay_partition.leading().problem:
                 yield (
@@ -253,7 +270,8 @@ class DelayPartitions:
                 )
 
     def keeping(self) -> set[str]:
-        """Return the names of the delay topics that keep refused records."""
+        """Return the names of the delay topics that hold records which their targets have
+        refused."""
         return {
             delay_partition.replica.topic
             for delay_partition in self.led()

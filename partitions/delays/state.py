@@ -1,8 +1,7 @@
-"""The state of a delay topic's partition as its leader changes it: steps, cancellations, kept
-records.
+"""The leader's state of a delay topic's partition: delivery steps, cancellations, refused records.
 
-A control entry counts here from its proposal on, because whatever depends on it is committed after
-it.
+A control entry takes effect here as soon as it is proposed. That is safe because whatever depends
+on it comes later in the log, and so cannot be committed without it.
 """
 
 from __future__ import annotations
@@ -24,7 +23,10 @@ from raftlog.tasks import Call
 
 
 class LeaderState:
-    """One leadership of one partition. Methods that write raise KafkaError."""
+    """Holds and changes the delivery state of one partition, for one leadership.
+
+    Methods that write control entries may raise KafkaError.
+    """
 
     def __init__(
         self, *, replica: PartitionReplica, waiting: WaitingRecords, level: Callable[[], int]
@@ -39,26 +41,29 @@ class LeaderState:
         self._is_closed = False
         self._kept = KeptRecords(committed, self._write)
         self._cancelling: dict[int, int] = {}
-        """These cancellations are proposed, and `waiting` may not have them yet."""
+        """These cancellations, as due times by offset, are proposed but may not be committed
+        yet."""
         self._cancellation_writer = CancellationWriter(committed, self.is_cancelled)
         self._uncommitted = 0
         self._after_last: list[Callable[[bool], None]] = []
-        """These are called with the outcome of the control entry that was proposed last."""
+        """These callbacks learn whether the most recently proposed control entry was committed."""
 
     @property
     def is_current(self) -> bool:
-        """Does the leadership last?"""
+        """Return whether the replica still leads in the epoch for which this state was created."""
         replica = self.replica
         return not self._is_closed and replica.is_leader and replica.leader_epoch == self._epoch
 
     @property
     def has_new_formats(self) -> bool:
-        """Does the cluster's feature level allow what release 857b1237 cannot read?"""
+        """Return whether the feature level (9 or later) allows formats that release 857b1237 cannot
+        read."""
         return self._level() >= DELAY_TOPIC_STATE
 
     @property
     def kept(self) -> KeptRecords:
-        """The refused records, as of the last step and the log's present start."""
+        """Return the refused records, updated for the last step and the current log start
+        offset."""
         self._kept.follow(self.step.done, self.replica.log_start_offset)
         return self._kept
 
@@ -68,7 +73,7 @@ class LeaderState:
             raise _deposed()
 
     def close(self) -> None:
-        """The leadership has ended."""
+        """Mark this leadership as ended, so that `is_current` is False from now on."""
         self._is_closed = True
 
     # --- writing
@@ -87,19 +92,23 @@ class LeaderState:
             callback(is_committed)
 
     def _when_committed(self, on_done: Callable[[bool], None]) -> None:
-        """Tell later whether all that was written so far is committed, and this node still led."""
+        """Call `on_done` with whether all entries written so far were committed while this node
+        led."""
         if self._uncommitted:
             self._after_last.append(on_done)
         else:
             self.replica.confirm(lambda leads: on_done(leads and self.is_current))
 
     async def committed(self) -> None:
-        """Wait until all that was written so far is committed."""
+        """Wait until all control entries written so far are committed.
+
+        Raise KafkaError(NOT_LEADER_OR_FOLLOWER) if the leadership ends first.
+        """
         if not await Call[bool](self._when_committed):
             raise _deposed()
 
     def write_step(self, step: DeliveryStep) -> None:
-        """Propose the control entry that says how far the delay topic is."""
+        """Propose the control entry that records the progress of delivery and its current plan."""
         self._write(control_entries.STEP, control_entries.encode_step(step))
         self.step = step
 
@@ -107,19 +116,20 @@ class LeaderState:
 
     @property
     def has_cancellations(self) -> bool:
-        """Is any record cancelled whose time has not come?"""
+        """Return whether any record is cancelled that delivery has not gone past yet."""
         return bool(self._waiting.cancellations.due_by_offset or self._cancelling)
 
     def is_cancelled(self, offset: int) -> bool:
-        """Must the next step leave this record out?"""
+        """Return whether the record is cancelled, so that the next delivery step must skip it."""
         return offset in self._waiting.cancellations.due_by_offset or offset in self._cancelling
 
     def was_cancelled(self, offset: int) -> bool:
-        """Is this record cancelled? That is also known for a while after its time."""
+        """Return whether the record is cancelled, or was before delivery recently went past it."""
         return self.is_cancelled(offset) or offset in self._waiting.cancellations.passed
 
     def cancel(self, found: Mapping[int, int]) -> None:
-        """Cancel those of these records, due times by offset, that no step has taken."""
+        """Cancel the records in `found` (due times by offset) that no delivery step has taken
+        yet."""
         self._waiting.follow()
         known, done, step = self._waiting.cancellations, self._waiting.done, self.step
         self._cancelling = {
@@ -127,6 +137,7 @@ class LeaderState:
             for offset, due_ms in self._cancelling.items()
             if offset not in known.due_by_offset and not done.is_done(due_ms, offset)
         }
+        # The records of a plan count as taken, because the target may already have them.
         taken = done.union(step.done if step.plan is None else step.plan.after)
         new = {
             offset: due_ms
@@ -159,7 +170,7 @@ class LeaderState:
     # --- refused records
 
     def keep(self, refused: Sequence[DeliveryRefusal], accepted: Iterable[int] = ()) -> None:
-        """Store the rows of refused records, and remove those of the offsets in `accepted`."""
+        """Store the rows of refused records, and remove the rows of the offsets in `accepted`."""
         kept = self.kept
         if len(kept.rows) >= ROWS_MAX and any(row.offset not in kept.rows for row in refused):
             text = f"it keeps {len(kept.rows)} refused records already: retry or drop them"
@@ -171,20 +182,26 @@ class LeaderState:
     def merge_kept(
         self, theirs: Sequence[DeliveryRefusal], offsets: range, done: DeliveryProgress
     ) -> None:
-        """Take the rows that the original had among `offsets` when it had come as far as `done`.
-        An older state than this copy has seen brings back no record that was retried or dropped."""
+        """Import the refused records of the delay topic of which this one is a copy.
+
+        `theirs` are the rows that the original had among `offsets` when its progress was `done`.
+        Importing a state older than one already seen brings back no record that was retried or
+        dropped.
+        """
         kept = self.kept
         ours = kept.rows | kept.undecided
         in_log = range(self.replica.log_start_offset, self.replica.end_offset)
         stored = []
         for row in theirs:
             own = ours.get(row.offset)
+            # A record that is done here and has no row was delivered or dropped, and stays so.
             is_settled = row.offset in in_log and self.step.done.is_done(row.due_ms, row.offset)
             places = [row.offset, row.stored_at, *([own.stored_at] if own else [])]
             places = [each for each in places if each in in_log]
             if places and (own or not is_settled) and done.is_done(row.due_ms, row.offset):
                 stored.append(row._replace(stored_at=max(places)))
         named = {row.offset for row in theirs}
+        # A row that the original lacks, although it has passed the record, was resolved there.
         gone = [
             row.offset
             for row in ours.values()
@@ -195,7 +212,7 @@ class LeaderState:
         self.keep(stored, gone)
 
     def merge_progress(self, done: DeliveryProgress) -> None:
-        """Count as done what the original has done, as far as this copy has the records."""
+        """Import the progress of the original delay topic, as far as this copy has the records."""
         merged = self.step.done
         for horizon, cursor in done.steps:
             merged = merged.with_step(min(horizon, self.replica.end_offset), cursor)

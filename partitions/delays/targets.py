@@ -1,4 +1,5 @@
-"""What a delay topic needs of its target, on whichever broker that is."""
+"""The interface through which a delay topic reaches its target topic, on whichever broker that
+is."""
 
 from __future__ import annotations
 
@@ -12,40 +13,48 @@ from partitions.replicas.replica import PartitionReplica
 
 
 class DeliveryTarget(NamedTuple):
-    """A partition to which records can be sent."""
+    """Describes the partition to which a delay topic's partition delivers its records."""
 
     group: int
     bytes_max: int
-    """It takes no larger batch."""
+    """The target accepts no batch larger than this."""
     extra_partitions: int
-    """Its topic has so many partitions more than the delay topic."""
+    """The target topic has this many more partitions than the delay topic."""
 
 
 class NotAppended(KafkaError):
-    """It is certain that a call has appended nothing, and never will."""
+    """A call to the target has failed, and it is certain that it has appended nothing and never
+    will."""
 
 
 class Targets(Protocol):
-    """The targets' partitions. Every wait is bounded."""
+    """Gives delay topics access to the partitions of their target topics. Every wait has a
+    timeout."""
 
     def feature_level(self) -> int:
         """Return the cluster's feature level."""
 
     def rules(self, delay_topic: PartitionReplica) -> TopicConfig:
-        """Return the delay topic's settings, with the target's rules for records added."""
+        """Return the delay topic's settings, combined with the target's rules for valid records."""
 
     def find(self, delay_topic: PartitionReplica) -> DeliveryTarget:
-        """Raises KafkaError with a reason that tells an operator what to do."""
+        """Return the partition to deliver to, or raise KafkaError with advice for the operator."""
 
     def bytes_max(self, group: int) -> int:
-        """Return the size of the largest batch. Raises KafkaError."""
+        """Return the size of the largest batch that the target's Raft group accepts, or raise
+        KafkaError."""
 
     def is_deleted(self, group: int) -> bool:
-        """This is False if the broker's metadata may only be too old to have the group."""
+        """Return whether the target's Raft group is certainly deleted.
+
+        The result is False if this broker's metadata may merely be too old to have the group.
+        """
 
     async def screen(self, group: int, records: list[WaitingRecord]) -> dict[int, str]:
-        """Find the records that the target refuses, their size aside. Returns the reasons by
-        offset, and raises KafkaError."""
+        """Return the reasons, by offset, for which the target would refuse any of these records.
+
+        Sizes are not checked. This may raise KafkaError.
+        """
 
     def send(
         self,
@@ -55,6 +64,8 @@ class Targets(Protocol):
         time_ms: int,
         done: Callable[[int | KafkaError], None],
     ) -> None:
-        """Append those batches whose numbers are above the target's last sequence number, and give
-        `done` the new one when it is committed. Without batches, this also finds out whether the
-        target would take any."""
+        """Append to the target those batches whose numbers are above its last sequence number.
+
+        `done` gets the new last sequence number once it is committed, or an error. A call without
+        batches also checks whether the target would accept any.
+        """

@@ -1,9 +1,9 @@
-"""When a delayed record is due: the headers `deliver-at` and `deliver-after`.
+"""Computes when a delayed record is due, from the headers `deliver-at` and `deliver-after`.
 
-No record may arrive early, so what can be read in two ways is refused, and fractions of a
-millisecond are rounded up. Of a repeated header the last one counts, as in Kafka's `lastHeader`: a
-consumer may add one to the headers of a record that it retries. If a record has both, the later
-time counts. Every ValueError has a whole sentence.
+No record may arrive early, so ambiguous values are refused, and fractions of a millisecond are
+rounded up. If a header is repeated, the last one counts, as in Kafka's `lastHeader`: a consumer may
+add one to the headers of a record that it retries. If a record has both headers, the later time
+counts. The message of every ValueError is a whole sentence.
 """
 
 from __future__ import annotations
@@ -21,9 +21,11 @@ from metadata.input.units import CHARACTERS_MAX, duration_ms, is_bare
 DELIVER_AT: Final = "deliver-at"
 DELIVER_AFTER: Final = "deliver-after"
 TIME_MAX_MS: Final = 10**13
-"""In the year 2286. Larger numbers are probably microseconds or nanoseconds."""
+"""Due times must be below this one, in the year 2286. Larger numbers are probably microseconds or
+nanoseconds."""
 _SECONDS_MAX: Final = 10**10
-"""As milliseconds, smaller numbers are before May 1970, so they are probably seconds."""
+"""A smaller timestamp is probably in seconds, because as milliseconds it would be before May
+1970."""
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _MILLISECOND: Final = timedelta(milliseconds=1)
 _NUMBER: Final = re.compile(r"([0-9]+)(?:\.([0-9]+))?")
@@ -32,7 +34,8 @@ _ISO: Final = re.compile(
     r" ?(Z|[+-]\d\d(?::?\d\d)?)?(?:\[[\w/+:-]+\])?",
     re.ASCII,
 )
-"""Java's ZonedDateTime adds the name of the zone in brackets."""
+"""This matches an ISO 8601 time, also with the zone name in brackets that Java's ZonedDateTime
+adds."""
 _DATE_AS_DIGITS: Final = re.compile(r"(19|2[0-2])\d\d(0[1-9]|1[0-2])[0-3]\d[0-2]\d[0-5]\d")
 _AT_HEADER: Final = "the header " + DELIVER_AT
 _AFTER_HEADER: Final = "the header " + DELIVER_AFTER
@@ -40,7 +43,7 @@ _FORMS: Final = "write milliseconds since 1970, or a time like 2026-11-28T13:30:
 
 
 def due_ms(headers: Iterable[tuple[str, bytes | None]], now_ms: int, default_ms: int = 0) -> int:
-    """The due time of a record with these headers that is appended at `now_ms`."""
+    """Return the due time of a record with these headers that is appended at `now_ms`."""
     last = dict(headers)
     times = [at_ms(last[DELIVER_AT])] if DELIVER_AT in last else []
     if DELIVER_AFTER in last:
@@ -49,8 +52,12 @@ def due_ms(headers: Iterable[tuple[str, bytes | None]], now_ms: int, default_ms:
 
 
 def at_ms(value: bytes | None, is_stored: bool = False, name: str = _AT_HEADER) -> int:
-    """The value of `deliver-at`: milliseconds since 1970, or ISO 8601 with a zone. A record that
-    `is_stored` keeps the time that an earlier release has read. Errors call the value `name`."""
+    """Parse a `deliver-at` value, which is milliseconds since 1970 or ISO 8601 with a zone.
+
+    New records may not have a number that looks like a date. With `is_stored` it is accepted, so
+    that the record keeps the time that an earlier release has read. Errors refer to the value as
+    `name`.
+    """
     if value is not None and len(value) == 13 and value.isdigit() and value[0] != 0x30:
         return int(value)
     text = _text(name, value)
@@ -65,7 +72,7 @@ def at_ms(value: bytes | None, is_stored: bool = False, name: str = _AT_HEADER) 
 
 @lru_cache(maxsize=256)
 def after_ms(value: bytes | None, name: str = _AFTER_HEADER) -> int:
-    """The value of `deliver-after`: a duration with its unit, like `90s`, `1h30m` or `PT5M`."""
+    """Parse a `deliver-after` value such as `90s`, `1h30m` or `PT5M` into milliseconds."""
     if value is not None and len(value) < 15 and value.endswith(b"ms") and value[:-2].isdigit():
         return int(value[:-2])
     text = _text(name, value)

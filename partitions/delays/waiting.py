@@ -1,10 +1,10 @@
-"""Which records wait: the one answer for listing, counting, cancelling and retention.
+"""Decides which records of a delay topic wait, for listing, counting, cancelling and retention.
 
-A record *waits* from when it is committed, with its transaction if it has one, until the target
-has it, or it is cancelled, refused or deleted. The index knows neither the cancellations nor the
-records behind an open transaction, so they are accounted for here.
+A record *waits* from when it is committed, with its transaction if it has one, until the target has
+it, or it is cancelled, refused or deleted. The index knows neither the cancellations nor the *held*
+records, which are behind an open transaction, so both are accounted for here.
 
-Reads raise WouldBlock and CorruptLog, and return None while the index is being loaded.
+Reads may raise WouldBlock and CorruptLog, and return None while the index is being loaded.
 """
 
 from __future__ import annotations
@@ -27,22 +27,24 @@ from partitions.delays.progress import (
 from partitions.replicas.replica import PartitionReplica
 
 HELD_MAX: Final = 10_000
-"""So many offsets behind an open transaction are read. Each further one counts as a record."""
+"""At most about this many offsets behind an open transaction are read. Each further offset is
+counted as one waiting record."""
 _HELD_PER_PAGE: Final = 16
-"""Each of them that is listed costs the reading of its batch."""
+"""A page lists at most this many records behind an open transaction, as each costs a batch read."""
 _TURN_RECORDS: Final = 256
 _TURN_BYTES: Final = 128 * 1024
 
 
 class DelayBacklog(NamedTuple):
-    """The numbers of records that wait in a partition."""
+    """Counts the records that wait in a partition of a delay topic, and those of them that are
+    due."""
 
     waiting: int = 0
     overdue: int = 0
 
 
 class WaitingPage(NamedTuple):
-    """Some waiting records, in the order of their delivery."""
+    """Holds one page of a listing of waiting records, in the order of their delivery."""
 
     records: list[WaitingRecord]
     last: Key | None
@@ -50,25 +52,27 @@ class WaitingPage(NamedTuple):
 
 
 class WaitingRecords:
-    """The waiting records of one replica."""
+    """Lists and counts the records that wait for delivery in one replica of a delay topic."""
 
     def __init__(self, replica: PartitionReplica, index: DueIndex) -> None:
         self.cancellations = Cancellations()
         self.done = NO_PROGRESS
-        """The committed control entries and the log's start say that these records are done."""
+        """This covers the records that are done according to the committed control entries and the
+        log start offset."""
         self._replica = replica
         self._index = index
         self._step_entry: bytes | None = None
         self._times: dict[int, int] = {}
-        """These are the due times of the records that `due_ms` has read last."""
+        """This caches the due times, by offset, of the records that `due_ms` has read last."""
         self._held: list[Key] = []
         self._held_end = 0
-        """The records from the stable offset up to this one are in `_held`."""
+        """`_held` has the keys of the records from the last stable offset up to this offset."""
         self._held_behind: list[int] = []
-        """The transactions that were open then have these first offsets."""
+        """This has the last stable offset and the first offsets of the open transactions, as of the
+        last update of `_held`."""
 
     def follow(self) -> None:
-        """Take the control entries that were committed since the last call."""
+        """Apply the control entries that were committed since the last call."""
         log = self._replica.log
         entry = log.states.state_controls.get(control_entries.STEP)
         if entry is not self._step_entry:
@@ -80,7 +84,8 @@ class WaitingRecords:
 
     @property
     def _delivered(self) -> DeliveryProgress:
-        """The leader knows that a step is done before a control entry says so."""
+        """Return the progress including a step that the leader has delivered but not yet
+        recorded."""
         return self.done.union(self._index.progress)
 
     def count(self, now_ms: int) -> DelayBacklog | None:
@@ -98,7 +103,8 @@ class WaitingRecords:
         )
 
     def listed(self, after: Key | None, max_records: int, max_bytes: int) -> WaitingPage | None:
-        """Return the records after a key. A page may be empty although further ones follow."""
+        """Return a page of the waiting records after a key. It may be empty although more
+        follow."""
         self.follow()
         held, cancelled = self._read_held(), self.cancellations.due_by_offset
         records = self._index.listed(after, max_records, max_bytes, cancelled)
@@ -118,8 +124,10 @@ class WaitingRecords:
         return WaitingPage(waiting, records[-1][:2] if records else None)
 
     def due_ms(self, offset: int) -> int | None:
-        """Return the time of the record at an offset, or None unless it waits. This reads the log,
-        so it also works while the index is being loaded."""
+        """Return the due time of the record at an offset, or None unless that record waits.
+
+        This reads the log, so it also works while the index is being loaded.
+        """
         replica = self._replica
         if not replica.log_start_offset <= offset < replica.high_watermark:
             return None
@@ -131,13 +139,13 @@ class WaitingRecords:
         return None if due_ms is None or self.is_done(due_ms, offset) else due_ms
 
     def is_done(self, due_ms: int, offset: int) -> bool:
-        """Have deliveries or a trim gone past this record?"""
+        """Return whether delivery or the log start offset has gone past this record."""
         return offset < self._replica.log_start_offset or self._index.progress.is_done(
             due_ms, offset
         )
 
     def has_read(self, offset: int) -> bool:
-        """Can `due_ms` answer from memory?"""
+        """Return whether the due time at this offset is cached, so that `due_ms` needs no read."""
         return offset in self._times
 
     def first_offset(self) -> int | None:
@@ -150,6 +158,7 @@ class WaitingRecords:
         replica = self._replica
         stable, end = replica.last_stable_offset, replica.high_watermark
         behind = [stable, *sorted(replica.log.transactions.open.values())]
+        # A transaction that has ended may have made more records visible, so read all again.
         if behind[: len(self._held_behind)] != self._held_behind or self._held_end < stable:
             self._held, self._held_end = [], stable
         self._held_behind = behind

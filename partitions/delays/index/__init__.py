@@ -1,19 +1,23 @@
-"""The records that wait in a partition of a delay topic, in the order of their due times.
+"""Indexes the records that wait in a partition of a delay topic by their due times.
 
 Every replica derives its index from its own log, up to the last stable offset and without aborted
-transactions. The newest records are in memory (`recent`). The others are in *runs*: files
-`<number>.due` in the partition's directory, each with the records of a range of offsets, sorted by
-due time. A run has copies of its records, so delivery reads a few files from front to back,
-whatever the batches were like. Runs are merged, so that there are few (`merge`).
+transactions. The newest records are in memory. The others are in *runs*: files `<number>.due` in
+the partition's directory, each with the records of a range of offsets, sorted by due time. A run
+has copies of its records, so delivery reads a few files from front to back, whatever the batches
+were like. Runs are merged, so that there are few.
 
-The index is never the only copy of anything. A run that is missing, damaged, or made of another log
-is dropped, and its range is read from the log again.
+The index is never the only copy of anything. A run that is missing, damaged, or built from another
+log is dropped, and its range is read from the log again.
 
-Bounds. Memory: see `IndexLimits`; besides, about half a byte for each record in a run, and two
-chunks for each run of the broker's one merge. Disk: 20 bytes for each record, and its body with
-LZ4; twice that for the runs that are being merged. A run goes when all its records are done.
+Memory is bounded by `IndexLimits`, plus about half a byte for each record in a run, and two chunks
+for each run of the broker's one merge. On disk, a record takes 20 bytes and its body compressed
+with LZ4, and twice that during a merge. A run is deleted when all its records are done.
 
-Start reading at `due_index`.
+- `due_index` answers the queries. Start reading there.
+- `upkeep` follows the log, which it reads with `log_reader`, within the `limits`.
+- `recent` holds the newest records.
+- `run` reads a run, `run_format` encodes it, and `run_files` does the file operations.
+- `merge` combines runs.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""What a delay topic asks its index.
+"""The queries on a delay topic's index: which records are due, and which still wait.
 
-No read waits for the disk. It raises WouldBlock instead: call its `wait`, and then read again. A
-read returns None while the index is being loaded or repaired; `on_change` is called after that.
+No read waits for the disk. It raises WouldBlock instead: call the exception's `wait`, and then read
+again. A read returns None while the index is being loaded or repaired, and `on_change` is called
+when that is over.
 """
 
 from __future__ import annotations
@@ -34,52 +35,54 @@ T = TypeVar("T")
 
 
 class WaitingRecord(NamedTuple):
-    """A record that is not done."""
+    """Holds a delayed record that delivery has not gone past yet."""
 
     due_ms: int
     offset: int
     body: bytes
-    """Its key, value and headers, for `batches.delivery_batch`."""
+    """This is the encoded key, value and headers, as `batches.delivery_batch` takes them."""
     origin: bytes
-    """This is the same for the records that came in one batch."""
+    """This identifies the producer's batch, so it is equal for records that arrived together."""
 
     @property
     def codec(self) -> Codec:
-        """The codec that its producer chose."""
+        """Return the compression codec of the batch in which the record was produced."""
         return Codec(self.origin[0])
 
     def record(self) -> Record:
-        """The decoded record, with the due time as its timestamp."""
+        """Return the decoded record, with the due time as its timestamp."""
         return record_of(self.offset, self.due_ms, self.body)
 
 
 class Due(NamedTuple):
-    """The next records to deliver, in order."""
+    """Holds the next records to deliver, in order of due time and offset."""
 
     records: list[WaitingRecord]
     before: DeliveryProgress
     horizon: int
     has_more: bool
-    """If so, further records may be due."""
+    """If this is set, the read stopped early, and further records may be due."""
 
     def progress(self, count: int | None = None) -> DeliveryProgress:
-        """The progress after the first `count` records, or after all."""
+        """Return the progress once the first `count` records are delivered. None means all of
+        them."""
         done = self.records[:count]
         return self.before.with_step(self.horizon, done[-1][:2]) if done else self.before
 
 
 class Counts(NamedTuple):
-    """Numbers of records."""
+    """Counts the records in the index of one partition of a delay topic."""
 
     waiting: int
     overdue: int
-    """Those of the waiting records whose time has come."""
+    """This counts the waiting records whose due time has come."""
     unread: int
-    """Stable offsets that the index has yet to read. Their records are not counted."""
+    """This counts the stable offsets that the index has yet to read, which the other counts
+    omit."""
 
 
 class Indexes:
-    """The indexes of one broker, which share its limits."""
+    """Opens the due-time indexes of one broker, which share its memory limits."""
 
     def __init__(
         self,
@@ -89,13 +92,16 @@ class Indexes:
         limits: IndexLimits | None = None,
         reserve_bytes: Callable[[], int] = lambda: 0,
     ) -> None:
-        """`files` are those of the logs, with a remover. Clients have to leave `reserve_bytes` of
-        the disk free."""
+        """`files` is the file cache of the partition logs, and must have a remover.
+
+        `reserve_bytes` returns how much of the disk producers have to leave free.
+        """
         self._shared = IndexResources(files, reactor, limits or IndexLimits(), reserve_bytes)
 
     @property
     def memory_bytes(self) -> int:
-        """The memory that `IndexLimits` bounds."""
+        """Return the memory that all indexes use for recent records and buffers, which
+        `IndexLimits` bounds."""
         return self._shared.recent_bytes + self._shared.held_bytes
 
     def open(
@@ -106,8 +112,11 @@ class Indexes:
         on_change: Callable[[], None],
         on_corrupt: Callable[[CorruptLog], None],
     ) -> DueIndex:
-        """The index of a replica's log. `on_change` is called when it has more records.
-        `on_corrupt` is called, and the index closed, if it finds that the log is damaged."""
+        """Open the due-time index of a replica's log.
+
+        `on_change` is called when the index has more records. If the log turns out to be damaged,
+        the index is closed and `on_corrupt` is called.
+        """
         upkeep = Upkeep(
             shared=self._shared,
             log=log,
@@ -119,26 +128,30 @@ class Indexes:
 
 
 class DueIndex:
-    """The waiting records of one replica."""
+    """Finds the waiting records of one replica of a delay topic, in the order of their due
+    times."""
 
     def __init__(
         self, *, upkeep: Upkeep, log: PartitionLog, stable_offset: Callable[[], int]
     ) -> None:
         self.progress = NO_PROGRESS
-        """All that `advance` was told."""
+        """This is the union of all progress that was passed to `advance`."""
         self._upkeep = upkeep
         self._log = log
         self._stable_offset = stable_offset
         self._asked: tuple[int, int] | None = None
-        """The stable offset and the time of a call of `due` that the index was behind."""
+        """This is the stable offset and the time of an earlier call of `due`, at which the index
+        had not caught up with the log."""
         self._known_ms = -1
-        """The index has all records that were stable at this time."""
+        """The index has read all records that were stable at this wall-clock time. -1 means
+        unknown."""
         self._covering: tuple[DeliveryProgress, list[WaitingRecord]] | None = None
-        """The argument of a `covered` that waits for the disk, and what it has found."""
+        """While `covered` waits for the disk, this keeps its argument and the records found so
+        far."""
 
     @property
     def problem(self) -> str:
-        """For health: why the index cannot write its files; empty if it can."""
+        """Return why the index cannot write its files, for the health report, or "" if it can."""
         return self._upkeep.problem
 
     def size_bytes(self) -> int:
@@ -146,37 +159,47 @@ class DueIndex:
         return sum([run.size_bytes for run in self._upkeep.runs])
 
     def wake(self) -> None:
-        """The stable offset or the log's start has moved."""
+        """Make the index catch up, because the last stable offset or the log start offset has
+        moved."""
         self._upkeep.wake()
 
     def advance(self, progress: DeliveryProgress) -> None:
-        """These records are done for good: the index forgets them, also on the disk."""
+        """Mark the records that `progress` covers as done for good. The index drops them, also on
+        disk."""
         self.progress = self.progress.union(progress)
         self._upkeep.advance(progress)
 
     def close(self) -> None:
-        """Call this before the log is closed. The files stay in the log's directory."""
+        """Stop the index, which must happen before its log is closed. The files stay on disk."""
         self._upkeep.close()
 
     def next_due_ms(self) -> int | None:
-        """The earliest time of a waiting record; also None if none waits."""
+        """Return the earliest due time, or None if no record waits or the index is not ready."""
         return self._read(self._next_due_ms)
 
     def due(self, now_ms: int, max_records: int, max_bytes: int) -> Due | None:
-        """The first records whose time has come; at least one, however large. Ask again after
-        `advance`. None if the index has to read the log first: ask again at `on_change`."""
+        """Return the first records that are due. The first one may exceed `max_bytes`.
+
+        Call `advance` to get past them. None means that the index has to read the log first: try
+        again after `on_change`.
+        """
         return self._read(lambda end: self._due(end, now_ms, max_records, max_bytes))
 
     def covered(self, progress: DeliveryProgress) -> list[WaitingRecord] | None:
-        """The records of an earlier `due`, perhaps another leader's, given the progress after
-        them. `advance` must have been told the progress before them, and no later one."""
+        """Find the records of an earlier result of `due`, perhaps another leader's, again.
+
+        `progress` is the progress after those records. `advance` must have been called with the
+        progress before them, and with no later one.
+        """
         return self._read(lambda end: self._covered(end, progress))
 
     def listed(
         self, after: Key | None, max_records: int, max_bytes: int, cancelled: Collection[int] = ()
     ) -> list[WaitingRecord] | None:
-        """The next waiting records after the key `after`, in order. It may be fewer than there
-        are, but none only at the end."""
+        """Return the next waiting records after the key `after`, in order of due time and offset.
+
+        The list may be shorter than the limits allow, but is empty only at the end.
+        """
         start = after or FIRST_KEY
         return self._read(
             lambda end: _take(
@@ -185,16 +208,19 @@ class DueIndex:
         )
 
     def counts(self, now_ms: int) -> Counts | None:
-        """How many records wait."""
+        """Count the waiting and the overdue records, or return None if the index is not ready."""
         return self._read(lambda end: self._counts(end, now_ms))
 
     def first_waiting_offset(self, cancelled: Collection[int] = ()) -> int | None:
-        """All records below this offset are done or cancelled."""
+        """Return the offset below which all records are done or cancelled."""
         return self._read(lambda end: self._first_waiting_offset(end, cancelled))
 
     def stored_at(self, offset: int) -> WaitingRecord | None:
-        """Return the committed record at an offset, also if it is done or a copy. This reads its
-        batch from the log, and raises CorruptLog if that is damaged."""
+        """Return the committed record at an offset, even if it is done or is a kept record's copy.
+
+        Return None if there is none. This reads the record's batch from the log, and raises
+        CorruptLog if that is damaged.
+        """
         if not self._log.log_start_offset <= offset < self._log.end:
             return None
         reader = DelayLogReader(self._log, offset, with_copies=True)
@@ -226,8 +252,11 @@ class DueIndex:
         return None if first is None else first[0]
 
     def _horizon(self, end: int) -> tuple[DeliveryProgress, int]:
-        """The progress that the next step is added to, and the step's horizon."""
+        """Return the progress that the next step extends, and the offset below which it takes
+        records."""
         progress = self.progress
+        # The progress must stay small. At STEPS_MAX, join the steps that no waiting record
+        # separates. If none can be joined, hold the horizon until delivery has passed a cursor.
         if len(progress.steps) >= STEPS_MAX and end >= progress.horizon:
             first = next(self._waiting(FIRST_KEY, progress.horizon), None)
             progress = progress.joined(LAST_KEY if first is None else first[:2])
@@ -259,8 +288,11 @@ class DueIndex:
         return records
 
     def _ordered_until(self, end: int, now_ms: int) -> int:
-        """A record that the index has not read may be due before those that it has. So the time
-        only counts up to a moment whose records it has all read."""
+        """Return the time up to which records can be delivered in the right order.
+
+        A record that the index has not read yet may be due before those that it has read. So while
+        the index lags behind the log, only a time counts whose stable records it has all read.
+        """
         stable = self._stable_offset()
         if end >= stable:
             self._asked, self._known_ms = None, -1
@@ -298,8 +330,10 @@ def _record(due_ms: int, offset: int, stored: bytes) -> WaitingRecord:
 def _take(
     found: Iterator[Found], until_ms: int, max_records: int, max_bytes: int
 ) -> tuple[list[WaitingRecord], bool]:
-    """Return the first records, or as many of them as need no wait for the disk, and whether more
-    may follow."""
+    """Return the first records that are due by `until_ms`, and whether more may follow.
+
+    Stop early at the limits, or where a further record would need a wait for the disk.
+    """
     records: list[WaitingRecord] = []
     try:
         for due, offset, number, body_of in found:

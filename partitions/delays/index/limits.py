@@ -1,4 +1,4 @@
-"""The sizes at which the index changes its way."""
+"""The size limits of a delay topic's index: when it writes and merges files, and its memory."""
 
 from __future__ import annotations
 
@@ -22,23 +22,25 @@ HELD_BYTES = threshold(16 * _MIB, tiny=(2500,))
 
 @dataclass(frozen=True, slots=True)
 class IndexLimits:
-    """Tests make them small."""
+    """Holds the size limits of the due-time indexes of a broker. Tests make them small."""
 
     run_offsets: int = field(default_factory=lambda: RUN_OFFSETS)
     run_bytes: int = field(default_factory=lambda: RUN_BYTES)
-    """The newest records become a run after so many offsets or bytes. A start reads them again."""
+    """The newest records are written to an index file (a run) after this many offsets or bytes.
+    Until then, a restart has to read them from the log again."""
     page_records: int = field(default_factory=lambda: PAGE_RECORDS)
     chunk_bytes: int = field(default_factory=lambda: CHUNK_BYTES)
-    """Keys are read in pages, and bodies in chunks."""
+    """An index file is read in pages of `page_records` keys, and in chunks of bodies of this
+    size."""
     merged_runs: int = field(default_factory=lambda: MERGED_RUNS)
-    """So many neighbouring runs of one level become one of the next."""
+    """This many adjacent index files (runs) of one level are merged into one of the next level."""
     write_bytes: int = field(default_factory=lambda: WRITE_BYTES)
     """A merge writes its file in pieces of this size."""
     turn_records: int = field(default_factory=lambda: TURN_RECORDS)
     turn_bytes: int = field(default_factory=lambda: TURN_BYTES)
-    """What is read from the log, or merged, before other work of the event loop comes first."""
+    """The index reads or merges about this much before it yields to the event loop."""
     recent_bytes: int = field(default_factory=lambda: RECENT_BYTES)
-    """Memory for the newest records of all indexes of a broker."""
+    """This limits the memory for the newest records, across all indexes of a broker."""
     held_bytes: int = field(default_factory=lambda: HELD_BYTES)
-    """Memory for batches that are being read, and for runs that are not written yet. Beyond it, no
-    index of the broker reads another batch."""
+    """This limits the memory for batches being read and for index files not yet written. Beyond it,
+    no index of the broker reads another batch."""

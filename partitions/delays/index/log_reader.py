@@ -14,12 +14,12 @@ logger = get_logger()
 
 
 class DelayLogReader:
-    """Goes through a log in turns, which may end inside a batch."""
+    """Reads a delay topic's log a bounded amount at a time, and can pause inside a batch."""
 
     def __init__(self, log: PartitionLog, offset: int, *, with_copies: bool = False) -> None:
         """The copies of kept records are skipped unless `with_copies` is set."""
         self.offset = offset
-        """All records before this one were returned."""
+        """All records before this offset have been returned or skipped."""
         self._log = log
         self._with_copies = with_copies
         self._batches: deque[tuple[BatchHeader, memoryview, bool]] = deque()
@@ -28,12 +28,14 @@ class DelayLogReader:
 
     @property
     def held_bytes(self) -> int:
-        """Memory for batches that are not finished; 0 if the next turn begins with `fetch`."""
+        """Return the memory held by unfinished batches. 0 means that `fetch` has to be called
+        next."""
         size = self._batches_bytes if self._batches else 0
         return size if self._current is None else size + len(self._current.data)
 
     def fetch(self, stable_offset: int, max_bytes: int) -> None:
-        """Read the next batches. Raises WouldBlock and CorruptLog."""
+        """Buffer the next batches below `stable_offset`. This may raise WouldBlock or
+        CorruptLog."""
         data = self._log.read_batches(self.offset, max_bytes, stable_offset)
         if not data:
             self.offset = stable_offset
@@ -43,7 +45,7 @@ class DelayLogReader:
         self._batches, self._batches_bytes = deque(with_visibility(data, starts)), len(data)
 
     def take(self, max_records: int, max_bytes: int) -> list[Entry]:
-        """The next records of the batches that were read, in the order of their offsets."""
+        """Return the next records of the buffered batches, in the order of their offsets."""
         entries: list[Entry] = []
         while self._batches and len(entries) < max_records and max_bytes > 0:
             header, batch, is_visible = self._batches[0]

@@ -1,4 +1,4 @@
-"""Merges neighbouring runs into one, in turns, and leaves out the records that are done."""
+"""Merges adjacent index files (runs) into one, a little at a time, and drops the done records."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ from partitions.delays.progress import DeliveryProgress
 
 
 def joint_extent(runs: Sequence[IndexRun], level: int) -> Extent:
-    """The extent of a run that replaces these neighbours."""
+    """Return the range of offsets of the index file that replaces these adjacent runs."""
     return runs[-1].extent._replace(low=runs[0].extent.low, level=level)
 
 
 def mergeable(runs: Sequence[IndexRun], count: int) -> Sequence[IndexRun]:
-    """The last `count` runs that are written, follow each other, and have one level; or none."""
+    """Return the last `count` adjacent runs that are on disk and of one level, or none if there are
+    not that many."""
     found: Sequence[IndexRun] = ()
     alike: list[IndexRun] = []
     for run in runs:
@@ -36,14 +37,14 @@ class _Source:
     def __init__(self, run: IndexRun) -> None:
         self.run = run
         self.number = 0
-        """The run's next record to read."""
+        """This is the number of the next record to read from the run."""
         self.entries: list[Entry] = []
         self.half = 0
-        """With no more entries than this, the next chunk is read."""
+        """The run's next chunk is read when at most this many entries are left in the buffer."""
 
 
 class Merge:
-    """A merge that has begun. It holds at most two chunks of each run."""
+    """Merges several index files (runs) into one, and buffers at most two chunks of each."""
 
     def __init__(self, runs: Sequence[IndexRun], path: str, limits: IndexLimits) -> None:
         self.runs = runs
@@ -53,15 +54,16 @@ class Merge:
         self._limits = limits
         self._sources = [_Source(run) for run in runs]
         self._low = list(self._sources)
-        """Those that need their next chunk."""
+        """These input runs need their next chunk before more can be written."""
 
     @property
     def is_complete(self) -> bool:
-        """Has the writer got all records?"""
+        """Return whether all records of the input runs have been passed to the writer."""
         return not self._sources
 
     def turn(self, progress: DeliveryProgress) -> None:
-        """Merge some records. After WouldBlock, the next turn goes on where this one was."""
+        """Merge a bounded number of records. After WouldBlock, the next call resumes at the same
+        place."""
         records, size = 2 * self._limits.turn_records, 2 * self._limits.turn_bytes
         while self._sources and records > 0 and size > 0:
             if not self._low:
@@ -80,7 +82,7 @@ class Merge:
                 self._sources.remove(self._low.pop())
 
     def _write_first(self) -> None:
-        """Write the entries before which no unread one can come."""
+        """Write the buffered entries that no unread entry of any input run can precede."""
         last = min([source.entries[-1] for source in self._sources])
         merged: list[Entry] = []
         for source in self._sources:

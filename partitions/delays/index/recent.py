@@ -1,4 +1,4 @@
-"""The newest records of an index, which are in no run yet."""
+"""Holds the newest records of a delay topic's index in memory, until they are written to a file."""
 
 from __future__ import annotations
 
@@ -12,25 +12,26 @@ from partitions.delays.progress import DeliveryProgress, Key
 from raftlog.thresholds import threshold
 
 _ENTRY_BYTES = 180
-"""What Python needs for an entry, besides the body."""
+"""Python needs about this much memory for an index entry, besides the record's body."""
 _INSERTED_MAX = threshold(64, tiny=(1,))
-"""It is faster to sort the list than to insert more entries one by one."""
+"""Beyond this many new entries, sorting the whole list is faster than inserting them one by one."""
 _due_of = itemgetter(0)
 _body_of = itemgetter(2)
 
 
 class Recent:
-    """The waiting records from the offset `low` on, sorted by key. Done ones are removed."""
+    """Holds the waiting records from offset `low` on in memory, sorted by due time and offset."""
 
     def __init__(self, low: int) -> None:
         self.low = low
         self.entries: list[Entry] = []
         self.memory_bytes = 0
         self.added_bytes = 0
-        """The bodies of all records that were added, also of those that are done."""
+        """This is the total size of all bodies ever added, including those of records that are
+        done."""
 
     def add(self, entries: list[Entry], progress: DeliveryProgress) -> None:
-        """Take the next records of the log."""
+        """Add the next records of the log, except those that `progress` marks as done."""
         self.added_bytes += bodies_bytes(entries)
         if entries and entries[0][1] < progress.horizon:
             entries = _waiting(entries, progress)
@@ -43,7 +44,7 @@ class Recent:
                 insort(self.entries, entry)
 
     def drop_done(self, progress: DeliveryProgress) -> None:
-        """Remove the records that are done."""
+        """Remove the records that delivery has gone past, according to `progress`."""
         cursors = [cursor for horizon, cursor in progress.steps if horizon > self.low]
         if cursors:
             passed = self.entries[: self.count_to(cursors[0])]
@@ -51,11 +52,12 @@ class Recent:
             self.memory_bytes -= _memory_bytes(passed) - _memory_bytes(kept)
 
     def count_to(self, key: Key) -> int:
-        """The number of records up to `key`, inclusive."""
+        """Count the records up to and including the (due time, offset) `key`."""
         return bisect_left(self.entries, (key[0], key[1] + 1, b""))
 
     def waiting(self, after: Key, below: int, cancelled: Container[int] = ()) -> Iterator[Found]:
-        """As `IndexRun.waiting`."""
+        """Yield the uncancelled records with keys after `after` and offsets below `below`, in
+        order."""
         entries, body = self.entries, self._body
         for number in range(self.count_to(after), len(entries)):
             due, offset, _ = entries[number]
@@ -67,13 +69,16 @@ class Recent:
 
 
 def sort_by_due(entries: list[Entry]) -> None:
-    """Sort by key, if entries of one due time are in the order of their offsets. To compare only
-    the times is several times faster."""
+    """Sort entries by due time and offset. Entries with equal times must be in offset order
+    already.
+
+    The sort is stable and compares only the times, which is several times faster.
+    """
     entries.sort(key=_due_of)
 
 
 def bodies_bytes(entries: list[Entry]) -> int:
-    """The size of the entries' bodies."""
+    """Return the total size of the record bodies in these index entries."""
     return sum(map(len, map(_body_of, entries)))
 
 

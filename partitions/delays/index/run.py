@@ -1,8 +1,8 @@
-"""Reads of one run. Pages and chunks go through the broker's cache of tables.
+"""Reads one *run*, a file of a delay topic's index. Pages and chunks go through the broker's cache.
 
 A run never changes: which of its records still wait follows from the progress that each read is
-given. That only grows, so a run remembers its first waiting record. Reads may raise WouldBlock and
-Damaged.
+given. Progress only grows, so a run can remember its first waiting record. Reads may raise
+WouldBlock and RunDamaged.
 """
 
 from __future__ import annotations
@@ -31,17 +31,19 @@ from raftlog.errors import CorruptLog
 from raftlog.thresholds import threshold
 
 Found = tuple[int, int, int, Callable[[int], bytes]]
-"""A waiting record's due time and offset, a number, and what returns its body for that number."""
+"""A search yields a record's due time, its offset, its number in the run, and a function that
+returns the body for that number."""
 
 _SEARCHED_PER_TURN = threshold(4, tiny=(2,))
-"""A search among cancelled records reads so many pages at once. It may repeat the first."""
+"""A search that skips cancelled records reads this many pages before it yields to the event loop.
+When it resumes, it may read the first page again."""
 _TALLIES_PER_TURN = threshold(32, tiny=(1,))
 _stop_of = attrgetter("stop")
 _last_of = attrgetter("last")
 
 
 class RunDamaged(Exception):
-    """The file of a run is missing, unreadable, or not as it was written."""
+    """An index file is missing, unreadable or corrupt, and has to be rebuilt from the log."""
 
     def __init__(self, path: str, reason: str) -> None:
         super().__init__(reason)
@@ -49,7 +51,8 @@ class RunDamaged(Exception):
 
 
 class IndexRun:
-    """The records of a range of offsets, numbered in the order of their keys."""
+    """Reads one index file, which has the records of a range of offsets, numbered in order of due
+    time and offset."""
 
     def __init__(self, files: FileCache, path: str, extent: Extent, pages: list[RunPage]) -> None:
         self.path = path
@@ -59,28 +62,29 @@ class IndexRun:
             pages[-1].file_range.position + pages[-1].file_range.length if pages else 0
         )
         self.unwritten: bytes | None = None
-        """The content of the file, until that is written."""
+        """This holds the file's content until it is on disk, and is None afterwards."""
         self.replaces: list[str] = []
-        """The files to remove then."""
+        """These older index files are deleted once this run's file is on disk."""
         self._files = files
         self._pages = pages
         self._id = object()
         self._least_from = list(accumulate([page.least for page in reversed(pages)], min))[::-1]
-        """For each page, the least offset in it and in the later ones."""
+        """For each page, this has the lowest offset in that page and all later ones."""
         self._greatest = max([page.greatest for page in pages], default=0)
         self._passed = 0
-        """The records before this number are done."""
+        """All records of the run before this record number are done."""
         self._head: Key | None = None
-        """The key of that record, if it was read."""
+        """This caches the key of the first waiting record, which has the number `_passed`."""
         self._tallies: dict[int, tuple[int, int, int]] = {}
-        """For pages that a horizon divides: the horizon, and `tally` of the page."""
+        """For pages that a horizon divides, this caches the horizon, the number of waiting records
+        and their lowest offset."""
         self._firsts: dict[int, Key | None] = {}
-        """For pages that `least_offset` has read, this is the record that it has found. It is
-        None for pages whose records are known to be all done or cancelled."""
+        """This caches, by page, the key of the waiting record with the lowest offset. It is None
+        for pages whose records are all done or cancelled."""
 
     @classmethod
     def load(cls, files: FileCache, path: str) -> IndexRun:
-        """Read the header and the directory of a file."""
+        """Open an index file by reading its header and its directory of pages."""
         header = decode_header(_read(files, path, HEADER_BYTES, 0))
         if header is None:
             raise RunDamaged(path, "it has no intact header")
@@ -91,13 +95,14 @@ class IndexRun:
         return cls(files, path, extent, decode_directory(data))
 
     def is_finished(self, progress: DeliveryProgress) -> bool:
-        """Are all its records known to be done? Reads nothing."""
+        """Return whether all the run's records are known to be done, without reading the file."""
         if self._passed == self.count:
             return True
         return self._greatest < progress.done_below(self._pages[-1].last)
 
     def head(self, progress: DeliveryProgress) -> Key | None:
-        """The key of the first waiting record."""
+        """Return the due time and offset of the run's first waiting record, or None if none
+        waits."""
         if self._head is None or progress.is_done(*self._head):
             found = next(self._search(progress, FIRST_KEY, UNBOUNDED), None)
             self._head, self._passed = (
@@ -108,7 +113,7 @@ class IndexRun:
     def waiting(
         self, progress: DeliveryProgress, after: Key, below: int, cancelled: Collection[int] = ()
     ) -> Iterator[Found]:
-        """The waiting records with keys after `after` and offsets below `below`, in order."""
+        """Yield the waiting records with keys after `after` and offsets below `below`, in order."""
         head = self.head(progress)
         if head is None:
             return
@@ -123,7 +128,8 @@ class IndexRun:
     def _uncancelled(
         self, progress: DeliveryProgress, after: Key, cancelled: Collection[int]
     ) -> Iterator[Found]:
-        """A page that has no such record is read only once."""
+        """Yield the waiting records that are not cancelled. A page that has none is read only
+        once."""
         reads = 0
         for number in self._pages_after(after):
             page = self._pages[number]
@@ -161,7 +167,7 @@ class IndexRun:
                         yield dues[at], offsets[at], page.start + at, body
 
     def body(self, number: int) -> bytes:
-        """The body of a record."""
+        """Return the stored origin and body of the run's record with this number."""
         page = self._pages[self._page_of(number)]
         keys = self._keys(page)
         at = bisect_right(keys.chunk_stops, number)
@@ -169,8 +175,8 @@ class IndexRun:
         return self._files.tables.get(name, lambda: self._chunk(page, keys, at)).body(number)
 
     def chunk_entries(self, number: int, progress: DeliveryProgress) -> tuple[list[Entry], int]:
-        """For a merge: the waiting records of the chunk that begins with record `number`, and the
-        number after it."""
+        """Return the waiting records of the chunk that begins at record `number`, and the number at
+        which the next chunk begins. Merges read a run this way."""
         page = self._pages[self._page_of(number)]
         if page.greatest < progress.done_below(page.last):
             return [], page.stop
@@ -183,8 +189,10 @@ class IndexRun:
         return entries, chunk.stop
 
     def tally(self, progress: DeliveryProgress) -> tuple[int, int]:
-        """The number of waiting records, and their least offset. Only reads pages that are partly
-        done: usually one."""
+        """Return the number of waiting records in the run, and their lowest offset.
+
+        Only pages that are partly done are read, which is usually one.
+        """
         count, least, known = 0, UNBOUNDED, len(self._tallies)
         for number in range(self._page_of(self._passed), len(self._pages)):
             page = self._pages[number]
@@ -214,8 +222,11 @@ class IndexRun:
         return tally
 
     def least_offset(self, progress: DeliveryProgress, cancelled: Collection[int]) -> int:
-        """Return the least offset that is neither done nor cancelled, or UNBOUNDED. A page is only
-        read again when the record that was found in it has gone."""
+        """Return the lowest offset that is neither done nor cancelled, or UNBOUNDED if there is
+        none.
+
+        A page is read again only when the record that was found in it no longer waits.
+        """
         least = self.tally(progress)[1]
         if least not in cancelled:
             return least
@@ -262,7 +273,7 @@ class IndexRun:
 
 
 def _count_to(keys: PageKeys, key: Key) -> int:
-    """The number of the page's records up to `key`, inclusive."""
+    """Count the page's records up to and including the (due time, offset) `key`."""
     low = bisect_left(keys.dues, key[0])
     return bisect_right(keys.offsets, key[1], low, bisect_right(keys.dues, key[0], low))
 
@@ -270,8 +281,11 @@ def _count_to(keys: PageKeys, key: Key) -> int:
 def _stretches(
     page: RunPage, keys: PageKeys, progress: DeliveryProgress, start: int
 ) -> Iterator[tuple[int, int, int]]:
-    """Divide the page's records from `start` on at the cursors: (start, stop, the offset below
-    which they are done). Stretches that are all done are left out."""
+    """Split the page's records from `start` on at the cursors of `progress`.
+
+    Yield (start, stop, horizon) for each stretch, whose records are done if their offsets are below
+    the horizon. Stretches that are entirely done are skipped.
+    """
     for horizon, cursor in reversed(progress.steps):
         stop = _count_to(keys, cursor)
         if stop > start:

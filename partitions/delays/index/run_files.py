@@ -1,4 +1,4 @@
-"""Lists, writes and removes the files of one index, on the background thread."""
+"""Lists, writes and removes the files of a delay topic's index, on the background thread."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ from raftlog.volumes import usable_bytes
 
 
 class RunFiles:
-    """A name is never used twice."""
+    """Manages the `.due` files of one partition. It never uses a file name twice."""
 
     def __init__(self, files: FileCache, reactor: Reactor, directory: str) -> None:
         self.found: list[str] = []
-        """The paths that `find` has found."""
+        """These are the paths of the index files that existed when `find` ran."""
         self._files = files
         self._reactor = reactor
         self._directory = directory
         self._number = 0
 
     async def find(self) -> None:
-        """Look for the files of earlier starts. This comes before any other call."""
+        """List the index files left by earlier runs of the broker. Call this before any other
+        method."""
         await self._in_background(self._find)
 
     def _find(self) -> None:
@@ -39,13 +40,17 @@ class RunFiles:
         self._number = max(map(int, stems), default=0)
 
     def new_path(self) -> str:
-        """The path for a new run."""
+        """Return an unused path for a new index file."""
         self._number += 1
         return f"{self._directory}/{self._number}{SUFFIX}"
 
     async def write(self, path: str, pieces: list[tuple[int, bytes]], needed_bytes: int) -> None:
-        """Write and sync (position, bytes) one after the other, if the disk has `needed_bytes`
-        free. Raises DiskFailed after a failed sync; OSError and CorruptLog are not final."""
+        """Write and sync each (position, bytes) piece in order, if the disk has `needed_bytes`
+        free.
+
+        A failed sync raises DiskFailed, which is fatal. After OSError or CorruptLog, the write may
+        be retried.
+        """
         await self._in_background(partial(self._write, path, pieces, needed_bytes))
 
     async def _in_background(self, job: Callable[[], None]) -> None:
@@ -61,11 +66,12 @@ class RunFiles:
             for position, data in pieces:
                 file.pwrite([data], position)
                 _sync(path, file.sync)
+        # A piece at position 0 has the header, which completes the file. Make its name durable.
         if pieces[-1][0] == 0:
             _sync(path, partial(fs.sync_directory, self._directory))
 
     def remove(self, paths: list[str]) -> None:
-        """Remove files, after the writes that have begun."""
+        """Delete index files in the background, after the writes that have already begun."""
         for path in paths:
             self._files.forget(path)
         garbage = UnusedFiles(paths)

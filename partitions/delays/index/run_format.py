@@ -1,4 +1,4 @@
-"""The file of a run, and its writer.
+"""The format of a *run*, a file of a delay topic's index, and its writer.
 
     header      the range of offsets, and the file range of the directory
     for each page:
@@ -6,8 +6,9 @@
         keys    the due times and offsets of the page's records, and the file ranges of its chunks
     directory   a `RunPage` for each page
 
-A file range has its bytes' CRC, so all that is read is checked up to the header. Numbers are
-in the machine's byte order; elsewhere the version does not match, and the run is rebuilt.
+Each file range includes the CRC of its bytes, so a chain of checksums leads from the header to
+everything that is read. Numbers are in the machine's byte order. On a machine with another order,
+the version does not match, and the run is rebuilt.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ _CHUNK_FIELDS: Final = 5
 
 
 class FileRange(NamedTuple):
-    """Some bytes of the file."""
+    """Locates a range of bytes in an index file, and has their CRC-32C."""
 
     position: int
     length: int
@@ -46,33 +47,36 @@ class FileRange(NamedTuple):
 
 
 class Extent(NamedTuple):
-    """The part of the log that a run stands for."""
+    """Describes the range of the delay topic's log that an index file (a run) covers."""
 
     low: int
     high: int
-    """It has the records at offsets `low` to `high` - 1 that were not known to be done."""
+    """The run has the records at offsets `low` to `high` - 1 that were not known to be done."""
     epoch: int
-    """The leader epoch at `high` - 1. Logs that agree in it agree in all before it."""
+    """This is the leader epoch at offset `high` - 1. Two logs that agree in it agree in all earlier
+    records, so it shows whether the run belongs to this log."""
     level: int
-    """How often its records were merged."""
+    """This counts how often the run's records have been merged."""
 
 
 class RunPage(NamedTuple):
-    """What memory has about some records that follow each other by key."""
+    """Summarizes one page of an index file in memory. A page has records that are consecutive by
+    due time and offset."""
 
     first: Key
     last: Key
     least: int
     greatest: int
-    """Of their offsets."""
+    """`least` and `greatest` are the lowest and the highest offset in the page."""
     start: int
     stop: int
-    """They are the run's records number `start` to `stop` - 1."""
+    """The page has the run's records number `start` to `stop` - 1."""
     file_range: FileRange
 
 
 class PageKeys:
-    """The decoded keys of a page."""
+    """Holds the decoded due times and offsets of one page of an index file, and locates its
+    chunks."""
 
     def __init__(self, page: RunPage, data: bytes) -> None:
         numbers, count = array("q", data), page.stop - page.start
@@ -80,17 +84,17 @@ class PageKeys:
         self.offsets = numbers[count : 2 * count]
         self._chunks = numbers[2 * count :]
         self.chunk_stops = self._chunks[::_CHUNK_FIELDS]
-        """For each chunk, the number in the run of the record after it."""
+        """For each chunk, this has the number in the run of the first record after the chunk."""
         self.memory_bytes = len(data) + 600
 
     def chunk(self, at: int) -> tuple[int, FileRange]:
-        """The decompressed size and the file range of the page's chunk number `at`."""
+        """Return the decompressed size and the file range of the page's chunk number `at`."""
         _, size, position, length, crc = self._chunks[at * _CHUNK_FIELDS : (at + 1) * _CHUNK_FIELDS]
         return size, FileRange(position, length, crc)
 
 
 class RunChunk:
-    """The decompressed bodies of the run's records number `start` to `stop` - 1."""
+    """Holds the decompressed bodies of an index file's records number `start` to `stop` - 1."""
 
     def __init__(self, start: int, stop: int, size: int, data: bytes) -> None:
         self.start = start
@@ -100,12 +104,12 @@ class RunChunk:
         self.memory_bytes = size + _ends_bytes(stop - start) + 400
 
     def body(self, number: int) -> bytes:
-        """The body of the run's record `number`."""
+        """Return the body of a record, given its number in the whole run."""
         at = number - self.start
         return self._data[self._ends[at] : self._ends[at + 1]]
 
     def bodies(self) -> list[bytes]:
-        """All bodies."""
+        """Return the bodies of all records in the chunk, in order."""
         data = self._data
         return [data[start:end] for start, end in pairwise(self._ends)]
 
@@ -115,7 +119,10 @@ def _ends_bytes(count: int) -> int:
 
 
 def decode_header(data: bytes) -> tuple[Extent, FileRange] | None:
-    """The extent and the file range of the directory; None unless this is an intact header."""
+    """Return an index file's extent and the file range of its directory.
+
+    Return None if the header is damaged or has another version.
+    """
     fields = data[: _HEADER.size]
     if len(data) != HEADER_BYTES or data[_HEADER.size :] != _CRC.pack(crc32c(fields)):
         return None
@@ -126,7 +133,7 @@ def decode_header(data: bytes) -> tuple[Extent, FileRange] | None:
 
 
 def decode_directory(data: bytes) -> list[RunPage]:
-    """The pages of a run."""
+    """Decode an index file's directory into the summaries of its pages."""
     return [
         RunPage(
             row[:2], row[2:4], row[4], row[5], row[6], row[7], FileRange(row[8], row[9], row[10])
@@ -136,26 +143,26 @@ def decode_directory(data: bytes) -> list[RunPage]:
 
 
 class RunWriter:
-    """Encodes entries that come in the order of their keys."""
+    """Encodes an index file from entries that arrive in order of due time and offset."""
 
     def __init__(self, limits: IndexLimits) -> None:
         self.pages: list[RunPage] = []
         self.size = HEADER_BYTES
-        """Of the file so far."""
+        """This is the size of the file so far in bytes, including the header."""
         self.taken = HEADER_BYTES
-        """The position of the bytes that `take` returns next."""
+        """This is the file position of the bytes that `take` returns next."""
         self._limits = limits
         self._output: list[bytes] = []
         self._count = 0
-        """The records in the finished pages."""
+        """This counts the records in the finished pages."""
         self._dues: list[int] = []
         self._offsets: list[int] = []
         self._chunks: list[int] = []
         self._bodies: list[bytes] = []
-        """Those of the page that are in no chunk yet."""
+        """These bodies of the current page are not in a chunk yet."""
 
     def add(self, entries: Sequence[Entry]) -> None:
-        """Append records."""
+        """Append entries, which must sort after all earlier ones."""
         at, page_records = 0, self._limits.page_records
         while at < len(entries):
             some = entries[at : at + page_records - len(self._dues)]
@@ -168,7 +175,8 @@ class RunWriter:
                 self._end_page()
 
     def finish(self, extent: Extent) -> bytes:
-        """End the file, and return its header."""
+        """Encode the last page and the directory, and return the header, which belongs at position
+        0."""
         if self._dues:
             self._end_page()
         rows = [
@@ -178,7 +186,7 @@ class RunWriter:
         return fields + _CRC.pack(crc32c(fields))
 
     def take(self) -> bytes:
-        """The bytes that were encoded since the last call."""
+        """Return the bytes that were encoded since the last call, and drop them from the buffer."""
         data = b"".join(self._output)
         self._output, self.taken = [], self.size
         return data

@@ -32,19 +32,20 @@ from raftlog.tasks import Call, Task, Wakeup, sleep
 logger = get_logger()
 
 RETRY_US = 5_000_000
-"""The pause after a write that has failed."""
+"""The index waits this long before it retries a failed write."""
 _TASK_NAME = "index of delayed records"
 
 
 class _Phase(Enum):
     LOADING = auto()
-    """The files of earlier starts are being listed and opened."""
+    """The index files of earlier runs of the broker are being listed and opened."""
     OPEN = auto()
     CLOSED = auto()
 
 
 class IndexResources:
-    """What the indexes of a broker have in common: memory, and the right to merge."""
+    """Shares a memory budget among a broker's indexes, and lets only one of them merge at a
+    time."""
 
     def __init__(
         self,
@@ -61,13 +62,14 @@ class IndexResources:
         self.held_bytes = 0
         self.merging: Upkeep | None = None
         self.readers: dict[Upkeep, None] = {}
-        """The indexes that wait for memory."""
+        """These indexes wait for memory before they read more of their logs."""
         self.mergers: dict[Upkeep, None] = {}
-        """The indexes that wait for the merge to end."""
+        """These indexes wait for another index's merge to end."""
         self._used: dict[Upkeep, tuple[int, int]] = {}
 
     def account(self, index: Upkeep, recent_bytes: int, held_bytes: int) -> None:
-        """Note the memory that an index uses now."""
+        """Record how much memory an index uses now, and wake the waiting indexes if some is
+        free."""
         recent, held = self._used.pop(index, (0, 0))
         if recent_bytes or held_bytes:
             self._used[index] = recent_bytes, held_bytes
@@ -77,12 +79,13 @@ class IndexResources:
             _wake_all(self.readers)
 
     def make_space(self) -> None:
-        """If the newest records take too much memory, make a run of those that take the most."""
+        """If recent records exceed their memory limit, make the index with the most of them write a
+        run."""
         if self.recent_bytes > self.limits.recent_bytes:
             max(self._used, key=self._used.__getitem__).seal()
 
     def end_merge(self) -> None:
-        """Another index may merge."""
+        """Release the broker's one merge slot, and wake the indexes that wait for it."""
         self.merging = None
         _wake_all(self.mergers)
 
@@ -94,7 +97,7 @@ def _wake_all(waiting: dict[Upkeep, None]) -> None:
 
 
 class Upkeep:
-    """The runs and the newest records of one log."""
+    """Maintains the index of one log: its files (runs), and its newest records in memory."""
 
     def __init__(
         self,
@@ -108,9 +111,10 @@ class Upkeep:
         self.runs: list[IndexRun] = []
         self.recent = Recent(0)
         self.done = NO_PROGRESS
-        """The records that are delivered, or below the log's start."""
+        """This covers the records that delivery has gone past, or that are below the log start
+        offset."""
         self.problem = ""
-        """Why files cannot be written."""
+        """This says why index files cannot be written, and is empty if they can."""
         self._shared = shared
         self._limits = shared.limits
         self._log = log
@@ -120,11 +124,13 @@ class Upkeep:
         self._files = RunFiles(shared.files, shared.reactor, log.path)
         self._reader = DelayLogReader(log, 0)
         self._gap_end = UNBOUNDED
-        """The offset of the run after the reader."""
+        """While the reader fills a gap, this is the first offset of the next run. Otherwise it is
+        UNBOUNDED."""
         self._whole_at = 0
-        """The stable offset when the reader began."""
+        """The index is usable once it has read up to this offset, the stable one when the reader
+        began."""
         self._told_end: int | None = None
-        """The end at the last `on_change`."""
+        """This is the value that `end` had when `on_change` was last called."""
         self._merge: Merge | None = None
         self._phase = _Phase.LOADING
         self._retry_at_us = 0
@@ -136,17 +142,20 @@ class Upkeep:
 
     @property
     def end(self) -> int | None:
-        """The offset below which all waiting records are in the index. None while it is being
-        loaded or repaired."""
+        """Return the offset below which all waiting records are in the index.
+
+        Return None while the index is being loaded or repaired.
+        """
         is_whole = self._phase is _Phase.OPEN and self._gap_end == UNBOUNDED
         return self._reader.offset if is_whole and self._reader.offset >= self._whole_at else None
 
     def wake(self) -> None:
-        """Look for new work soon."""
+        """Schedule the index's background task to check for new work."""
         self._step_wanted.set()
 
     def advance(self, progress: DeliveryProgress) -> None:
-        """These records are done."""
+        """Drop the records that `progress` marks as done, and schedule the removal of finished
+        runs."""
         self.done = self.done.union(progress)
         self.recent.drop_done(self.done)
         self._account()
@@ -154,7 +163,7 @@ class Upkeep:
             self.wake()
 
     def follow_start(self) -> None:
-        """Forget the records below the log's start."""
+        """Drop the records and the runs below the log start offset."""
         start = self._log.log_start_offset
         if self._phase is _Phase.CLOSED or start <= self.done.done_below(LAST_KEY):
             return
@@ -165,14 +174,14 @@ class Upkeep:
             self._seek()
 
     def discard(self, damage: RunDamaged) -> None:
-        """Read the records of a damaged run from the log again."""
+        """Delete a damaged index file, and start reading its records from the log again."""
         text = "a file of the index of delayed records is rebuilt from the log"
         logger.warning(text, path=damage.path, reason=str(damage))
         self._remove([run for run in self.runs if run.path == damage.path])
         self._seek()
 
     def close(self) -> None:
-        """Stop all work. The files stay."""
+        """Stop all work on the index, and release its memory. The index files stay on disk."""
         self._phase = _Phase.CLOSED
         self._following.cancel()
         # The writer is not cancelled: if the sync that it waits for fails, the process has to end.
@@ -219,7 +228,8 @@ class Upkeep:
         return self._step_wanted.wait()
 
     def _work(self) -> bool:
-        """Returns whether there is more to do at once."""
+        """Do one round of loading, reading and merging, and return whether more is ready to be
+        done."""
         if self._phase is _Phase.LOADING:
             self._load()
         self.follow_start()
@@ -234,7 +244,8 @@ class Upkeep:
     # --- the task that writes
 
     async def _write_files(self) -> None:
-        """New runs come before the merge, because they hold memory that readers wait for."""
+        """Write new runs and merge output. New runs go first, as they hold memory that readers wait
+        for."""
         while self._phase is not _Phase.CLOSED:
             if run := next((each for each in self.runs if each.unwritten is not None), None):
                 await self._write_run(run)
@@ -248,8 +259,8 @@ class Upkeep:
 
     async def _write_run(self, run: IndexRun) -> None:
         assert run.unwritten is not None
-        # A run stops where followers do, because deliveries need it. An empty one frees the files
-        # that it replaces.
+        # Deliveries need new runs, so a run may use the disk's reserve as far as followers do. An
+        # empty run may use all of it, because it frees the files that it replaces.
         reserve = self._shared.reserve_bytes() // 2 if run.count else 0
         needed = reserve + 2 * len(run.unwritten)
         if await self._succeeds(self._files.write(run.path, [(0, run.unwritten)], needed)):
@@ -305,7 +316,9 @@ class Upkeep:
             except RunDamaged:
                 self._files.remove(paths[-1:])
             paths.pop()
-        # A crash may have left both a run and those that it replaces.
+        # A crash may have left both a run and those that it replaces. This order puts the
+        # replacement first: it is wider, or has fewer records. A run is kept only if it overlaps no
+        # earlier one and its epoch matches the log. The gaps are read from the log again.
         self.runs.sort(key=lambda run: (run.extent.low, -run.extent.high, run.count))
         covered, needless = 0, []
         for run in self.runs:
@@ -337,7 +350,7 @@ class Upkeep:
         self.wake()
 
     def _read(self) -> bool:
-        """Returns whether the log has more."""
+        """Index the next records of the log, and return whether the log has more to read now."""
         reader, limits, stable = self._reader, self._limits, self._stable_offset()
         if not reader.held_bytes:
             if reader.offset >= stable:
@@ -357,7 +370,7 @@ class Upkeep:
         return self._reader.offset < stable
 
     def seal(self) -> None:
-        """Make a run of the newest records."""
+        """Turn the newest records, which are only in memory, into a run, and schedule its write."""
         high = min(self._reader.offset, self._gap_end)
         writer = RunWriter(self._limits)
         writer.add(self.recent.entries)
@@ -368,7 +381,7 @@ class Upkeep:
         self._account()
 
     def _add(self, writer: RunWriter, extent: Extent) -> IndexRun:
-        """A new run is read from memory until its file is written."""
+        """Add a new run to the index. It is served from memory until its file is written."""
         header = writer.finish(extent)
         run = IndexRun(self._shared.files, self._files.new_path(), extent, writer.pages)
         run.unwritten = header + writer.take()
@@ -384,7 +397,8 @@ class Upkeep:
     # --- fewer runs
 
     def _detach(self, runs: Sequence[IndexRun]) -> list[str]:
-        """Stop using these runs. Returns the paths of their files."""
+        """Remove these runs from the index, and return the paths of their files without deleting
+        them."""
         if self._merge is not None and any(run in self._merge.runs for run in runs):
             self._abandon_merge()
         self.runs = [run for run in self.runs if run not in runs]
@@ -394,8 +408,10 @@ class Upkeep:
         self._files.remove(self._detach(runs))
 
     def _replace_finished(self) -> None:
-        """Neighbours whose records are done become one empty run, which spares a start their part
-        of the log."""
+        """Replace adjacent runs whose records are all done with one empty run.
+
+        Without the empty run, a restart would read that part of the log again.
+        """
         groups: list[list[IndexRun]] = []
         for run in self.runs:
             is_merged = self._merge is not None and run in self._merge.runs
@@ -412,7 +428,7 @@ class Upkeep:
                 self._add(RunWriter(self._limits), extent).replaces = paths
 
     def _go_on_merging(self) -> bool:
-        """Returns whether the merge has more to do at once."""
+        """Start or continue a merge, and return whether it has more work that is ready now."""
         merge = self._merge or self._begin_merge()
         if merge is None:
             return False
@@ -423,7 +439,7 @@ class Upkeep:
         return True
 
     def _has_piece(self, merge: Merge) -> bool:
-        """Does the merge have to wait until its output is written?"""
+        """Return whether the merge has output that must be written before it can continue."""
         writer = merge.writer
         return merge.is_complete or writer.size - writer.taken >= self._limits.write_bytes
 
