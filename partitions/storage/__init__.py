@@ -1,26 +1,45 @@
 """A partition's log on disk: Kafka's files, written by a Raft group.
 
-Two kinds of files make a segment. `<base offset>.log` holds record batches only, byte for byte as
-they were replicated, so that a fetch is one slice of it. `<base offset>.raft`, the sidecar, holds
-the rest: the segment's first Raft index, the entries without offsets and their positions between
-the batches, terms, and a sparse index. `<base>.producers` is the table of idempotent producers at
-the segment's start, which not every segment has (`partitions.storage.log.segment_producers`);
-`log.producers` and `log.producers.old` have it at two recent syncs.
-`log.snapshot` describes the log before the first segment: what it has left is the latest value of
-each key, in compacted files (`partitions.storage.compaction`), segments in an object store
-(`partitions.storage.remote`), or nothing.
+A partition's directory has these files:
 
-Rules. A batch is one entry: cost is per batch. Nothing is durable before `sync_job` has run; until
-then the write-ahead log has it, and opening a log trusts only data up to its checkpoint. Synced
-bytes are never overwritten, except after a truncation; those of the sidecar not even then. An
-OSError of a write or a sync is not caught: the process must end. Wrong or unreadable bytes raise
-CorruptLog with the file and the position: a batch is checked against its CRC, its place and its
-entry's term whenever it is read, for a follower or for a consumer, and opening a log changes no
-file before all that it reads is verified. The log start moves by committed trims, and by retention
-on a disk that has no space for them.
+    <base>.log        record batches exactly as replicated, so a fetch is one slice of it
+    <base>.raft       the segment's *sidecar*: its first Raft index, the entries without
+                      offsets and their positions, terms, and a sparse index
+    <base>.producers  the idempotent producers at the start of some of the segments
+    log.producers     the producers at a recent sync; `log.producers.old` at the one before
+    log.catalog       a summary of the sidecars, which a restart then need not read
+    log.snapshot      the *manifest*, which describes the log before the first segment:
+                      compacted files, segments in an object store, or nothing
 
-Start reading at `log`, `sidecar` (the format) and `recovery` (after a crash). `states` are
-independent of the rest.
+The rules:
+
+- A batch is one Raft entry, so the cost is per batch.
+- Nothing is durable before `sync_job` has run. Until then the write-ahead log has it, and opening a
+  log trusts only data up to its checkpoint.
+- Synced bytes are never overwritten, except after a truncation; those of the sidecar not even then.
+- An OSError of a write or a sync is not caught: the process must end.
+- Wrong or unreadable bytes raise CorruptLog with the file and the position. A batch is checked
+  against its CRC, its offset and its entry's term whenever a follower or a consumer reads it.
+  Opening a log changes no file before all that it reads is verified.
+- The log start moves by committed trims, and by retention on a disk that has no space for them.
+
+Start reading at `log`, `sidecar` (the format) and `recovery` (after a crash). The folders:
+
+    log         `PartitionLog`, which ties everything together
+    states      producers, transactions and control entries; independent of the rest
+    tables      the indexes in the sidecars, their cache, catalog and repair
+    compaction  log compaction
+    readers     disk reads for which the event loop does not wait
+    remote      segments in an object store
+
+The modules:
+
+    formats     segment, sidecar, offset_index, snapshot_manifest, leader_epochs, histories
+    writing     syncing, write_queue, early_writes, closed_writes, snapshot_install
+    reading     reading, scrub, time_check
+    opening     recovery, extent, late_truncation
+    deleting    retention, removal
+    shared      files, file_system, config, errors
 """
 
 from __future__ import annotations

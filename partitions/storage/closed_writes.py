@@ -34,27 +34,29 @@ class _ChecksumPoint(NamedTuple):
 
 
 class ClosedWrites:
-    """A File that has no descriptor of its own. `sync` may run on any thread."""
+    """Stands in for a dirty file that cannot stay open, and verifies its writes when it is synced.
+    `sync` may run on any thread."""
 
     __slots__ = ("_borrow", "_ends", "_fs", "_is_forgotten", "_lock", "_synced", "_written", "path")
 
     def __init__(
         self, fs: FileSystem, path: str, borrow: Callable[[str], File], recent_bytes: int
     ) -> None:
-        """`borrow(path)` is the open file, for one call on the event loop. The last `recent_bytes`
-        of the file may have been written just now."""
+        """`borrow(path)` returns the open file, for one call on the event loop. The last
+        `recent_bytes` of the file may have been written just now, and are verified too."""
         self.path = path
         self._fs = fs
         self._borrow = borrow
         self._lock = Lock()
-        """Held during a sync, so that the bytes that it checks do not change."""
+        """A sync holds this lock, so that the bytes that it verifies do not change."""
         self._is_forgotten = False
         file = borrow(path)
         size = file.size()
         self._synced = _ChecksumPoint(max(0, size - recent_bytes), 0)
         self._written = _read(file, self._synced, size)
         self._ends = deque([self._written], ENDS_MAX)
-        """After the last buffers: a truncation to one of these needs no read."""
+        """These are the checksums at the ends of the last written buffers. A truncation to one of
+        those positions needs no read."""
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
         if offset != self._written.position:  # the checksum is of one run of bytes
@@ -117,7 +119,7 @@ class ClosedWrites:
         return self._borrow(self.path).size()
 
     def close(self) -> None:
-        """The file is about to be removed, and another one may get its name."""
+        """Stop verifying the file: it is about to be removed, and another one may get its name."""
         self._is_forgotten = True  # without the lock: the loop must not wait for a sync
 
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 SEGMENT_BYTES_MAX = 2**31 - 1
-"""Positions inside a segment are u32 in the index; Kafka's own limit is the same."""
+"""A segment has at most this size, as in Kafka, because the index stores positions in 32 bits."""
 SPAN_MAX = 2**31 - 1
-"""Offsets and indices of one segment, relative to its first: Kafka rolls there too."""
+"""A segment spans at most this many offsets and Raft indices. Kafka rolls at the same limit."""
 
 
 def segment_name(base: int) -> str:
-    """Kafka's file name without suffix: the base offset in 20 digits."""
+    """Return a segment's file name without suffix: as in Kafka, the base offset in 20 digits."""
     return f"{base:020d}"
 
 
@@ -20,22 +20,23 @@ class LogConfig:
     """Limits of one log. -1 stands for "no limit" in the retention settings."""
 
     segment_bytes: int = 1 << 30
-    """A batch that would take the segment beyond this opens a new one."""
+    """A batch that would take the active segment beyond this size begins a new segment."""
     segment_ms: int = 7 * 24 * 3600 * 1000
-    """Limit of the time span of a segment, by batch timestamps."""
+    """A segment is rolled when its batches' timestamps span more than this time."""
     retention_ms: int = 7 * 24 * 3600 * 1000
     retention_bytes: int = -1
     index_interval_bytes: int = 4096
-    """Bytes of batches per point of the sparse index."""
+    """The sparse index gets a point after about this many bytes of batches."""
     max_message_bytes: int = 1_048_588
-    """Checked when a batch is produced; the log itself stores all entries of its group."""
+    """Produce requests are checked against this limit; the log itself stores any entry."""
     producers_max: int = 10_000
-    """Limit of remembered idempotent producers; beyond it, the least recently active are
-    dropped."""
+    """The log remembers at most this many idempotent producers, and drops the least recently
+    active."""
     producer_expiration_ms: int = 24 * 3600 * 1000
-    """Inactivity, by the leader's clock, after which a producer is dropped."""
+    """A producer is forgotten after this time without a batch, by the leader's clock."""
     producers_save_bytes: int = 4 * 1024 * 1024
-    """Batches appended after which a sync also saves the producer table."""
+    """A sync saves the table of producers in `log.producers` at most once in this many bytes of
+    batches."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.segment_bytes <= SEGMENT_BYTES_MAX:

@@ -15,13 +15,15 @@ from partitions.storage.file_system import PartitionFile
 from raftlog.seams import File, Reactor
 
 PIECE_BYTES: Final = 256 * 1024
-"""Only complete pieces are written, so that no append waits for a page that is under way."""
+"""Write-back begins only for complete pieces of this size, so that no append waits for a page that
+is being written."""
 INTERVAL_US = 20_000
 FILES_PER_JOB = 32
 
 
 class EarlyWrites:
-    """The hints of all logs of a broker. They may block, so the background thread gives them."""
+    """Gives the kernel write-back hints for all logs of a broker. A hint may block, so the
+    background thread gives it."""
 
     def __init__(
         self, reactor: Reactor, pin: Callable[[str], File], release: Callable[[File], None]
@@ -34,13 +36,13 @@ class EarlyWrites:
         self._is_busy = False
 
     def add(self, path: str, size: int) -> None:
-        """A pinned file has completed a piece."""
+        """Schedule the write-back of the complete pieces of a pinned file that has `size` bytes."""
         self._due[path] = size - size % PIECE_BYTES
         if not self._is_busy:
             self._wait()
 
     def cancel(self, path: str) -> None:
-        """The file is about to be synced or closed."""
+        """Drop the pending hint for a file that is about to be synced or closed."""
         self._due.pop(path, None)
 
     def _wait(self) -> None:

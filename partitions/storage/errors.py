@@ -5,7 +5,7 @@ from __future__ import annotations
 from partitions.errors import ErrorCode, KafkaError
 
 ADVICE = "It has changed since it was written: this replica must not vote"
-"""The end of a CorruptLog's text."""
+"""The message of a CorruptLog about changed bytes ends with this sentence."""
 
 
 class OffsetOutOfRange(KafkaError):

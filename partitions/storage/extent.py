@@ -24,18 +24,18 @@ from partitions.storage.tables.catalog import CatalogRow
 from raftlog.errors import CorruptLog
 
 Terms = dict[int, tuple[int, int]]
-"""Index -> (term, offset) of entries that may start a term."""
+"""This maps the index of each entry that may start a Raft term to its term and offset."""
 
 
 class Replayed(NamedTuple):
-    """The contents of a sidecar that are not stored in the Segment."""
+    """The seal and the terms that a sidecar has, for which `Segment` has no fields."""
 
     seal: Seal | None
     terms: Terms
 
 
 def restore(segment: Segment, row: CatalogRow) -> Replayed:
-    """Take the catalog's word for the first part of the sidecar; reads nothing."""
+    """Load the first part of a sidecar from its catalog row, without reading the sidecar."""
     segment.tables.restore(row.pages, row.kept)
     segment.side_size = segment.described = segment.tables.paged_end
     segment.times_saved, segment.first_timestamp = row.times_saved, row.first_timestamp
@@ -43,8 +43,8 @@ def restore(segment: Segment, row: CatalogRow) -> Replayed:
 
 
 def replay(segment: Segment, strict: int, row: CatalogRow | None = None) -> Replayed:
-    """Load the sidecar after the part that `row` describes, up to its first invalid byte; raises
-    CorruptLog if that is below `strict`."""
+    """Load the sidecar after the part that `row` describes, up to its first invalid byte. Raises
+    CorruptLog if that is before byte `strict`, up to which the sidecar was durable."""
     seal, terms = restore(segment, row) if row else Replayed(None, {})
     begin, size = segment.side_size, segment.sidecar.size()
     data = segment.files.read(segment.raft_path, size - begin, begin)
@@ -141,7 +141,7 @@ def settle(
 
 
 def end_at(segment: Segment, seal: Seal) -> None:
-    """The segment ends as its seal says."""
+    """Set the segment's last index, end offset, size and timestamp from its SEAL record."""
     segment.last_index, segment.end_offset, segment.size, segment.max_timestamp = seal
     segment.reset_tail(seal.last_index + 1, FilePosition(seal.size, seal.end_offset))
 
@@ -153,7 +153,8 @@ def is_sealed(said: Replayed, upto: int | None, file_size: int) -> bool:
 
 
 def walk(segment: Segment, upto: int | None, file_size: int, interval: int) -> None:
-    """Read batch headers from the last point of the index on; extends the index."""
+    """Find the segment's end by reading batch headers from the last index point on, up to entry
+    `upto` if that is given. This also extends the index."""
     point = segment.tables.last_point()
     position, offset = point.position, segment.base + point.offset
     index, latest = segment.first_index + point.index, point.max_before
@@ -184,7 +185,7 @@ def walk(segment: Segment, upto: int | None, file_size: int, interval: int) -> N
 
 
 def _latest(segment: Segment, position: int, header: BatchHeader) -> int:
-    """The time of a batch that may be torn."""
+    """Return a batch's largest timestamp; that of its header if the batch is torn."""
     try:
         return segment.latest_of(position, header)
     except CorruptLog:

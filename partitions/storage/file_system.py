@@ -25,8 +25,8 @@ from raftlog.types import Buffer
 from raftlog.volumes import volume_of
 
 CACHED_AFTER_READ = threshold(64, tiny=(1,))
-"""After a read of a file, so many of its large appends go to the page cache: a follower may have
-consumers too."""
+"""After a file was read, this many of its large appends go through the page cache, because a
+follower may have consumers too."""
 
 _NOT_AS_LEFT = frozenset(
     {
@@ -39,16 +39,16 @@ _NOT_AS_LEFT = frozenset(
         errno.ELOOP,
     }
 )
-"""Errors of a missing or replaced name: somebody has changed the directory."""
+"""These errors mean that a name is missing or replaced: somebody has changed the directory."""
 _UNREADABLE = _NOT_AS_LEFT | {errno.EIO}
-"""Errors of read-only operations, including EIO for a bad medium. Otherwise EIO is a failed write
-or sync."""
+"""These errors of a read mean damage to one partition. They include EIO for a bad medium; from a
+write or sync, EIO ends the process."""
 
 
 def _raise_if_ours(
     error: OSError, path: str, what: str, codes: frozenset[int] = _NOT_AS_LEFT
 ) -> None:
-    """Raise the error of one partition in place of `error`, unless that affects all."""
+    """Raise Inaccessible or CorruptLog if `error` concerns only one partition; otherwise return."""
     if error.errno in DENIED:
         raise Inaccessible(f"{path} {what}: {error.strerror}. {cure(error.errno)}") from error
     if error.errno in codes:
@@ -113,7 +113,8 @@ class PartitionFile:
         self._file.truncate(size)
 
     def sync(self) -> None:
-        """Two threads sync a segment, and the kernel reports a lost write to only one call."""
+        """Sync the file, and repeat any earlier failure. Two threads sync a segment, and the kernel
+        reports a lost write to only one of them."""
         with self._syncing:
             if self._failure is not None:
                 raise self._failure
@@ -126,7 +127,8 @@ class PartitionFile:
                 raise
 
     def start_write_back(self, end: int) -> None:
-        """See `early_writes`; on any thread."""
+        """Ask the kernel to begin writing the bytes before `end` (see `early_writes`), on any
+        thread."""
         hint = getattr(self._file, "start_write_back", None)
         if hint is not None:
             hint(end)
@@ -144,7 +146,8 @@ class PartitionFile:
             raise self._unreadable(length, offset, error) from error
 
     def pread_nowait(self, length: int, offset: int) -> bytes | None:
-        """After an error, a read that waits decides."""
+        """Return the bytes if they are in the page cache, else None. An error also gives None, so
+        that a blocking read decides whether the file is damaged."""
         self._cached_appends = CACHED_AFTER_READ
         if self._queue is not None and self._queue.holds(offset + length):
             return None
@@ -179,7 +182,7 @@ class PartitionFileSystem:
         self.volume = partial(volume_of, fs)
         self._late: LateTruncations | None = None
         self.queues: dict[str, WriteQueue] = {}
-        """By path, for the active segments that have had direct writes."""
+        """This has the write queue of each active segment that has had direct writes, by path."""
 
     def finish_writes(self, path: str) -> None:
         """Block until another descriptor would see all writes to a file; on any thread."""
@@ -189,7 +192,8 @@ class PartitionFileSystem:
 
     @contextmanager
     def truncating_late(self) -> Iterator[None]:
-        """For a start, before other threads use the files; see `late_truncation`."""
+        """Postpone truncations until the end of this block; see `late_truncation`. Use it only
+        while the broker starts, before other threads use the files."""
         late = self._late = LateTruncations()
         try:
             yield

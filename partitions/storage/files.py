@@ -29,29 +29,31 @@ from raftlog.seams import File, FileSystem, Reactor
 from raftlog.thresholds import threshold
 
 OPEN_FILES_MAX = 8
-"""Enough for one log; a shared cache should get a limit that suits the process."""
+"""This default limit of idle open files is enough for one log. A shared cache needs more."""
 KNOWN_MAX = threshold(16_384, tiny=(8,))
-"""Files that were opened lately. Opening any other may have to wait for the disk."""
+"""This many recently opened paths are remembered. Opening any other may wait for the disk."""
 
 
 @dataclass(slots=True)
 class FileLimits:
-    """What the machine allows the files of all logs. It may change at any time, on any thread."""
+    """The limits on open files and memory that all logs of a broker share. Any thread may change
+    them at any time."""
 
     idle: int = OPEN_FILES_MAX
-    """Files that stay open for their next use."""
+    """This many unused files stay open for their next use."""
     pinned: int = sys.maxsize
-    """Further files that stay open until they are synced."""
+    """This many further files may stay open because they have unsynced writes."""
     segment_bytes: int = sys.maxsize
-    """The size at which a segment is rolled, whatever its topic allows."""
+    """A segment is rolled at this size, even if its topic allows more."""
     buffer_bytes: int = sys.maxsize
-    """Memory for finished reads, whatever the settings allow."""
+    """The read buffer has at most this size, even if the settings allow more."""
     chunk_bytes: int = ReadLimits().chunk_bytes
     unsynced_bytes: int = UNSYNCED_BYTES
-    """Written bytes at which producers wait for the disk; read once, at the start."""
+    """Producers wait for the disk when this many bytes are unsynced. It is read only at the
+    start."""
 
     def bound(self, reads: ReadLimits) -> ReadLimits:
-        """The settings of the readers on this machine."""
+        """Return the read pool's settings, adjusted to this machine's limits."""
         most = min(reads.buffer_bytes, self.buffer_bytes)
         return reads._replace(buffer_bytes=most, chunk_bytes=self.chunk_bytes)
 
@@ -65,11 +67,11 @@ class _Pin:
         self.path = path
         self.count = 0
         self.doomed = False
-        """The file was removed: close it at the last release."""
+        """The file was removed, so it is closed when its last pin is released."""
 
 
 class _NoWait:
-    """The blocks of `FileCache.nowait`. The outermost one is an operation."""
+    """Counts the nested `FileCache.nowait` blocks. The outermost block is one read operation."""
 
     __slots__ = ("depth", "pool")
 
@@ -87,7 +89,8 @@ class _NoWait:
 
 
 class FileCache:
-    """Least recently used files of one FileSystem; pinned ones do not count against the limit.
+    """Keeps the most recently used files of partition logs open. Pinned files, which have unsynced
+    writes, do not count against the limit.
 
     There may be thousands of pinned files, so no method iterates over them.
     """
@@ -106,10 +109,11 @@ class FileCache:
         self.pool = pool
         self.reactor: Reactor | None = None
         self.remover: Remover | None = None
-        """Without these two, whoever needs a scan or a removal waits for it."""
+        """Without `reactor` and `remover`, scans and file deletions block their caller."""
         self.early: EarlyWrites | None = None
         self.remote = remote
-        """Without it, records in object storage cannot be read."""
+        """This reads from tiered storage. If it is None, records in the object store cannot be
+        read."""
         self._nowait = _NoWait(pool)
         self._known: OrderedDict[str, None] = OrderedDict()
         if pool is not None:
@@ -118,20 +122,21 @@ class FileCache:
         self._limits = limits or FileLimits()
         self._open: dict[str, File] = {}
         self._idle: OrderedDict[int, str] = OrderedDict()
-        """Paths of the files that may be closed, by id of the file, least recently used first."""
+        """These are the paths of the files that may be closed, by `id` of the file, least recently
+        used first."""
         self._pins: dict[int, _Pin] = {}
         self._closed: dict[str, ClosedWrites] = {}
-        """The pinned files that do not stay open, by path."""
+        """These are the files with unsynced writes that exceed the limit of open files, by path."""
         self._pinned_open = 0
         self._released: deque[File] = deque()
         self._directories = 0
         self._durable_directories: dict[str, int] = {}
-        """By parent: the directories up to this number existed before its last sync began."""
+        """For each parent directory, the log directories up to this number have durable names."""
         self.tables = TableCache() if tables is None else tables
 
     @property
     def pinned(self) -> int:
-        """Number of files with unsynced writes."""
+        """The number of files with unsynced writes."""
         self.settle()
         return len(self._pins)
 
@@ -142,7 +147,7 @@ class FileCache:
         return self.remover
 
     def note_directory(self) -> int:
-        """A log's directory exists, and its name may not be durable. Returns a number for
+        """Register a log's directory whose name may not be durable yet, and return its number for
         `sync_parent`."""
         self._directories += 1
         return self._directories
@@ -156,7 +161,7 @@ class FileCache:
             self._durable_directories[parent] = noted
 
     def get(self, path: str, *, create: bool = False) -> File:
-        """The open file at `path`."""
+        """Return the open file at `path`. Unless it is pinned, a later call may close it."""
         file = self._open.get(path)
         if file is None:
             file = self._keep(path, self.fs.open(path, create=create))
@@ -188,16 +193,18 @@ class FileCache:
 
     @property
     def may_wait(self) -> bool:
-        """False inside `nowait`."""
+        """Whether reads may block on the disk now, which is false inside `nowait`."""
         return not self._nowait.depth
 
     def refuse(self, text: str) -> None:
-        """In `nowait`, raise the error for an operation that should be tried again later."""
+        """Inside `nowait`, raise a WouldBlock whose wait fails with `text`, so that the client
+        retries later. Outside, do nothing."""
         if self._nowait.depth and self.pool is not None:
             raise self.pool.refusal(text)
 
     def read(self, path: str, length: int, position: int) -> bytes:
-        """Bytes of an existing file, as `File.pread`. Raises CorruptLog; see also `nowait`."""
+        """Read bytes of an existing file. Raises CorruptLog, and inside `nowait` also
+        WouldBlock."""
         if length <= 0:
             return b""
         if self._nowait.depth and self.pool is not None:
@@ -208,7 +215,7 @@ class FileCache:
         return self.get(path).pread(length, position)
 
     def size(self, path: str) -> int:
-        """The length of an existing file; see also `nowait`."""
+        """Return the size of an existing file. Inside `nowait`, this may raise WouldBlock."""
         if not self._nowait.depth or self.pool is None:
             return self.get(path).size()
         if self._get_nowait(path) is None:
@@ -217,15 +224,15 @@ class FileCache:
         return (self._get_nowait(path) or self.get(path)).size()
 
     def pause(self) -> None:
-        """Under `nowait`, let other work come first: for operations that continue where they
-        were."""
+        """Inside `nowait`, raise WouldBlock to yield the event loop to other work. Only an
+        operation that remembers its progress may call this."""
         if self._nowait.depth and self.pool is not None:
             budget = self.pool.budget
             budget.spend(TURN_BYTES)
             raise WouldBlock(lambda callback, urgent: budget.later(lambda: callback(None)))
 
     def _get_nowait(self, path: str) -> File | None:
-        """The open file; None if the system may have to read its name or its inode first."""
+        """Return the open file, or None if opening it might have to wait for the disk."""
         assert self.pool is not None
         if path not in self._open:
             if path not in self._known:
@@ -246,7 +253,7 @@ class FileCache:
         self._open.pop(path).close()
 
     def pin(self, path: str, recent_bytes: int = 0) -> File:
-        """The file at `path`, created if missing, to write and sync until a matching `release`.
+        """Open or create the file at `path`, and keep it for writes and syncs until `release`.
 
         Its last `recent_bytes` may have been written through `get` just now.
         """
@@ -268,14 +275,15 @@ class FileCache:
         self._released.append(file)
 
     def forget(self, path: str) -> None:
-        """The file is removed, or no longer used: close it when no sync uses it."""
+        """Close a file that is deleted or no longer used, as soon as no sync uses it."""
         closed = self._closed.pop(path, None)
         if closed is not None:
             closed.close()
         self.close(path)
 
     def close(self, path: str) -> None:
-        """Like `forget`, for a file that stays as it is until its syncs have ended."""
+        """Close a file as soon as no sync uses it. Unlike after `forget`, pending syncs still
+        verify its writes, so it must stay on disk until they have ended."""
         self.settle()
         if self.pool is not None:
             self.pool.drop(path)
@@ -290,7 +298,7 @@ class FileCache:
             file.close()
 
     def settle(self) -> None:
-        """Carry out the calls of `release`."""
+        """Unpin, on the event loop, the files that any thread has passed to `release`."""
         while self._released:
             file = self._released.popleft()
             pin = self._pins[id(file)]

@@ -17,7 +17,8 @@ __all__ = ["LogHistory", "histories_of", "is_later_history", "last_rewind", "sur
 
 
 class LogHistory(NamedTuple):
-    """The first leader epoch and offset of a history, as far as the log still has it."""
+    """The first leader epoch and offset that the log still has of one history, which is the log as
+    it has grown since a forced recovery or a restore."""
 
     epoch: int
     offset: int

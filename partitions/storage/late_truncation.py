@@ -16,19 +16,19 @@ from raftlog.types import Buffer
 
 
 class LateTruncations:
-    """The files that are longer than they seem."""
+    """Tracks the files whose truncation is postponed, and that are longer than they seem."""
 
     def __init__(self) -> None:
         self.ends: dict[str, tuple[int, int]] = {}
-        """(apparent size, real size) by path."""
+        """This maps each path to the file's apparent size and its real size."""
         self.is_over = False
 
     def forget(self, path: str) -> None:
-        """A file was removed."""
+        """Drop the postponed truncation of a file that was removed."""
         self.ends.pop(path, None)
 
     def finish(self, open_file: Callable[[str], File], under: str = "") -> None:
-        """Truncate the files whose paths begin so."""
+        """Carry out the postponed truncations of the files whose paths begin with `under`."""
         for path in [path for path in self.ends if path.startswith(under)]:
             size, _ = self.ends.pop(path)
             file = open_file(path)
@@ -39,7 +39,8 @@ class LateTruncations:
 
 
 class LateFile:
-    """A File. All but its usual calls during a start make a postponed truncation real first."""
+    """Wraps a File so that its truncation is postponed. Any call other than `pread`, `pwrite`,
+    `size`, `truncate` and `close` carries out that truncation first."""
 
     __slots__ = ("_file", "_late", "_path", "close")
 

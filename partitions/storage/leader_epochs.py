@@ -1,4 +1,4 @@
-"""Terms by index and leader epochs by offset: two views of one list of runs.
+"""Finds the Raft term of an index and the leader epoch of an offset, in one list of runs.
 
 A run starts at every entry whose term differs from the one before. Kafka's epoch cache (KIP-101)
 has one start offset per epoch; of epochs with the same start offset only the last is kept, because
@@ -25,7 +25,8 @@ class TermRun(NamedTuple):
 
 
 class TermRuns:
-    """Runs above a snapshot's position, and the epochs from the snapshot."""
+    """Tracks where each term begins in a log, and keeps the leader epochs from before its
+    snapshot."""
 
     __slots__ = (
         "_before",
@@ -43,14 +44,15 @@ class TermRuns:
         self._starts: list[int] = []
         self._epochs: tuple[tuple[int, int], ...] | None = None
         self.last_term = position.term
-        """Term of the last entry."""
+        """This is the term of the log's last entry."""
 
     def _changed(self) -> None:
         self._epochs = None
         self.last_term = self._runs[-1].term if self._runs else self._position.term
 
     def restored(self, epoch: int, offset: int) -> None:
-        """The log has records of this epoch from `offset` on, below its first entry."""
+        """Record that a restored log has records of `epoch` from `offset` on, below its first
+        entry."""
         self._before, self._epochs = ((epoch, offset),), None
 
     def append(self, run: TermRun) -> None:
@@ -67,18 +69,20 @@ class TermRuns:
             self._changed()
 
     def term(self, index: int) -> int:
-        """Term of `index`, which must be in the log, or the snapshot's last one."""
+        """Return the term of entry `index`, which must be in the log or be the snapshot's last
+        entry."""
         at = bisect_right(self._starts, index) - 1
         return self._runs[at].term if at >= 0 else self._position.term
 
     def between(self, low: int, high: int) -> list[TermRun]:
-        """Runs that start at indices `low` to `high` - 1."""
+        """Return the runs that start at indices `low` to `high` - 1."""
         return self._runs[bisect_left(self._starts, low) : bisect_left(self._starts, high)]
 
     def rebase(self, position: LogPosition, oldest: int) -> None:
-        """The entries up to `position` are removed, and no record is left below offset `oldest`.
+        """Forget the entries up to `position`, and the epochs below `oldest`, the first offset
+        left.
 
-        The epoch before `oldest` stays, because a consumer at that offset has read it last.
+        The epoch just before `oldest` stays, because a consumer at that offset has read it last.
         """
         kept = [run for run in self._runs if run.index > position.index]
         epochs = self.epochs(position.index)
@@ -90,7 +94,8 @@ class TermRuns:
         self._changed()
 
     def epochs(self, until: int | None = None) -> tuple[tuple[int, int], ...]:
-        """(epoch, start offset), both rising; with `until` only runs at or below that index."""
+        """Return (leader epoch, start offset) pairs, both rising. With `until`, only epochs that
+        begin at or below that index count."""
         if until is None and self._epochs is not None:
             return self._epochs
         found = list(self._before)
@@ -106,10 +111,10 @@ class TermRuns:
 
 
 def end_of_epoch(epochs: Sequence[tuple[int, int]], asked: int, end_offset: int) -> tuple[int, int]:
-    """(epoch, end offset) of the largest epoch <= `asked`; UNDEFINED if there is none.
+    """Return the largest leader epoch up to `asked` and its end offset, or UNDEFINED.
 
-    KIP-101 and KIP-279: the current epoch ends at the log's end; a future epoch is undefined;
-    one before the first known ends where the first known starts.
+    The rules are those of KIP-101 and KIP-279: the current epoch ends at the log's end, a future
+    epoch is undefined, and one before the first known epoch ends where that starts.
     """
     if asked < 0 or not epochs or asked > epochs[-1][0]:
         return UNDEFINED

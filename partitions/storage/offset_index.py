@@ -16,30 +16,34 @@ _BIG = sys.byteorder == "big"
 
 
 class IndexPoint(NamedTuple):
-    """A batch boundary: the entry that starts there, relative to the segment's first."""
+    """A point of the sparse index: the Raft index, offset and byte position at which a batch
+    starts, all relative to the segment's start."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     offset: int
     position: int
     max_before: int
-    """Largest timestamp (ms) of the segment's batches before `position`; -1 if there are none."""
+    """This is the largest timestamp of the segment's batches before `position`; -1 if there are
+    none."""
 
 
 START = IndexPoint(0, 0, 0, -1)
 
 
 class ReadableIndex(Protocol):
-    """What readers ask of a file's index."""
+    """The look-ups by offset and by time that consumers' reads need of a file's index."""
 
     def floor_offset(self, offset: int) -> IndexPoint:
-        """The last point at or before relative offset `offset`."""
+        """Return the last index point at or before `offset`, which is relative to the file's
+        base."""
 
     def block_of_time(self, timestamp_ms: int) -> IndexPoint:
-        """The point from which to search for the first batch at or after `timestamp_ms`."""
+        """Return the point from which to search for the first batch at or after `timestamp_ms`."""
 
 
 class SparseIndex:
-    """Points in order of position. The segment's start is an implied point."""
+    """Holds the index points of a file in the order of their positions. The file's start is an
+    implied point, with the number -1."""
 
     __slots__ = ("_index", "_max_before", "_offset", "_position")
 
@@ -60,7 +64,7 @@ class SparseIndex:
         self._max_before.append(max_before)
 
     def point(self, at: int) -> IndexPoint:
-        """Point number `at`; -1 is the segment's start."""
+        """Return point number `at`; -1 is the segment's start."""
         if at < 0:
             return START
         return IndexPoint(
@@ -68,46 +72,51 @@ class SparseIndex:
         )
 
     def floor(self, field: int, bound: int) -> IndexPoint:
-        """The last point whose field of this number is at most `bound`."""
+        """Return the last point whose value is at most `bound` in field number `field` of
+        IndexPoint."""
         column = (self._index, self._offset, self._position, self._max_before)[field]
         return self.point(bisect_right(column, bound) - 1)
 
     def floor_offset(self, offset: int) -> IndexPoint:
-        """The last point at or before relative offset `offset`."""
+        """Return the last index point at or before `offset`, which is relative to the file's
+        base."""
         return self.point(bisect_right(self._offset, offset) - 1)
 
     def number_at(self, position: int) -> int:
-        """The number of the last point at or before byte `position`."""
+        """Return the number of the last point at or before byte `position`; -1 is the file's
+        start."""
         return bisect_right(self._position, position) - 1
 
     def position_at_or_after_index(self, index: int) -> int | None:
-        """Byte position of the first point at or after relative raft index `index`."""
+        """Return the byte position of the first point at or after a relative Raft index, or
+        None."""
         at = bisect_left(self._index, index)
         return self._position[at] if at < len(self._index) else None
 
     def block_of_time(self, timestamp_ms: int) -> IndexPoint:
-        """The point from which to search for the first batch at or after `timestamp_ms`.
+        """Return the point from which to search for the first batch at or after `timestamp_ms`.
 
-        `max_before` never decreases: the batch is after the last point with only older ones before
-        it.
+        `max_before` never decreases, so that is the last point with only older batches before it.
         """
         return self.point(bisect_left(self._max_before, timestamp_ms) - 1)
 
     def raise_times(self, low: int, high: int, timestamp_ms: int) -> None:
-        """The points after byte `low`, up to byte `high`, have a batch of this time before them."""
+        """Raise `max_before` to `timestamp_ms` in the points after byte `low`, up to byte
+        `high`."""
         times = self._max_before
         for at in range(bisect_right(self._position, low), bisect_right(self._position, high)):
             times[at] = max(times[at], timestamp_ms)
 
     def encode_times(self, count: int) -> bytes:
-        """The little-endian column `max_before` of the first `count` points."""
+        """Encode the `max_before` timestamps of the first `count` points, little-endian."""
         column = self._max_before[:count]
         if _BIG:
             column.byteswap()
         return column.tobytes()
 
     def replace_times(self, data: bytes) -> None:
-        """Take the result of `encode_times`. Raises ValueError if it does not fit."""
+        """Overwrite the first points' timestamps with a result of `encode_times`. Raises ValueError
+        if there are more timestamps than points."""
         column = array("q", data)
         if len(column) > len(self):
             raise ValueError("there are more times than points")
@@ -121,7 +130,7 @@ class SparseIndex:
         del self._index[at:], self._offset[at:], self._position[at:], self._max_before[at:]
 
     def encode(self, low: int) -> bytes:
-        """Points from number `low` on: four little-endian columns."""
+        """Encode the points from number `low` on, as four little-endian columns."""
         columns = (
             self._index[low:],
             self._offset[low:],

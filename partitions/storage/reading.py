@@ -1,4 +1,4 @@
-"""Reads for consumers: batches by offset, offsets by time."""
+"""Serves consumers' reads from batch files: batches by offset, and offsets by timestamp."""
 
 from __future__ import annotations
 
@@ -17,20 +17,24 @@ from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
 _SKIP_BYTES = 8192
-"""Additional bytes to read if the first batch's position is only known approximately."""
+"""A read takes this many extra bytes, because the index only has a position near the first
+batch."""
 _EXACT_BYTES = threshold(512 * 1024, tiny=(500,))
-"""Larger reads end soon after the last batch that fits: the next read would copy the rest again."""
+"""A read above this size is shortened to end soon after the last batch that fits. The next read
+would otherwise copy the rest again."""
 _BATCHES_MAX = threshold(2048, tiny=(3,))
-"""Limit of batches per read: each takes half a microsecond to check, on the event loop."""
+"""A read returns at most this many batches: each takes the event loop half a microsecond to
+check."""
 MISLEADING_MAX = 2
-"""Batches that are decoded for nothing, in one search by time."""
+"""A search by time decodes at most this many batches whose header promises a record that they lack.
+After that, it returns the start of a batch."""
 RECORDS_MAX = 100_000
-"""Batches with more records are found by time, but not the records in them."""
+"""A search by time does not decode a batch with more records than this, and returns its start."""
 _SEARCH_BYTES = threshold(256 * 1024, tiny=(500,))
-"""What a search by time reads in one turn."""
+"""A search by time yields the event loop after about this many bytes."""
 _FOREVER = 1 << 63
 _FIELDS = Struct(">qiibIxxi").unpack_from
-"""Fields of a batch's header: base offset, length, leader epoch, magic, CRC, last offset delta."""
+"""This unpacks a batch's base offset, length, leader epoch, magic, CRC and last offset delta."""
 _LENGTH_MIN = HEADER_BYTES - LENGTH_PREFIX_BYTES
 _start_of = itemgetter(1)
 
@@ -43,11 +47,11 @@ def read_batches(
     end_offset: int,
     at_least_one: bool,
 ) -> Buffer:
-    """Whole batches of one file, from the first one that ends after `offset`, to `end_offset` at
-    most.
+    """Return whole batches of one file, from the first that ends after `offset`, below
+    `end_offset`.
 
-    Every batch is checked: a consumer must not get corrupt data. Returns at most _BATCHES_MAX
-    batches, even if they are small.
+    Every batch is checked, because a consumer must not get corrupt data. The result has at most
+    _BATCHES_MAX batches, even if they are small.
     """
     for at in range(_segment_index(segments, offset), len(segments)):
         found = read_file(segments[at], epochs, offset, max_bytes, end_offset, at_least_one)
@@ -57,7 +61,7 @@ def read_batches(
 
 
 def _segment_index(segments: Sequence[BatchFile], offset: int) -> int:
-    """The number of the segment that holds `offset`, or of the last one."""
+    """Return the position in `segments` of the one that holds `offset`, or of the last one."""
     if offset >= segments[-1].base:
         return len(segments) - 1
     return max(0, bisect_right(segments, offset, key=lambda s: s.base) - 1)
@@ -71,7 +75,8 @@ def read_file(
     end_offset: int,
     at_least_one: bool,
 ) -> Buffer | None:
-    """None if the file has no batch from `offset` on."""
+    """Return checked batches of one file from `offset` on, within `max_bytes` and below
+    `end_offset`. Return None if the file has no batch from `offset` on."""
     if offset >= segment.end_offset or not segment.size:
         return None
     stop = segment.position_of(end_offset)
@@ -99,7 +104,8 @@ def read_file(
 
 
 def _first_read(segment: BatchFile, position: int, stop: int, max_bytes: int) -> int:
-    """The bytes to read at `position`, which is shortly before the first wanted batch."""
+    """Return how many bytes to read at `position`, which is shortly before the first wanted
+    batch."""
     wanted = max(max_bytes, HEADER_BYTES) + _SKIP_BYTES
     if _EXACT_BYTES < wanted < stop - position:
         whole = segment.start_before(position + wanted) - position
@@ -114,8 +120,8 @@ def check_batches(
     file_position: FilePosition,
     max_bytes: int,
 ) -> Buffer:
-    """The whole batches within `max_bytes` of `file_position`, the start of one; empty if it is
-    larger."""
+    """Read and check the whole batches within `max_bytes` of `file_position`, where a batch starts.
+    The result is empty if that first batch is larger."""
     data = segment.read(
         min(max_bytes, segment.size - file_position.position), file_position.position
     )
@@ -131,12 +137,14 @@ def _extent(
     max_bytes: int,
     epochs: Sequence[tuple[int, int]],
 ) -> tuple[int, int, int, int]:
-    """(start, end, size of the first batch after the end, its offset), as positions in `data`.
+    """Check the batches in `data`, which begins with the batch at `file_position`.
 
-    `data` begins at `file_position`, the start of a batch. Start is the batch that contains
-    `offset`, or -1 if it is not reached. End is the end of the last complete, checked batch within
-    `max_bytes` of the start. The base offset and the leader epoch are not covered by the CRC, so
-    they are compared with the expected values; those of a compacted file are checked by its index.
+    Returns (start, end, size of the next batch or 0, its offset). `start` is the position in `data`
+    of the batch that contains `offset`, or -1 if it is not reached. `end` is the end of the last
+    complete batch within `max_bytes` of the start.
+
+    The CRC does not cover the base offset and the leader epoch, so they are compared with the
+    expected values. Those of a compacted file are checked by its index.
     """
     at, due, start, limit, size = 0, file_position.offset, -1, _FOREVER, len(data)
     epoch, until = epoch_at(epochs, due)
@@ -171,7 +179,8 @@ def _extent(
 
 
 def epoch_at(epochs: Sequence[tuple[int, int]], offset: int) -> tuple[int, int]:
-    """(leader epoch of the batch at `offset`, offset at which the next epoch starts)."""
+    """Return the leader epoch of the batch at `offset`, and the offset where the next epoch
+    starts."""
     at = bisect_right(epochs, offset, key=_start_of)
     return epochs[max(0, at - 1)][0], epochs[at][1] if at < len(epochs) else _FOREVER
 
@@ -179,10 +188,10 @@ def epoch_at(epochs: Sequence[tuple[int, int]], offset: int) -> tuple[int, int]:
 def aborted_transactions(
     segments: Sequence[Segment], low: int, high: int
 ) -> Iterator[AbortedTransaction]:
-    """The aborted transactions with records at offsets `low` to `high` - 1.
+    """Yield the aborted transactions with records at offsets `low` to `high` - 1.
 
-    Their markers may be far behind `high`. The search ends at the first marker after which no other
-    transaction can have begun before `high`.
+    Their markers may come long after `high`. The search ends at the first marker after which no
+    other transaction can have begun before `high`.
     """
     for at in range(_segment_index(segments, low), len(segments)):
         tables = segments[at].tables
@@ -191,18 +200,20 @@ def aborted_transactions(
 
 
 def may_have_aborted(segments: Sequence[Segment], low: int) -> bool:
-    """False if no aborted transaction has records from offset `low` on. Reads nothing. Of the
-    sealed segments, `segments` need only have those with such transactions."""
+    """Return False if certainly no aborted transaction has records from offset `low` on. This
+    reads nothing. `segments` are the sealed segments with aborted transactions, and the active
+    segment."""
     if segments[-1].tables.has_aborted:
         return True
     return low < segments[-1].base and segments[0].base < segments[-1].base
 
 
 class TimeSearch:
-    """How far a look-up by time has come, when it is done again after WouldBlock.
+    """Remembers the progress of a look-up by time, so that a retry after WouldBlock continues
+    there.
 
-    One may have to pass a whole segment, if the index only knows a later time that is deleted.
-    These are offsets, so they stay valid if the files are replaced.
+    A look-up may have to pass a whole segment, if the index only knows a later timestamp of a
+    deleted record. Progress is kept as offsets, so it stays valid if the files are replaced.
     """
 
     __slots__ = ("high", "latest", "low", "misleading", "passed", "scanned", "_bytes")
@@ -211,16 +222,16 @@ class TimeSearch:
         self.begin(-1, -1)
 
     def begin(self, low: int, high: int) -> None:
-        """Forget everything; the largest timestamp is wanted at offsets `low` to `high` - 1."""
+        """Restart the search, for the largest timestamp at offsets `low` to `high` - 1."""
         self.low, self.high = low, high
         self.scanned, self.latest = low, -1
-        """The largest timestamp before offset `scanned`."""
+        """`latest` is the largest timestamp found before offset `scanned`."""
         self.passed = 0
-        """The record is not before this offset."""
+        """The wanted record is not before this offset."""
         self.misleading = self._bytes = 0
 
     def count(self, segment: BatchFile, header: BatchHeader) -> None:
-        """A batch is done. After many, other work comes first."""
+        """Count a searched batch. After _SEARCH_BYTES, raise WouldBlock to yield the event loop."""
         self._bytes += min(header.size, CHUNK_BYTES)
         if self._bytes >= _SEARCH_BYTES:
             self._bytes = 0
@@ -230,10 +241,11 @@ class TimeSearch:
 def find_time(
     segments: Iterable[BatchFile], timestamp_ms: int, low: int, search: TimeSearch
 ) -> tuple[int, int] | None:
-    """(timestamp, offset) of the first record from offset `low` on at or after `timestamp_ms`.
+    """Return the timestamp and offset of the first record at or after `timestamp_ms`, from offset
+    `low` on; None if there is none.
 
     Only batches whose header has a large enough timestamp are decoded, usually one. If clients have
-    written headers with later times than those of the records, it is the start of a batch.
+    written headers with later times than those of the records, the result is the start of a batch.
     """
     low = max(low, search.passed)
     for segment in segments:
@@ -265,10 +277,10 @@ def find_time(
 def latest_time(
     segments: Sequence[BatchFile], low: int, high: int, search: TimeSearch
 ) -> tuple[int, int] | None:
-    """(timestamp, offset) of the first record with the largest timestamp at offsets `low` to `high`
-    - 1.
+    """Return the timestamp and offset of the first record with the largest timestamp at offsets
+    `low` to `high` - 1.
 
-    `high` is the start of a batch, or the end. Reads headers of at most two segments.
+    `high` is the start of a batch, or the log's end. Headers of at most two segments are scanned.
     """
     is_new = search.low != low
     if is_new:
@@ -290,10 +302,10 @@ def latest_time(
 
 
 def _scan_part(segment: BatchFile, search: TimeSearch) -> None:
-    """Find the largest timestamp in a segment that has other offsets too.
+    """Find the largest timestamp in a segment that is only partly in the searched range.
 
-    The index has the largest one before each point. It is that of a wanted record, unless a record
-    before those is as late.
+    The index has the largest timestamp before each point. That belongs to a record in the range,
+    unless a record before the range is as late.
     """
     low, high = search.scanned, search.high
     far, far_latest = segment.size, segment.max_timestamp
@@ -314,7 +326,7 @@ def _scan_part(segment: BatchFile, search: TimeSearch) -> None:
 
 
 def _scan_batch(segment: BatchFile, position: int, header: BatchHeader, search: TimeSearch) -> int:
-    """Returns the batch's largest timestamp, whether its records are wanted or not."""
+    """Add a batch to the search. Return its largest timestamp, even of records before the range."""
     low = search.scanned
     latest = wanted = segment.latest_of(position, header)
     if header.next_offset > low:

@@ -1,11 +1,19 @@
 """Creates and opens a log's directory: finds the valid files, and the valid end of each.
 
 Only `log.snapshot`, if it exists, and the segments and sidecars up to the checkpoint, less later
-truncations (`trusted_index`), are known to be durable. The rest may be partly written. So the
-sidecar of the checkpoint's segment must be valid up to the checkpoint's byte position, or it is
-corrupt; earlier segments must reach the start of the next one; everything after the checkpoint is
-truncated or removed, and replayed by the caller. What the catalog describes is not read now, and is
-verified when it is.
+truncations (`trusted_index`), are known to be durable. The rest may be partly written. That decides
+whether a bad byte is corruption or a torn write:
+
+| What is found                                        | Meaning       | Result            |
+|------------------------------------------------------|---------------|-------------------|
+| a sidecar is invalid before the checkpoint's byte    | corruption    | CorruptLog        |
+| an earlier segment does not reach the next one       | corruption    | CorruptLog        |
+| any data after the checkpoint                        | not durable   | truncated         |
+| files below the manifest, or not listed in it        | left by crash | deleted           |
+| a manifest of another log than the checkpoint's      | snapshot      | checkpoint unused |
+
+The caller replays the truncated entries from the write-ahead log. What the catalog describes is not
+read now; it is verified when it is read.
 """
 
 from __future__ import annotations
@@ -42,14 +50,15 @@ from raftlog.storage import Checkpoint
 from raftlog.types import LogPosition, SnapshotMeta
 
 START_BYTES = 4096, 64 * 1024
-"""A START record is usually within the first of these, and always within the second."""
+"""A sidecar's START record is usually within 4 KiB of its beginning, and always within 64 KiB."""
 _UNFINISHED = (f"{MANIFEST_NAME}.", f"{RECENT_NAME}.", f"{CATALOG_NAME}.")
 _SUFFIXES = (".log", ".raft", ".producers")
 
 
 @dataclass(slots=True)
 class Loaded:
-    """The parts of a PartitionLog."""
+    """The state that creating or opening a log's directory yields, from which a PartitionLog is
+    built."""
 
     birth: tuple[int, int]
     meta: SnapshotMeta
@@ -58,18 +67,20 @@ class Loaded:
     log_start: int
     states: LogStates
     unsynced: list[Segment]
-    """Segments whose files were written, or may not be synced yet."""
+    """The next sync job must sync these segments, whose files were written or may not be
+    durable."""
     superseded: bool = False
     compacted: list[CompactedFile] = field(default_factory=list)
     catalog: Catalog | None = None
-    """None if no row can be about this log."""
+    """This is None for a new log, which no row of a catalog file can describe."""
     tier: Tier = NO_TIER
     since_table: Sequence[Segment] = ()
-    """The sealed segments from the last one with a `.producers` file on."""
+    """These are the sealed segments from the last one that has a `.producers` file on."""
 
     def restored_from(self, offset: int | None) -> Loaded:
-        """A restored log starts at `offset`, below the position at which it was created. Once it
-        has a manifest, that says so."""
+        """Make a log that is restored from tiered storage start at `offset`, below the position at
+        which it was created. Once the log has a manifest, that has the start, and nothing changes
+        here."""
         end = self.meta.position.offset
         if offset is not None and offset < end and self.tier is NO_TIER:
             if not self.meta.position.index:
@@ -81,7 +92,8 @@ class Loaded:
 def _log_start(
     meta: SnapshotMeta, manifest: SnapshotManifest | None, compacted: Sequence[CompactedFile]
 ) -> int:
-    """It is below the first file only if the remote tier has the records between."""
+    """Return the log start offset. It is below the first local file only if tiered storage has the
+    records in between."""
     lowest = compacted[0].base if compacted else meta.position.offset
     if manifest is None:
         return lowest
@@ -89,7 +101,7 @@ def _log_start(
 
 
 def create_log(files: FileCache, path: str, config: LogConfig, snapshot: SnapshotMeta) -> Loaded:
-    """An empty log; see PartitionLog.create."""
+    """Create the files of an empty log, deleting any others; see `PartitionLog.create`."""
     fs = files.fs
     position = snapshot.position
     if not fs.exists(path):
@@ -106,7 +118,7 @@ def create_log(files: FileCache, path: str, config: LogConfig, snapshot: Snapsho
 def installed_log(
     files: FileCache, path: str, config: LogConfig, manifest: SnapshotManifest
 ) -> Loaded:
-    """The empty log above a manifest that was just written. Nothing is read."""
+    """Create the empty log that follows a snapshot whose manifest was just written."""
     meta, states = manifest.meta, LogStates(config)
     segment = _fresh(files, path, config, manifest.birth, meta)
     states.restore(manifest.states._replace(offset=meta.position.offset))
@@ -120,7 +132,8 @@ def installed_log(
 
 
 def _has_only_segment(files: FileCache, path: str, base: int) -> bool:
-    """Then its files are used again: each start creates all logs that have no checkpoint yet."""
+    """Return whether the directory has no files but those of the segment at `base`. Those are then
+    reused, because every start recreates all logs that have no checkpoint yet."""
     stem = segment_name(base)
     return {f"{stem}.log", f"{stem}.raft"}.issuperset(files.fs.listdir(path))
 
@@ -154,7 +167,8 @@ def load_log(
     checkpoint: Checkpoint | None,
     trusted_index: int | None,
 ) -> Loaded:
-    """See PartitionLog.open."""
+    """Verify a log's files, and then truncate them to their durable end; see
+    `PartitionLog.open`."""
     names = dict.fromkeys(files.fs.listdir(path))
     manifest = _read_manifest(files, path) if MANIFEST_NAME in names else None
     detail = decode_detail(checkpoint.detail) if checkpoint else None
@@ -164,6 +178,8 @@ def load_log(
     rows = catalog.load(lowest_base) if CATALOG_NAME in names else {}
     trusted_rows = {} if trusted_index is None else rows
     starts = _read_starts(files, path, names, trusted_rows)
+    # A snapshot was installed after the checkpoint, which therefore describes the old log. Of the
+    # new log only the manifest is known to be durable.
     superseded = detail is not None and detail.birth != birth
     target = trusted_index
     if superseded:
@@ -213,7 +229,7 @@ def load_log(
 
 
 def _check_range(path: str, segments: Sequence[Segment], begin: int, wanted: int) -> None:
-    """The segments must have the entries after `begin`, up to `wanted`."""
+    """Raise CorruptLog unless the segments have all entries after index `begin`, up to `wanted`."""
     first, reached = segments[0].start, segments[-1].last_index
     if first.previous_index > begin:
         raise CorruptLog(
@@ -289,7 +305,7 @@ def _read_starts(
 
 
 def _read_start(files: FileCache, path: str, base: int) -> Start | None:
-    """The sidecar's START record; None if there is none: then the file was never synced."""
+    """Return the sidecar's START record, or None if it has none because it was never synced."""
     for size in START_BYTES:
         data = files.read(path, size, 0)
         if not data.startswith(sidecar.MAGIC):
@@ -312,7 +328,7 @@ def _first_birth(files: FileCache, path: str, names: Collection[str]) -> tuple[i
 
 
 def _meta_of(starts: Sequence[Start], path: str) -> SnapshotMeta:
-    """The initial snapshot of a log that was never trimmed, from its first segment."""
+    """Derive the initial snapshot of a log that was never trimmed from its first segment."""
     if not starts:
         raise CorruptLog(f"{path}: the first segment's sidecar is missing or unreadable")
     first = starts[0]
@@ -326,7 +342,7 @@ def _meta_of(starts: Sequence[Start], path: str) -> SnapshotMeta:
 
 
 def _chain(starts: Sequence[Start], meta: SnapshotMeta, target: int | None) -> list[Start]:
-    """Segments that begin at or above the snapshot, and below entry `target`."""
+    """Select the segments that begin at or above the snapshot, and not after entry `target`."""
     position = meta.position
     return [
         start
@@ -351,7 +367,8 @@ class _Loader:
     target: int | None
 
     def load(self, starts: Sequence[Start]) -> tuple[list[Segment], Terms, bool]:
-        """(segments, their terms, whether the last sidecar has records beyond the end)."""
+        """Return the segments, their terms, and whether the last sidecar has records beyond the
+        log's end."""
         segments: list[Segment] = []
         terms: Terms = {}
         claims = False
@@ -393,7 +410,8 @@ class _Loader:
         return claims
 
     def _why_unsealed(self, segment: Segment) -> str:
-        """It does not end where the next sidecar begins: one between them may be lost."""
+        """Explain why a segment does not end where the next sidecar begins. A sidecar between the
+        two may be lost."""
         own = _name(segment.log_path)
         later = min(
             (name for name in self.names if name.endswith(".log") and name > own), default=""
@@ -412,7 +430,8 @@ def _continues(before: Segment, start: Start) -> bool:
 
 
 def _trim_files(active: Segment, claims: bool, has_batches: bool) -> None:
-    """Truncate the files at the end, and record that in the sidecar if it has later records."""
+    """Truncate the active segment's files to the log's end. If the sidecar keeps records about
+    later entries (`claims`), append a TRUNCATE record that cancels them."""
     if has_batches and active.file.size() > active.size:
         active.file.truncate(active.size)
     side = active.sidecar
@@ -433,6 +452,8 @@ def _remove_others(
     segments: Sequence[Segment],
     compacted: Sequence[CompactedFile],
 ) -> None:
+    """Delete what a crash has left: files of segments that are not in the log, compacted files that
+    the manifest does not list, and unfinished replacements of files."""
     keep = {segment.base for segment in segments}
     listed = {path for each in compacted for path in each.all_paths()}
     for name in names:
@@ -455,7 +476,8 @@ def _runs(meta: SnapshotMeta, manifest: SnapshotManifest | None, terms: Terms) -
 def _states_at_end(
     config: LogConfig, segments: Sequence[Segment], saved: StatesSnapshot | None
 ) -> StatesSnapshot:
-    """The states that were `saved` in this log, updated from the batches after them."""
+    """Return the producers and transactions at the log's end, from the `saved` table and the
+    batches after it."""
     states, offset = LogStates(config), segments[-1].end_offset
     if saved is not None:
         states.restore(saved)
@@ -474,8 +496,8 @@ def _states_at_end(
 def _nearest(
     files: FileCache, tabled: Sequence[Segment], recent: StatesSnapshot | None
 ) -> StatesSnapshot | None:
-    """The newest of `recent` and the states that were saved at the starts of these segments. An
-    unreadable file is skipped: the previous one and the batches have the same data."""
+    """Return the newest of the table `recent` and the tables saved with the segments `tabled`. An
+    unreadable file is skipped, because an earlier table and the batches have the same data."""
     for segment in reversed(tabled):
         if recent is not None and recent.offset >= segment.base:
             break
@@ -499,7 +521,8 @@ def _recent_table(
     runs: TermRuns,
     start: LogPosition,
 ) -> tuple[str, StatesSnapshot | None]:
-    """The newest saved table that belongs to the log, with its file's name."""
+    """Return the name and table of `log.producers`, or else of `log.producers.old`, if that file is
+    valid for this log. Otherwise return ("", None)."""
     for name in (RECENT_NAME, FORMER_NAME):
         if name in names:
             table = _read_recent(files, f"{path}/{name}", segments, runs, start)
@@ -515,7 +538,8 @@ def _read_recent(
     runs: TermRuns,
     start: LogPosition,
 ) -> StatesSnapshot | None:
-    """The saved table, if the entry at which it was saved is in the log."""
+    """Return the file's table of producers, or None unless the log still has the entry at which it
+    was saved."""
     file = files.fs.open(name)
     try:
         position, table = decode_recent(file.pread(file.size(), 0), name)

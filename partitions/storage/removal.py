@@ -25,10 +25,11 @@ log = structlog.get_logger()
 
 STEP_US = 20_000
 STEP_FILES = threshold(64, tiny=(1,))
-"""A job ends after this time, or after so many files."""
+"""A step of a removal ends after STEP_US, or after deleting this many files."""
 STEPS_MAX = 100
-"""A job that has waited for others may take as long as they did, up to so many steps. Each trim
-queues a job of its own, so with one step for all of them, garbage would pile up."""
+"""A removal job that has waited behind other jobs may run as long as they did, up to this many
+steps. Each trim queues a job of its own, so with one step for all of them, garbage would pile
+up."""
 
 
 class UnusedFiles:
@@ -39,10 +40,11 @@ class UnusedFiles:
     def __init__(self, paths: Sequence[str]) -> None:
         self.paths = paths
         self.may_go = False
-        """Is a manifest without them durable? Set by the job that writes it."""
+        """The sync job sets this once a manifest without these files is durable. Until then a
+        restart needs them, so they must not be deleted."""
 
     def remove(self, fs: FileSystem) -> Iterator[None]:
-        """Unlink one file in each step. Blocks."""
+        """Delete one file in each iteration, or none unless `may_go` is set. This blocks."""
         for path in self.paths if self.may_go else ():
             if fs.exists(path):
                 fs.unlink(path)
@@ -63,7 +65,8 @@ def _remove_directory(fs: FileSystem, path: str) -> Iterator[None]:
 
 
 class Remover:
-    """The removals of one broker, in order. Errors are logged, and leave files behind."""
+    """Deletes a broker's unused files in order, on the background thread. An error is logged, and
+    leaves the files behind."""
 
     def __init__(
         self, fs: FileSystem, reactor: Reactor, close_released: Callable[[], None]
@@ -78,7 +81,8 @@ class Remover:
         self.is_busy = False
 
     def add(self, garbage: UnusedFiles) -> None:
-        """Remove closed files. The job that allows it is offloaded before this callback ends."""
+        """Queue the deletion of closed files. The caller must offload the sync job that allows it
+        before the present callback of the event loop ends."""
         if garbage.paths:
             self._add(garbage.paths[0], garbage.remove(self._fs), None)
 
@@ -93,7 +97,8 @@ class Remover:
             self._reactor.call_soon(self._begin)
 
     def _begin(self) -> None:
-        """An empty job waits for the earlier ones."""
+        """Begin the queued removals with an empty job, which ends only after all earlier sync
+        jobs."""
         waiting, self._waiting = self._waiting, []
         self._steps = self._all(waiting)
         self._reactor.offload(_nothing, self._stepped, background=True)
@@ -112,7 +117,7 @@ class Remover:
         self._steps = None
 
     def _step(self, steps: Iterator[None], queued_us: int) -> None:
-        """On the background thread."""
+        """Delete files for a limited time. This runs on the background thread."""
         now_us = self._reactor.now_us()
         count = min(max(1, (now_us - queued_us) // STEP_US), STEPS_MAX)
         until_us = now_us + count * STEP_US

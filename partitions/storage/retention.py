@@ -1,6 +1,6 @@
-"""Retention by age and size (Kafka's `retention.ms` and `retention.bytes`).
+"""Computes where retention by age and size (`retention.ms`, `retention.bytes`) starts a log.
 
-This only proposes. The log start moves when the group has committed the trim.
+Nothing is deleted here. The log start moves when the Raft group has committed the trim.
 """
 
 from __future__ import annotations
@@ -22,11 +22,14 @@ def retention_target(
     by_last_write: bool = False,
     beside: Mapping[BatchFile, int] | None = None,
 ) -> int | None:
-    """The new log start by these limits, or None if there is no change.
+    """Return the log start offset that retention calls for, or None if it does not change.
 
-    Only whole segments with committed entries are removed, oldest first, and as in Kafka also the
-    newest one. `by_last_write`: no timestamp makes a file younger than its last write. The bytes
-    `beside` a segment count as its own.
+    Only whole segments below the high watermark are removed, oldest first, and as in Kafka also the
+    newest one. By size, a segment goes only if the log still has `retention.bytes` without it: of
+    three segments of 100 bytes, a limit of 150 removes one.
+
+    With `by_last_write`, a file is also too old if its last write is, whatever its timestamps are.
+    The bytes that `beside` has for a segment count as its own.
     """
     beside = beside or {}
     excess = (
@@ -55,8 +58,11 @@ def tiered_retention_target(
     now_ms: int,
     high_watermark: int,
 ) -> int | None:
-    """The same for both tiers. Records that are in both count once; a local file in which the
-    remote tier ends is not counted, so that never too much is removed."""
+    """Return the log start offset that retention calls for in a tiered log, or None for no change.
+
+    Records that are both local and remote count once. A local file that is only partly uploaded is
+    not counted, so that never too much is removed.
+    """
     local = [each for each in segments if each.end_offset > tier.end]
     size = tier.segments.size_bytes + sum([each.size for each in local if each.base >= tier.end])
     excess = size - config.retention_bytes if config.retention_bytes >= 0 else -1

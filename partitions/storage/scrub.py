@@ -17,23 +17,24 @@ from raftlog.disk.cold_reads import ColdReads
 
 
 class LogScrub:
-    """One pass over a log, up to the end that it had at the beginning."""
+    """Verifies a log's files step by step, up to the end that the log had when the scrub began."""
 
     def __init__(self, log: PartitionLog, offset: int = 0) -> None:
         self.offset = offset
-        """The batches below it are verified."""
+        """The batches below this offset are verified."""
         self.is_over = False
         self._log = log
         self._end = log.end
         self._file: BatchFile | None = None
         self._position: int | None = None
-        """Up to which that file's tables are verified; None: all."""
+        """The current file's sidecar or index is verified up to this byte; None means
+        completely."""
         self._background = ColdReads()
         self._background.reactor = log.files.reactor
 
     def step(self, max_bytes: int) -> int:
-        """Verify the next part; returns its size. Raises CorruptLog. May be done again after
-        WouldBlock, and the log may change between steps."""
+        """Verify the next part of the log, and return its size in bytes. Raises CorruptLog. A step
+        may be retried after WouldBlock, and the log may change between steps."""
         log = self._log
         offset = min(max(self.offset, log.local_start_offset), log.end)
         file = log.file_at(offset)
@@ -51,14 +52,15 @@ class LogScrub:
         return len(batches)
 
     def _drop_buffered(self, file: BatchFile) -> None:
-        """What an earlier read has left in memory says nothing about the file as it is now."""
+        """Evict the file from the read buffer, so that the scrub sees what the file has now."""
         assert isinstance(file, Segment | CompactedFile)
         if (pool := self._log.files.pool) is not None:
             for path in file.all_paths():
                 pool.drop(path)
 
     def _verify_manifest(self) -> int:
-        """On the background thread, because its jobs replace the file."""
+        """Verify the manifest on the background thread, where no sync job can replace it
+        meanwhile."""
         if self._log.files.may_wait or self._background.reactor is None:
             return self._read_manifest()
         return self._background.read(MANIFEST_NAME, lambda: None, self._read_manifest)
@@ -84,7 +86,8 @@ class LogScrub:
 
 
 def verify(log: PartitionLog, low: int = 0, high: int | None = None) -> None:
-    """Read a log that is not in service, or only these offsets. Blocks; raises CorruptLog."""
+    """Verify a log that is not in service, from offset `low` to `high` or its end. This blocks, and
+    raises CorruptLog."""
     scrub = LogScrub(log, low)
     while not scrub.is_over and (high is None or scrub.offset < high):
         scrub.step(1024 * 1024)

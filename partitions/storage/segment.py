@@ -41,15 +41,14 @@ CHUNK_BYTES = threshold(32 * 1024, tiny=(512,))
 
 
 class FilePosition(NamedTuple):
-    """The position of an entry."""
+    """Where an entry starts: its byte position in the segment file, and its base offset."""
 
     position: int
-    """Byte position in the segment file."""
     offset: int
 
 
 class Cut(NamedTuple):
-    """A segment without its entries from index `first` on."""
+    """The state that a segment will have once its entries from index `first` on are truncated."""
 
     first: int
     end: FilePosition
@@ -71,7 +70,7 @@ class BatchFile(ABC):
     )
 
     has_gaps: ClassVar[bool]
-    """Need a batch not begin where the one before it ends?"""
+    """This is true if offsets may be missing between batches, as after a compaction."""
 
     def __init__(self, files: FileCache, log_path: str, base: int) -> None:
         self.files = files
@@ -81,50 +80,51 @@ class BatchFile(ABC):
         self.size = 0
         self.max_timestamp = -1
         self.unchecked_bytes = 0
-        """The batches up to this position may be later than the index says: see `time_check`."""
+        """Up to this position, records may have later timestamps than the index has; see
+        `time_check`."""
 
     @property
     @abstractmethod
     def points(self) -> ReadableIndex:
-        """The index."""
+        """The file's sparse index, for look-ups by offset and by time."""
 
     @abstractmethod
     def position_before(self, offset: int) -> FilePosition:
-        """A batch boundary at or shortly before the batch that holds `offset`."""
+        """Return a batch boundary at or shortly before the batch that holds `offset`."""
 
     def start_before(self, position: int) -> int:
-        """The last start of a batch at or before `position` that the index has; 0 if unknown."""
+        """Return the last indexed start of a batch at or before byte `position`; 0 if unknown."""
         return 0
 
     @property
     def file(self) -> File:
-        """The file; created by the first batch."""
+        """The open file of batches, which is created if it does not exist yet."""
         return self.files.get(self.log_path, create=True)
 
     def read(self, length: int, position: int) -> bytes:
-        """Bytes of the file, as `FileCache.read`."""
+        """Read bytes of the file. Raises CorruptLog, and under `nowait` also WouldBlock."""
         return self.files.read(self.log_path, length, position)
 
     def corrupt(self, position: int, text: str) -> Exception:
-        """An error with the byte position: CorruptLog, for a file on this disk."""
+        """Return the error to raise for damage at byte `position`: CorruptLog, for a local file."""
         return CorruptLog(f"{self.log_path} at byte {position}: {text}. {ADVICE}")
 
     def check_batch(self, position: int, header: BatchHeader) -> bytes:
-        """The whole batch; raises CorruptLog if its CRC does not match."""
+        """Read and return the batch at `position`. Raises CorruptLog if its CRC does not match."""
         batch = self.read(header.size, position)
         if not crc_matches(batch, header):
             raise self.corrupt(position, "the batch's CRC does not match its content")
         return batch
 
     def latest_of(self, position: int, header: BatchHeader) -> int:
-        """The largest timestamp of a batch."""
+        """Return a batch's largest timestamp, and decode its records if the header lacks that."""
         if hides_time(header):
             return latest_timestamp(self.check_batch(position, header), header)
         return header.max_timestamp
 
     def latest_ms(self) -> int:
-        """The time from which the file's age counts: its largest timestamp; without any, the last
-        write to it (KIP-33). While that is unknown, the file does not age."""
+        """Return the time from which retention counts the file's age: its largest timestamp, or
+        without any its last write (KIP-33). While that is unknown, the file does not age."""
         if self.unchecked_bytes:
             return TIMESTAMP_MAX
         if self.max_timestamp >= 0 or not self.size:
@@ -132,7 +132,7 @@ class BatchFile(ABC):
         return self.written_ms()
 
     def written_ms(self) -> int:
-        """The time of the last write to the file; TIMESTAMP_MAX if it is unknown."""
+        """Return the time of the last write to the file, or TIMESTAMP_MAX if it is unknown."""
         try:
             return self.files.fs.modified_ms(self.log_path)
         except CorruptLog:
@@ -141,10 +141,11 @@ class BatchFile(ABC):
     def headers(
         self, position: int, end: int, offset: int = -1
     ) -> Iterator[tuple[int, BatchHeader]]:
-        """(position, header) of the batches from `position` to `end`, a batch boundary.
+        """Yield the position and header of each batch from byte `position` to `end`, a batch
+        boundary.
 
-        Raises CorruptLog at bytes that cannot be a batch there, or not the next one (the first
-        is at `offset`, if given). The length of the last batch is confirmed only by its own CRC.
+        Raises CorruptLog at bytes that are not the next batch; the first must begin at `offset`, if
+        that is given. No CRC is checked, so nothing confirms the length of the last batch.
         """
         expected = offset
         while position < end:
@@ -166,7 +167,8 @@ class BatchFile(ABC):
             position += at
 
     def position_of(self, offset: int) -> int:
-        """Start of the batch that contains `offset`; the end for the end offset."""
+        """Return the byte position of the batch that contains `offset`; the file's size for its
+        end."""
         if offset >= self.end_offset:
             return self.size
         file_position = self.position_before(offset)
@@ -181,7 +183,8 @@ class BatchFile(ABC):
 
 
 class Segment(BatchFile):
-    """One segment. Indices and offsets are the log's, positions are bytes in the file."""
+    """One segment of the Raft log. Its indices and offsets are the log's, and its positions are
+    bytes in the `.log` file."""
 
     __slots__ = (
         "described",
@@ -215,34 +218,37 @@ class Segment(BatchFile):
         self.last_index = start.previous_index
         self.side_size = 0
         self.described = 0
-        """The bytes of the sidecar that the catalog describes."""
+        """The catalog (`log.catalog`) describes this many bytes of the sidecar."""
         self.first_timestamp = -1
-        """Timestamp of the first batch (ms), for `segment_ms`."""
+        """`segment.ms` counts from this timestamp of the first batch; -1 if there is none."""
         self.seen_ms = -1
-        """In its place if that batch has none: when the broker first looked at the segment."""
+        """This is when the broker first saw a batch in the segment, or -1. It replaces a missing
+        `first_timestamp`."""
         self.times_saved = False
-        """Does the sidecar say that the index has the true times?"""
+        """This is true if the sidecar records that the index has the records' true timestamps."""
         self.next_point = 0
         """The first batch from this position on becomes the next index point."""
         self.reset_tail(self.first_index, FilePosition(0, self.base))
 
     def opening(self) -> list[bytes]:
-        """The first bytes of the sidecar."""
+        """Return the first bytes of a new sidecar: the magic bytes and the START record."""
         return [MAGIC_BYTES, *self.frames([self.start])]
 
     def frames(self, records: Sequence[Record]) -> list[bytes]:
-        """The bytes of records that are written to the sidecar next."""
+        """Encode records that the caller writes to the sidecar next, and add them to its
+        checksum."""
         frames = [encode(record, self.salt) for record in records]
         for record, frame in zip(records, frames, strict=True):
             self.tables.written(record, frame)
         return frames
 
     def seal(self) -> Seal:
-        """The record of its end."""
+        """Return the sidecar record that marks the segment as complete at its present end."""
         return Seal(self.last_index, self.end_offset, self.size, self.max_timestamp)
 
     def all_paths(self) -> tuple[str, str, str]:
-        """All possible files of this segment."""
+        """Return the paths of the segment's `.log`, `.raft` and `.producers` files, existing or
+        not."""
         return self.log_path, self.raft_path, f"{self.path}.producers"
 
     @property
@@ -251,11 +257,11 @@ class Segment(BatchFile):
 
     @property
     def sidecar(self) -> File:
-        """The sidecar."""
+        """The open `.raft` file, which is created if it does not exist yet."""
         return self.files.get(self.raft_path, create=True)
 
     def began_ms(self, now_ms: int) -> int:
-        """The time from which `segment.ms` counts, for a segment that has a batch."""
+        """Return the time from which `segment.ms` counts. The segment must have a batch."""
         if self.first_timestamp >= 0:
             return self.first_timestamp
         if self.seen_ms < 0:
@@ -271,14 +277,14 @@ class Segment(BatchFile):
         self._tail_offset = array("Q", (file_position.offset,))
 
     def forget_tail(self) -> bool:
-        """Keep only the position of the end; returns whether there were others."""
+        """Drop the cached positions of entries, except the end. Return whether there were any."""
         had_any = len(self._tail_offset) > 1
         self.reset_tail(self.last_index + 1, FilePosition(self.size, self.end_offset))
         return had_any
 
     def note_batch(self, index: int, header: BatchHeader, latest: int, interval: int) -> None:
-        """The batch of entry `index` is appended, whose largest timestamp is `latest`; `interval`
-        is the index's, in bytes."""
+        """Update the index and the end for the appended batch of entry `index`. `latest` is its
+        largest timestamp, and `interval` the number of bytes between index points."""
         position = self.size
         if position >= self.next_point:
             if position:
@@ -297,7 +303,7 @@ class Segment(BatchFile):
         self.extend(position + header.length + LENGTH_PREFIX_BYTES, end_offset)
 
     def extend(self, position: int, offset: int) -> None:
-        """The newest entry ends at `position` and `offset`."""
+        """Add one entry, which ends at byte `position` and at `offset`."""
         self.last_index += 1
         self.size = position
         self.end_offset = offset
@@ -308,7 +314,8 @@ class Segment(BatchFile):
             self._tail_first += TAIL_ENTRIES
 
     def plan_cut(self, first: int) -> Cut:
-        """Do all reads that a cut at entry `first` needs, which is at most the next one."""
+        """Do all reads that a truncation at entry `first` needs, and change nothing. `first` is at
+        most `last_index` + 1."""
         end = self.locate(first)
         point = self.tables.floor_index(first - 1 - self.first_index)
         behind = self.headers(point.position, end.position)
@@ -316,7 +323,8 @@ class Segment(BatchFile):
         return Cut(first, end, point, latest)
 
     def cut(self, cut: Cut, interval: int) -> None:
-        """Remove entries; reads nothing. `interval` is the index's, in bytes."""
+        """Apply a planned truncation in memory, without a read. `interval` is the number of bytes
+        between index points."""
         keep = cut.first - self._tail_first + 1
         if keep > 0:
             del self._tail_position[keep:], self._tail_offset[keep:]
@@ -332,7 +340,7 @@ class Segment(BatchFile):
     # --- finding
 
     def locate(self, index: int) -> FilePosition:
-        """The position of entry `index`; for `last_index` + 1 the end."""
+        """Return where entry `index` starts; for `last_index` + 1, the segment's end."""
         at = index - self._tail_first
         if at >= 0:
             return FilePosition(self._tail_position[at], self._tail_offset[at])
@@ -355,19 +363,19 @@ class Segment(BatchFile):
     def next_batch(
         self, batches: Iterator[tuple[int, BatchHeader]], position: int
     ) -> tuple[int, BatchHeader]:
-        """The next of `headers`; raises CorruptLog if there is none, since the log has this
-        batch."""
+        """Return the next item of `batches`. The log has that batch, so raise CorruptLog if the
+        file does not."""
         found = next(batches, None)
         if found is None:
             raise self.corrupt(position, "a batch is missing")
         return found
 
     def entry_corrupt(self, index: int, text: str) -> CorruptLog:
-        """An error with the entry's index."""
+        """Return a CorruptLog that names this segment and the damaged entry."""
         return CorruptLog(f"{self.log_path}, entry {index}: {text}. {ADVICE}")
 
     def position_before(self, offset: int) -> FilePosition:
-        """A batch boundary at or shortly before the batch that holds `offset`."""
+        """Return a batch boundary at or shortly before the batch that holds `offset`."""
         tail = self._tail_offset
         if tail[0] <= offset:
             at = bisect_right(tail, offset) - 1
@@ -376,23 +384,23 @@ class Segment(BatchFile):
         return FilePosition(point.position, self.base + point.offset)
 
     def start_before(self, position: int) -> int:
-        """See `BatchFile`."""
+        """Return the last indexed start of a batch at or before byte `position`."""
         return self.tables.floor_position(position).position
 
     # --- reading entries
 
     def entry(self, zero: ZeroEntry) -> Entry:
-        """The entry as written by the group."""
+        """Convert the sidecar's record of an entry without offsets back into a Raft entry."""
         return Entry(zero.index, zero.term, zero.kind, zero.base, 0, zero.payload)
 
     def controls(self) -> list[Entry]:
-        """The CONTROL entries that a start must apply, in order."""
+        """Return the CONTROL entries that must be applied again after a restart, in order."""
         return [self.entry(zero) for zero in self.tables.kept if zero.kind is EntryKind.CONTROL]
 
     def read_from(self, low: int, high: int, max_bytes: int) -> list[Entry]:
-        """Entries low..high-1 of this segment; cut after `max_bytes`, at least one.
+        """Return the entries `low` to `high` - 1, as many as fit in `max_bytes`, but at least one.
 
-        Each batch's CRC and offset are checked; the log checks the terms.
+        Each batch's CRC and offset are checked here; the log checks the terms.
         """
         position, offset = self.locate(low)
         chunk = self._chunk(position, high, max_bytes)

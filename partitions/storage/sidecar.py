@@ -32,7 +32,7 @@ from raftlog.types import EntryKind
 
 MAGIC = b"QRaft\x00\x00\x01"
 RECORD_BYTES_MAX = 128 * 1024 * 1024
-"""Limit of one record; an entry without offsets is far smaller."""
+"""A longer record counts as invalid. An entry without offsets is far smaller."""
 
 _FRAME = Struct("<IIB")
 FRAME_BYTES = _FRAME.size
@@ -48,31 +48,32 @@ START, ZERO, TERM, POINTS, TRUNCATE, SEAL, ABORTED, TIMES = range(1, 9)
 
 
 class Start(NamedTuple):
-    """The start of a segment."""
+    """The first record of a sidecar, which tells where in which log the segment begins."""
 
     birth: tuple[int, int]
-    """Index and term at which the log that it belongs to was created or installed."""
+    """The index and term at which the log was created, or installed from a snapshot, identify
+    it."""
     base: int
     previous_index: int
     previous_term: int
     configuration: bytes
-    """The configuration in force there, encoded."""
+    """This is the encoded Raft configuration that is in force at the segment's start."""
 
 
 class ZeroEntry(NamedTuple):
-    """An entry without offsets."""
+    """A Raft entry that has no records and takes no offsets, such as a trim or a configuration."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
     kind: EntryKind
     base: int
     position: int
-    """Byte position in the segment of the batch that follows it."""
+    """The next batch starts at this byte position of the segment."""
     payload: bytes
 
 
 class Term(NamedTuple):
-    """A data entry that starts a term."""
+    """Records that a new Raft term begins with the batch at this index and offset."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     term: int
@@ -80,13 +81,14 @@ class Term(NamedTuple):
 
 
 class Points(NamedTuple):
-    """Encoded columns, see `offset_index.SparseIndex`."""
+    """A sidecar record with points of the sparse index, encoded by `SparseIndex.encode`."""
 
     columns: bytes
 
 
 class Truncate(NamedTuple):
-    """Entries from `first` on are removed."""
+    """Records that the entries from index `first` on were truncated, at this offset and
+    position."""
 
     first: int
     offset: int
@@ -94,7 +96,7 @@ class Truncate(NamedTuple):
 
 
 class Seal(NamedTuple):
-    """The end of a complete segment."""
+    """Records that a segment is complete, and where it ends."""
 
     last_index: int
     end_offset: int
@@ -103,30 +105,31 @@ class Seal(NamedTuple):
 
 
 class Aborted(NamedTuple):
-    """The entry that ends an aborted transaction."""
+    """Records that the entry at `index` is the marker of an aborted transaction."""
 
     index: int  # type: ignore[assignment]  # takes the name of tuple.index
     transaction: AbortedTransaction
 
 
 class Times(NamedTuple):
-    """The result of a `time_check`; it replaces the times in the records before it."""
+    """Records the true timestamps that a `time_check` has found. They replace those in the
+    sidecar's earlier records."""
 
     max_timestamp: int
     max_before: bytes
-    """The column of the index; empty if it is unchanged."""
+    """This is the index's corrected column of timestamps; empty if the column is unchanged."""
 
 
 Record = Start | ZeroEntry | Term | Points | Truncate | Seal | Aborted | Times
 
 
 def salt_of(base: int) -> int:
-    """The initial CRC value for the segment with this base offset."""
+    """Return the initial CRC value for the sidecar records of the segment at this base offset."""
     return int(crc32c(base.to_bytes(8, "little")))
 
 
 def encode(record: Record, salt: int) -> bytes:
-    """One record, framed."""
+    """Encode one sidecar record, preceded by its salted CRC, its length and its kind."""
     kind, body = _body(record)
     crc = crc32c(body, crc32c(_FRAME.pack(0, len(body), kind)[4:], salt))
     return _FRAME.pack(crc, len(body), kind) + body
@@ -153,9 +156,9 @@ def _body(record: Record) -> tuple[int, bytes]:
 
 
 def decode(data: bytes, salt: int, position: int) -> Iterator[tuple[int, Record]]:
-    """(end position, record) from `position` on, up to the first bytes that are not a record.
+    """Yield each record from `position` on with its end position, until the bytes are no record.
 
-    Memory is bounded by `data`; records are not checked against each other.
+    Memory is bounded by `data`. Records are not checked against each other.
     """
     size = len(data)
     while position + _FRAME.size <= size:

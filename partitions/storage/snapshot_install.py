@@ -39,14 +39,15 @@ class SnapshotReceiver:
         self._generation = part.new_generation()
         self._received = 0
         self._data = bytearray()
-        """The manifest's frame, and then each of its pages, as far as it is there."""
+        """This buffers the incomplete manifest, and later each incomplete page of remote
+        segments."""
         self._lengths: tuple[int, ...] = ()
         self._pages: list[RemoteIndexPage] = []
         self._manifest: SnapshotManifest | None = None
         self._files: FileReceiver
         self._paths: set[str] = set()
         self._own: SnapshotManifest | None = None
-        """The manifest of the new log, once a job writes it."""
+        """This is the manifest of the new log, once `install_job` has been called."""
 
     def write(self, cursor: int, data: bytes) -> int:
         """Add bytes of the stream from `cursor` on; returns the next expected cursor.
@@ -68,7 +69,7 @@ class SnapshotReceiver:
         return self._received
 
     def _add_to_manifest(self, data: memoryview) -> memoryview:
-        """Returns the bytes after the manifest."""
+        """Buffer the bytes of `data` that belong to the manifest, and return the rest."""
         if len(self._data) + len(data) > MANIFEST_BYTES_MAX:
             raise PeerFault(f"a partition snapshot has at most {MANIFEST_BYTES_MAX} bytes")
         begin = len(self._data)
@@ -78,7 +79,8 @@ class SnapshotReceiver:
         return data[max(0, size - begin) :]
 
     def _add_to_pages(self, data: memoryview) -> memoryview:
-        """Returns the bytes after the pages of remote segments."""
+        """Take the bytes of `data` that belong to the pages of remote segments, and return the
+        rest."""
         while data and len(self._pages) < len(self._lengths):
             missing = self._lengths[len(self._pages)] - len(self._data)
             self._data += data[:missing]
@@ -107,8 +109,8 @@ class SnapshotReceiver:
         return received
 
     def install_job(self) -> Callable[[], None]:
-        """A job that replaces the log on the disk: a crash leaves the old one or the new one. The
-        old one can be read until `install`, and must not be written."""
+        """Return a job that replaces the log on disk atomically: a crash leaves the old log or the
+        new one. The old log can be read until `install`, and must not be written."""
         received = self._begin_files()
         if len(self._pages) < len(self._lengths):
             raise PeerFault("the snapshot ends inside its list of remote segments")
@@ -123,14 +125,16 @@ class SnapshotReceiver:
         return self._sync.install_job(partial(encode_manifest, self._own))
 
     def install(self) -> None:
-        """Use the new log. Without an `install_job` before it, this blocks."""
+        """Switch to the new log in memory. If no `install_job` came first, this runs one, and
+        blocks."""
         if self._own is None:
             self.install_job()()
         assert self._own is not None
         self._installed(self._own)
 
     def discard(self) -> None:
-        """Give the files up. This asks the disk nothing, since the folder may be out of reach."""
+        """Have the received files deleted later, unless an install job may have made them part of
+        the log. This does no I/O, because the directory may be inaccessible."""
         if self._own is None:
             self._part.add_garbage(sorted(self._paths))
 

@@ -51,15 +51,15 @@ from raftlog.untrusted_cbor import InvalidCbor, decode_stored
 MANIFEST_NAME = "log.snapshot"
 RECENT_NAME = "log.producers"
 FORMER_NAME = f"{RECENT_NAME}.old"
-"""The table before the recent one, which is of no use to a start until its checkpoint is durable.
-Releases that do not know it remove it, as an unfinished file."""
+"""This file keeps the previous `log.producers`, because a restart cannot use the newer one until
+its checkpoint is durable. Releases that do not know it remove it, as an unfinished file."""
 MANIFEST_BYTES_MAX = 64 * 1024 * 1024
 _MANIFEST_MAGIC = b"QSnap\x00\x00"
 _PRODUCERS_MAGIC = b"QProd\x00\x00"
 _RECENT_MAGIC = b"QRecp\x00\x00"
 _HEAD = Frame("<II")
 _CBOR_LIST = 0x80
-"""The head of a list is that of its length, with this major type."""
+"""The head of a CBOR list is the encoding of its length, with these bits set."""
 
 
 _INT = Int()
@@ -119,21 +119,22 @@ _SAVED = {1: tuple_of(**_FIELDS_1), 2: tuple_of(**_FIELDS_2), 3: tuple_of(**_FIE
 _MANIFEST = {version: _manifest(states, _NOTHING) for version, states in _SAVED.items()}
 _MANIFEST[_TIERED] = _manifest(_SAVED[3], _TIER)
 _RECENT = {version: _recent(states) for version, states in _SAVED.items()}
-"""Schemas by version."""
+"""These dictionaries map a format version to its schema."""
 
 
 class SnapshotManifest(NamedTuple):
-    """The contents of a snapshot."""
+    """The contents of `log.snapshot`, which describes a log before its first segment."""
 
     birth: tuple[int, int]
-    """(index, term) at which the directory's log was created or installed: its identity."""
+    """The index and term at which the log was created, or installed from a snapshot, identify
+    it."""
     meta: SnapshotMeta
     log_start: int
     epochs: tuple[tuple[int, int], ...]
-    """(leader epoch, start offset) up to the snapshot's position."""
+    """These are the (leader epoch, start offset) pairs up to the snapshot's position."""
     states: StatesSnapshot
     segments: tuple[CompactedSegment, ...] = ()
-    """The compacted files, from the log's start to the snapshot's position."""
+    """These compacted files hold the records from the log's start to the snapshot's position."""
     tier: Tier = NO_TIER
 
 
@@ -143,8 +144,8 @@ def encode_manifest(manifest: SnapshotManifest) -> bytes:
 
 
 def manifest_parts(manifest: SnapshotManifest, producers: bytes = b"") -> list[bytes]:
-    """The same without copying the pages: the frame, and then these. `producers` is the result of
-    `encode_producers`, if the caller has it."""
+    """Encode a manifest in parts, so that its pages of remote segments need no copy: first the
+    frame, then each page. `producers` is the result of `encode_producers`, if the caller has it."""
     position, tier = manifest.meta.position, manifest.tier
     is_tiered = bool(tier.index or tier.restored_end)
     version, states = _pack(manifest.states, producers, in_full=is_tiered)
@@ -178,7 +179,8 @@ def decode_manifest(data: bytes, name: str) -> SnapshotManifest:
 
 
 def with_pages(manifest: SnapshotManifest, pages: Sequence[RemoteIndexPage]) -> SnapshotManifest:
-    """Complete the result of `decode_manifest_frame`. Raises ValueError if they do not fit."""
+    """Add the pages of remote segments to a manifest from `decode_manifest_frame`. Raises
+    ValueError if they do not fit."""
     if not pages:
         return manifest
     segments = RemoteList(pages)
@@ -188,7 +190,8 @@ def with_pages(manifest: SnapshotManifest, pages: Sequence[RemoteIndexPage]) -> 
 
 
 def decode_manifest_frame(data: bytes, name: str) -> tuple[SnapshotManifest, tuple[int, ...]]:
-    """A manifest without its remote segments, and the lengths of their pages."""
+    """Decode a manifest without its remote segments, and return it with the lengths of their
+    pages."""
     body = _unframe(_MANIFEST_MAGIC, data, name, _MANIFEST)
     *birth, index, term, offset, configuration, start, epochs, states, remote, segments = body
     try:
@@ -209,7 +212,8 @@ def _frame_bytes(data: bytes) -> int:
 
 
 def check_manifest(data: bytes, name: str) -> None:
-    """Like `decode_manifest`, but only the checksum: there may be many producers to decode."""
+    """Raise CorruptLog if a manifest's checksum is wrong. Its producers, which may be many, are
+    only decoded if pages of remote segments follow."""
     if _frame_bytes(data) < len(data):
         decode_manifest(data, name)  # only the frame tells the pages apart
     else:
@@ -217,7 +221,7 @@ def check_manifest(data: bytes, name: str) -> None:
 
 
 def manifest_bytes(data: Buffer) -> int | None:
-    """Size of the manifest's frame that begins with `data`; None if that is too short to tell."""
+    """Return the size of the manifest frame that `data` begins, or None if `data` is too short."""
     start = len(_MANIFEST_MAGIC) + 1
     if len(data) < start + _HEAD.size:
         return None
@@ -235,10 +239,10 @@ def decode_states(data: bytes, name: str) -> StatesSnapshot:
 
 
 def encode_recent(position: LogPosition, snapshot: StatesSnapshot) -> bytes:
-    """The `log.producers` file: the states at an entry.
+    """Encode the `log.producers` file, which has the producers and transactions as of one entry.
 
-    Index and term identify the entry (log matching), so the file need not be changed when the log
-    is truncated: it is valid if the log still has that entry.
+    Index and term identify the entry (Raft's log matching), so the file need not be changed when
+    the log is truncated: it is valid if the log still has that entry.
     """
     version, states = _pack(snapshot)
     return _frame(_RECENT_MAGIC, version, [position.index, position.term, states])
@@ -252,8 +256,9 @@ def decode_recent(data: bytes, name: str) -> tuple[LogPosition, StatesSnapshot]:
 
 
 def encode_producers(producers: Mapping[int, ProducerState]) -> bytes:
-    """The CBOR list of a table's producers. Each is encoded by a call of its own, because cbor2
-    keeps the interpreter's lock: one call for all would stop the event loop from any thread."""
+    """Encode a table's producers as a CBOR list. Each is encoded by a call of its own, because
+    cbor2 keeps the interpreter's lock: one call for all would stop the event loop from any
+    thread."""
     head = bytearray(cbor2.dumps(len(producers)))
     head[0] |= _CBOR_LIST
     return b"".join(
@@ -308,7 +313,8 @@ def _unframe(magic: bytes, data: bytes, name: str, kinds: Mapping[int, CborSchem
 def _pack(
     snapshot: StatesSnapshot, producers: bytes = b"", *, in_full: bool = False
 ) -> tuple[int, list[Any]]:
-    """(version, states); `in_full`: the newest version."""
+    """Return the lowest format version that holds the states, and their fields in that version.
+    `in_full` forces the newest version."""
     states = [snapshot.offset, -1, _Encoded(producers or encode_producers(snapshot.producers))]
     transactions = [list(pair) for pair in sorted(snapshot.transactions.items())]
     if snapshot.samples or in_full:
@@ -325,7 +331,8 @@ def _unpack(
     transactions: tuple[tuple[int, int], ...] | None = None,
     samples: tuple[tuple[int, int], ...] = (),
 ) -> StatesSnapshot:
-    """Version 1 has no `transactions`, and an unused number in place of coordinators' epochs."""
+    """Build the states from their decoded fields. Version 1 has no `transactions`, and an unused
+    number in place of the coordinators' epochs."""
     first_offsets = dict(transactions or ())
     producers = {
         producer: ProducerState(

@@ -1,9 +1,18 @@
-"""Tracks unsynced files of a log, and makes jobs to sync them.
+"""Tracks the unsynced files of a log, and makes the jobs that sync them.
 
 Jobs run on a storage thread, one at a time per log; everything else runs on the event loop. A job
 syncs the files that were dirty when it was created. It does not change the log's state in memory,
 except for releasing pins. An error in it is final: it ends the process, or for CorruptLog (the
 log's directory is missing after its files were synced) only takes its group offline.
+
+A job takes these steps in this order, so that a crash may come between any two:
+
+1. Sync the dirty segments and sidecars.
+2. Write the tables of producers, which describe those segments.
+3. Sync the directory, and its parent, so that new names are durable.
+4. Update the catalog, whose rows must only describe durable bytes.
+5. Replace the manifest atomically. From then on, a restart ignores the trimmed segments.
+6. Allow the files that the manifest no longer needs to be deleted.
 """
 
 from __future__ import annotations
@@ -32,17 +41,18 @@ from raftlog.seams import File
 from raftlog.types import Buffer
 
 PINNED_MAX = 2048
-"""Unsynced files of all logs; above it, a log has at most..."""
+"""Once all logs together have this many unsynced files, DIRTY_MIN limits each log."""
 DIRTY_MIN = 6
-"""...so many and those of one more segment."""
+"""When PINNED_MAX is reached, a log with this many unsynced files delays its next segment."""
 RECENT_BYTES = 64 * 1024
-"""The most that the opening of a log writes, at the end of a file."""
+"""Opening a log writes at most this many bytes, at the end of a file."""
 _DETAIL = Struct("<BQIQQQ")
 _VERSION = 1
 
 
 class Detail(NamedTuple):
-    """The log-specific part of a checkpoint."""
+    """The part of a checkpoint that only a partition's log understands: the log's identity, and the
+    active segment's base offset, size and sidecar size."""
 
     birth: tuple[int, int]
     base: int
@@ -51,7 +61,7 @@ class Detail(NamedTuple):
 
 
 def encode_detail(birth: tuple[int, int], base: int, size: int, side_size: int) -> bytes:
-    """Encode Checkpoint.detail."""
+    """Encode the fields of a `Detail` for `Checkpoint.detail`."""
     return _DETAIL.pack(_VERSION, *birth, base, size, side_size)
 
 
@@ -67,13 +77,14 @@ def decode_detail(data: bytes) -> Detail:
 
 
 class _Work(NamedTuple):
-    """The work of one job."""
+    """What one sync job has to do, captured on the event loop when the job was made."""
 
     files: tuple[File, ...]
     names: bool
     created: int
     parent: int
-    """The number that `FileCache.note_directory` gave the log; 0 if its name is durable."""
+    """This is the log's number from `FileCache.note_directory`; 0 if the name of the log's
+    directory is already durable."""
     producers: Callable[[], bytes] | None
     segment_tables: Sequence[StatesSnapshot]
     manifest: Callable[[], bytes] | None
@@ -83,7 +94,8 @@ class _Work(NamedTuple):
 
 
 class PinnedSegment:
-    """A segment that the write-ahead log refers to; a `raftlog.storage.PinnedFile`."""
+    """A segment file that stays open because the write-ahead log refers to its batches. It
+    implements `raftlog.storage.PinnedFile`."""
 
     __slots__ = ("_created", "_file", "_files", "_state", "path")
 
@@ -109,7 +121,7 @@ class PinnedSegment:
 
 
 def parent_of(path: str) -> str:
-    """The directory that holds `path`; '' is the root."""
+    """Return the directory that holds `path`; '' is the root."""
     return path.rpartition("/")[0]
 
 
@@ -140,13 +152,15 @@ class SyncState:
         self._parent_dirty = files.note_directory()
         self._closed = False
         self._installs = self._installed = 0
-        """Snapshots that have replaced the log in memory, and on the disk."""
+        """These count the snapshots that have replaced the log in memory, and on the disk. A job
+        compares them with the count at its creation, so that it writes no metadata of a replaced
+        log."""
         self._manifests = self._manifests_done = 0
-        """Jobs with a manifest that were made, and that have run."""
+        """These count the jobs with a manifest that were made, and that have run."""
         self._catalog: Callable[[], None] | None = None
         self.created, self.durably_created = 1, 0
-        """The number of files that were begun, and of those whose names are durable. The files that
-        the log was opened with count as one."""
+        """These count the files that were created, and those whose names are durable. All files
+        that the log was opened with count as one."""
 
     def write(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
         """Write to a file and mark it as dirty."""
@@ -157,7 +171,8 @@ class SyncState:
         file.pwrite(buffers, position)
 
     def write_direct(self, path: str, buffers: Sequence[Buffer], position: int) -> None:
-        """Like `write`, for an append whose `pin` is synced next; see `write_queue`."""
+        """Append to a segment whose sync follows at once (see `pin`). The write may be left to that
+        sync, which bypasses the page cache; see `write_queue`."""
         file = self._dirty.get(path) or self.touch(path, 0)
         if not position or not isinstance(file, PartitionFile):
             self.write(path, buffers, position)
@@ -165,7 +180,8 @@ class SyncState:
             self.files.fs.queues[path] = queue
 
     def write_early(self, path: str, size: int) -> None:
-        """A file that was just written has completed a piece; see `early_writes`."""
+        """Ask the kernel to begin writing back a segment that has grown to `size`; see
+        `early_writes`."""
         if self.files.early is not None and isinstance(self._dirty[path], PartitionFile):
             self.files.early.add(path, size)
 
@@ -175,21 +191,22 @@ class SyncState:
                 self.files.early.cancel(path)
 
     def finish_writes(self, path: str) -> None:
-        """Block until a file has all that was written, also for other processes."""
+        """Block until the file's queued writes are done, so that other processes can read them."""
         queue = self.files.fs.queues.get(path)
         if queue is not None:
             queue.finish()
             del self.files.fs.queues[path]
 
     def touch(self, path: str, recent_bytes: int = RECENT_BYTES) -> File:
-        """The file at `path`, which the next job will sync; see `FileCache.pin`."""
+        """Mark the file at `path` for the next sync job, and return it; see `FileCache.pin`."""
         file = self._dirty.get(path)
         if file is None:
             file = self._dirty[path] = self.files.pin(path, recent_bytes)
         return file
 
     def pin(self, path: str) -> PinnedSegment | None:
-        """A file that was just written, to be synced before the next job; None if it is closed."""
+        """Keep a file that was just written open, so that it can be synced before the next job.
+        Return None if it is not dirty, or could not stay open."""
         file = self._dirty.get(path)
         if file is None or isinstance(file, ClosedWrites):
             return None
@@ -202,7 +219,7 @@ class SyncState:
         self.durably_created = max(self.durably_created, created)
 
     def may_create(self) -> bool:
-        """Whether another segment may be begun before the next job has closed files."""
+        """Return whether the limits on unsynced files allow this log another segment now."""
         return len(self._dirty) < DIRTY_MIN or self.files.pinned < PINNED_MAX
 
     def create(self, path: str, buffers: Sequence[Buffer]) -> int:
@@ -213,16 +230,16 @@ class SyncState:
         return size
 
     def cut(self, path: str, position: int, size: int) -> None:
-        """Truncate a file of `size` bytes."""
+        """Truncate a file that has `size` bytes to `position` bytes."""
         if position < size:
             self.touch(path, 0).truncate(position)
 
     def names_changed(self) -> None:
-        """Another process has made files in the directory: the next job syncs their names."""
+        """Make the next job sync the directory, because another process has created files in it."""
         self._names_dirty = True
 
     def remove(self, segment: Segment) -> None:
-        """Remove a segment's files; durable with the next job."""
+        """Delete a segment's files now. The next job makes the deletion durable."""
         self.forget(segment)
         self._names_dirty = True
         for path in segment.all_paths():
@@ -243,12 +260,13 @@ class SyncState:
             self.files.forget(path)
 
     def also(self, catalog: Callable[[], None] | None) -> None:
-        """The next job writes the catalog: after it has synced the files, before the manifest."""
+        """Give the next job a function that writes the catalog. The job calls it after it has
+        synced the files, and before it writes the manifest."""
         self._catalog = catalog
 
     @property
     def owes_manifest(self) -> bool:
-        """Has a job yet to write its manifest?"""
+        """Whether a job that writes a manifest has been made, and has not finished yet."""
         return self._manifests_done < self._manifests
 
     def job(
@@ -258,10 +276,12 @@ class SyncState:
         producers: Callable[[], bytes] | None = None,
         segment_tables: Sequence[StatesSnapshot] = (),
     ) -> Job:
-        """Make everything up to now durable; then, with a manifest, remove the files `garbage`.
+        """Return a job that makes all writes so far durable. With a `manifest`, the job then writes
+        that, and has the files `garbage` deleted.
 
-        `manifest` and `producers` make the content of these files, on the storage thread.
-        `segment_tables` become the `.producers` files of the segments at their offsets.
+        `manifest` and `producers` return the contents of `log.snapshot` and `log.producers`, and
+        are called on the storage thread. `segment_tables` become the `.producers` files of the
+        segments at their offsets.
         """
         self._manifests += manifest is not None
         self._cancel_early(self._dirty)
@@ -328,13 +348,14 @@ class SyncState:
             list(garbage.remove(self.files.fs))
 
     def close(self) -> None:
-        """Jobs that have not begun no longer change the directory. It may be removed after those
-        that have."""
+        """Keep jobs that have not begun from changing the directory. It may be removed once the
+        running jobs have finished."""
         self._closed = True
         self._forget(list(self._dirty))
 
     def install_job(self, manifest: Callable[[], bytes]) -> Job:
-        """Sync what was received, then replace the log durably by `manifest`."""
+        """Return a job that syncs the received files of a snapshot, and then writes its `manifest`.
+        That atomic rename is the moment at which the new log replaces the old one on disk."""
         self._names_dirty = True
         return partial(self._install, self.job(), manifest)
 
@@ -345,7 +366,8 @@ class SyncState:
             self._write_manifest(manifest(), "install")
 
     def installed(self, paths: Sequence[str]) -> None:
-        """The log that the install job has written is in use: remove these files of the old one."""
+        """Delete these files of the old log, now that the log of an installed snapshot is in
+        use."""
         self._installs += 1
         self._names_dirty = True  # The sidecar of the new log is made without `write`.
         self._forget(paths)

@@ -20,22 +20,25 @@ STEP_RECORDS = threshold(20_000, tiny=(2,))
 
 
 class TimeCheck:
-    """The check of one file, in steps: `read` on a storage thread, then `apply` on the loop."""
+    """Checks one file's timestamps in steps: `read` on a storage thread, then `apply` on the
+    loop."""
 
     def __init__(self, file: BatchFile) -> None:
         self.file = file
         self._end = file.unchecked_bytes
         self._position = self._reached = 0
         self._latest = -1
-        """The largest hidden timestamp so far."""
+        """This is the largest timestamp so far among batches whose header hides their records'
+        time."""
         self._is_wrong = False
-        """Is a record later than the header of its batch says?"""
+        """This is true once a record was found that is later than its batch's header claims."""
         self._found = [(0, -1)]
-        """(position, `_latest` from there on), for this step."""
+        """These pairs have each position in this step at which `_latest` rose, and its new
+        value."""
 
     @property
     def is_over(self) -> bool:
-        """The file is checked; or it was truncated, and needs a new check."""
+        """Whether the file is completely checked, or was truncated and needs a new check."""
         return self.file.unchecked_bytes != self._end or not self._end
 
     def read(self) -> None:

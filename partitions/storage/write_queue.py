@@ -15,7 +15,7 @@ from raftlog.types import Buffer
 
 
 class WriteQueue:
-    """Appends to one file. The event loop adds them, and any thread may `finish` them."""
+    """Queues appends to one file. The event loop adds them, and any thread may `finish` them."""
 
     __slots__ = (
         "_buffers",
@@ -32,11 +32,12 @@ class WriteQueue:
         self._file = file
         self._buffers: list[Buffer] = []
         self._direct = 0
-        """So many of the buffers end with one whose sync is due."""
+        """A sync is due for this many of the first buffers, and will write them."""
         self.start = self.end = 0
-        """The range of the file that is not written yet."""
+        """The file's bytes from `start` to `end` are still in the queue."""
         self._changing = Lock()
-        """Never held during a direct write, so the event loop may take it."""
+        """This lock guards the queue. It is never held during a direct write, so the event loop may
+        take it."""
         self._writing = Lock()
         self._failure: OSError | None = None
 
@@ -45,7 +46,7 @@ class WriteQueue:
         self._put(buffers, offset, is_direct=True)
 
     def pwrite(self, buffers: Sequence[Buffer], offset: int) -> None:
-        """An ordinary write, which takes effect after the queued ones."""
+        """Write through the page cache, or queue the write if earlier ones are still queued."""
         self._put(buffers, offset, is_direct=False)
 
     def _put(self, buffers: Sequence[Buffer], offset: int, *, is_direct: bool) -> None:

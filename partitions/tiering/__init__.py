@@ -1,19 +1,26 @@
-"""What leaders do for tiered topics: upload, describe and remove objects. It is sans-I/O.
+"""The jobs of tiered storage: leaders upload, describe and delete objects. The code is sans-I/O.
 
-`service` looks at the broker's tiered replicas periodically. A partition that it leads has a
-`leader` for the term, whose jobs `scheduler` shares out with those of `local_copies` and
-`deleted_topics`. `claim` says whether the partition's folder is this log's, and `garbage` which
-objects may be removed. A restored partition's leader first copies those of its source (`restore`).
-`scrub` finds bad objects, and `moving` those that a new URL lacks, both with `checks`.
-`ownership` says whether this cluster may change the object store at all, by the `owner_tokens`
-there, and `owned_store` enforces that for all jobs.
+    service         checks the broker's tiered replicas periodically; start reading here
+    leader          runs the jobs of one partition during one term of its leader
+    scheduler       queues all jobs, and backs off after failures
+    claim           decides whether a partition's folder belongs to this log
+    garbage         decides which objects may be deleted
+    local_copies    deletes local segments that are in the object store
+    deleted_topics  deletes the objects of deleted topics
+    restore         copies the objects of a restored partition from its source
+    scrub, moving   find bad objects, and those that a new URL lacks, both with `checks`
+    ownership       decides whether this cluster may change the object store at all, by the
+                    `owner_tokens` there; `owned_store` enforces that for all jobs
+    surroundings    bundles what the jobs use of their broker
 
-Rules:
-- Only the cluster that owns the folders writes there, and it removes nothing soon after a start.
+A log *names* an object once a committed entry has added it to the log's list of remote segments.
+The rules:
+
+- Only the cluster that owns the folders writes there, and it deletes nothing soon after a start.
 - An object's key has the term of its upload, and only the leader of that term names it in the log.
-- A local copy goes only after the entry that names its object is committed, and the object
-  was seen with its size.
-- Nothing is uploaded or removed in a folder that has what the log lacks.
-- An object goes only after a manifest without it is stored.
+- A local copy is deleted only after the log names its object, and the object was seen with its
+  size.
+- Nothing is uploaded or deleted in a folder that has records which the log lacks.
+- An object is deleted only after a manifest without it is stored.
 - Nothing here holds up the log: an object store that fails only makes the local part longer.
 """

@@ -21,13 +21,16 @@ class ObjectDamaged(ObjectStoreError):
     def __init__(self, key: str, reason: str, chunks: range) -> None:
         super().__init__(f"the object {key} is damaged: {reason}")
         self.chunks = chunks
-        """This is the one damaged chunk, or none for an index."""
+        """This range has the number of the one damaged chunk; it is empty if the index is
+        damaged."""
 
 
 async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
-    """A sentence if one of its objects is missing, or has another size. Raises ObjectStoreError."""
+    """Return a message if one of the segment's two objects is missing or has the wrong size, and ""
+    otherwise. Raises ObjectStoreError."""
     for key, size in ((segment.data_key, segment.size), (segment.index_key, segment.index_size)):
         try:
+            # Ask for two bytes from the last one on: only an object of the right size returns one.
             last = await Call[bytes](partial(store.get, key, max(0, size - 1), 2, background=True))
         except ObjectMissing as error:
             return str(error)
@@ -39,8 +42,11 @@ async def fault_of(store: ObjectStore, segment: RemoteSegment) -> str:
 async def compare_page(
     store: ObjectStore, named: RemoteList, first: RemoteSegment
 ) -> tuple[list[RemoteSegment], int]:
-    """List one page, from a segment on. Returns the segments that it does not show with their
-    sizes, which `fault_of` has to judge, and the offset up to which it has compared."""
+    """Compare one page of the store's listing, from the segment `first` on, with the list `named`.
+
+    Return the segments that the page does not show with their sizes, which the caller must check
+    with `fault_of`, and the offset up to which the list was compared.
+    """
     after = f"{first.prefix}/{first.base:020d}"
     page = await Call[ObjectListing](partial(store.list, first.prefix, after))
     sizes = {each.key: each.size for each in page.objects}
@@ -64,7 +70,7 @@ def checked_index(segment: RemoteSegment, data: bytes) -> RemoteIndex:
 
 
 def check_chunks(segment: RemoteSegment, index: RemoteIndex, chunks: range, data: bytes) -> None:
-    """Raise ObjectDamaged unless these are the bytes of these chunks."""
+    """Raise ObjectDamaged unless `data` has the checksums that `index` has for these `chunks`."""
     for at, number in enumerate(chunks):
         if not index.has_chunk(number, data[at * CHUNK_BYTES : (at + 1) * CHUNK_BYTES]):
             reason = f"the checksum of the bytes from {number * CHUNK_BYTES} on is wrong"

@@ -42,8 +42,8 @@ from raftlog.tasks import Call
 log = get_logger()
 
 RANDOM_BITS: Final = 16
-"""A serial is the commit index, and then these. Copies of one log have the same terms and indexes,
-and must not write the same keys."""
+"""The serial in an upload's key is the commit index, followed by this many random bits. Copies of
+one log have the same terms and indexes, and must not write the same keys."""
 _MARKER_TEXT: Final = (
     b"A broker has found records in this partition's folder that its log lacks, or another cluster "
     b"that writes there. While this object exists, deleting the topic leaves the folder.\n"
@@ -51,33 +51,36 @@ _MARKER_TEXT: Final = (
 
 
 class UploadStop(NamedTuple):
-    """Why a leader neither uploads nor removes."""
+    """Tells why a partition's leader has stopped uploading and deleting objects."""
 
     reason: str
     start: int
     end: int
-    """The offsets of the other history's objects; none if `start` is not below this."""
+    """The objects that the log does not know have the offsets `start` to `end` - 1. There are none
+    if `start` is not below `end`."""
     id: str
-    """It changes with what was found, so an operator gives up only what was shown. It is empty if
-    the cluster does not own the folder: then nothing can be given up."""
+    """An operator passes this id to resume. It changes with what was found, so that only what was
+    shown is given up. It is empty if the cluster does not own the folder: then nothing can be given
+    up."""
     folder: str
-    """The topic's."""
+    """This is the topic's folder in the object store."""
 
 
 class _Found(NamedTuple):
     head: Head | None
     end: int
-    """The highest of the segments that were listed."""
+    """This is the highest end offset of the segments that were listed."""
 
 
 def new_serial(replica: PartitionReplica, around: Surroundings) -> int:
-    """For the keys of a leader's uploads from now on."""
+    """Return a new serial for the keys of a leader's uploads from now on."""
     random = around.reactor.random.getrandbits(RANDOM_BITS)
     return replica.group_handle.node.commit << RANDOM_BITS | random
 
 
 class Claim:
-    """Of one leader, in one term. Its requests raise ObjectStoreError."""
+    """Tracks whether one leader, in one term, may write and delete in its partition's folder. Its
+    coroutines raise ObjectStoreError."""
 
     def __init__(
         self,
@@ -90,9 +93,9 @@ class Claim:
         self.is_held = False
         self.stop: UploadStop | None = None
         self.accepted = ""
-        """The id of the stop whose records an operator has given up."""
+        """This is the id of the `UploadStop` whose records an operator has given up."""
         self.discards = False
-        """The other history's objects are still to be removed."""
+        """This is true while objects that an operator has given up are still to be deleted."""
         self._accepted_us = 0
         self._replica = replica
         self._prefix = prefix
@@ -102,13 +105,25 @@ class Claim:
         self._has_marker = False
 
     async def confirm(self) -> bool:
-        """Was this the leader at a moment after the call? Then no successor has written before."""
+        """Return whether this replica was still the leader at some moment after the call. If so,
+        nothing that was listed before the call comes from a later leader."""
         return self._leads() and await Call[bool](self._replica.confirm) and self._leads()
 
     async def take(self) -> bool:
-        """Compare the folder with the log. True if the claim is held afterwards."""
+        """Compare the folder with the log, and return whether the claim is held afterwards.
+
+        | The folder has                                  | Result                          |
+        |-------------------------------------------------|---------------------------------|
+        | only what the log knows                         | held                            |
+        | records or partitions that this cluster lacks   | stop, and leave a marker        |
+        | a head above this leader's own                  | held, with a contested head     |
+        | a contested head above this leader's own        | stop, and leave a marker        |
+        | a stop's cause, which an operator has given up  | held; its objects are discarded |
+        """
         found = await self._list(f"{self._replica.log.tier.end:020d}")
         stop = await self._compare(found)
+        # Confirm the leadership only after the listing. Otherwise a deposed leader would take its
+        # successor's uploads for another history's.
         if not await self.confirm():
             return False
         is_overtaken = self._writer.has_written and self._writer.is_below(found.head)
@@ -145,24 +160,29 @@ class Claim:
 
     @property
     def lacks_marker(self) -> bool:
-        """Is the leader stopped, and has it yet to leave its marker?"""
+        """Whether the leader is stopped, and has yet to store the marker that protects the
+        folder."""
         return self.stop is not None and not self._has_marker
 
     async def holds(self) -> bool:
-        """Look again. The claim is lost if there is a higher manifest."""
+        """List the manifests again, and return whether the claim is still held. A higher one ends
+        it."""
         if self.is_held and self._writer.is_below((await self._list(HEADS)).head):
             self.is_held = False
         return self.is_held
 
     def is_discard_due(self) -> bool:
-        """Without tokens, this may be a clone. An original that runs then takes the folder back
-        during a wait, which ends the discard."""
+        """Return whether the objects that an operator has given up may be deleted now.
+
+        Without owner tokens, this cluster may be a clone. It then waits, so that a running original
+        can take the folder back, which cancels the deletion.
+        """
         around = self._around
         wait_us = 0 if around.ownership.has_tokens else removal_wait_us(around.queues.limits())
         return around.reactor.now_us() >= self._accepted_us + wait_us
 
     def discarded(self) -> None:
-        """The other history's objects and the marker are removed."""
+        """Record that the objects of the other history, and the marker, have been deleted."""
         self.discards = self._has_marker = False
         self.accepted = ""
 
@@ -195,7 +215,8 @@ class Claim:
         return self._lacks(start, found.end, found) if found.end > known_end else None
 
     def _knows(self, segment: RemoteSegment) -> bool:
-        """Does the log name this segment, or did it once?"""
+        """Return whether the log names this segment of a stored manifest, or may once have named
+        it."""
         replica, tier = self._replica, self._replica.log.tier
         if not tier.end and tier.index:  # tiering was turned off by that entry
             is_earlier = segment.term == TERM or segment.serial >> RANDOM_BITS < tier.index
@@ -205,7 +226,8 @@ class Claim:
         return tier.segments.at(segment.base) == segment
 
     async def _lacks_partitions(self, count: int) -> bool:
-        """The folders of added partitions would go with the topic, and no leader looks there."""
+        """Return whether the topic has fewer than `count` partitions in this cluster. The folders
+        of the others would be deleted with the topic, and no leader checks them."""
 
         def lacks() -> bool:
             topic = self._around.image().topics.get(self._replica.topic_id)

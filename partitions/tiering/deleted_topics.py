@@ -29,11 +29,12 @@ from raftlog.logs import get_logger
 log = get_logger()
 
 LISTING_INTERVALS: Final = 30
-"""Between two listings of a folder that was empty. After removals the distance grows up to this."""
+"""An empty folder is listed again after this many intervals of tiered storage. After deletions, the
+pause grows from one interval up to this."""
 
 
 class DeletedTopic:
-    """Empties one topic's folder."""
+    """Deletes the objects in the folder of one deleted topic."""
 
     def __init__(
         self, topic: str, prefix: str, around: Surroundings, forget: Callable[[], None]
@@ -47,14 +48,15 @@ class DeletedTopic:
         self._due_us = 0
         self._intervals = Backoff(1, LISTING_INTERVALS)
         self._after = ""
-        """The last key of a listing that has not ended."""
+        """An unfinished listing of the folder continues after this key."""
         self._has_removed = False
         self._quiet_us: int | None = None
-        """Since then the folder was empty at each listing, and all brokers have been heard."""
+        """Since this time, every listing has found the folder empty, and no broker was fenced."""
         self._all_heard = False
 
     def look(self, all_heard: bool) -> None:
-        """To be called periodically. `all_heard`: no broker is fenced."""
+        """Schedule the job if it is due; call this periodically. `all_heard` means that no broker
+        is fenced."""
         self._all_heard = all_heard
         if not all_heard:
             self._quiet_us = None
@@ -65,7 +67,7 @@ class DeletedTopic:
         return self._around.ownership.may_remove and self._around.reactor.now_us() >= self._due_us
 
     async def _turn(self) -> bool:
-        """Remove a page of objects."""
+        """Delete the objects in one page of the listing. Return whether more pages follow."""
         around = self._around
         if not self._is_due():
             return False
@@ -99,7 +101,8 @@ class DeletedTopic:
         return is_kept
 
     def _listed(self) -> bool:
-        """A listing of the whole folder has ended."""
+        """Schedule the next listing of the folder, or forget the topic if it has been empty for
+        long enough."""
         if self._has_removed:
             self._has_removed = False
             return self._pause()

@@ -22,20 +22,23 @@ from partitions.storage.remote.segments import RemoteList, parse_key
 
 
 class RemoteGarbage(NamedTuple):
-    """The committed state of a partition, as its leader has seen it in its own term."""
+    """Decides which objects of a partition may be deleted, from the committed state that its leader
+    has seen in its own term."""
 
     prefix: str
     term: int
     log_start: int
     segments: RemoteList
     head: Head
-    """This term's stored manifest that says the same; the next one if tiering is off, so that no
-    manifest is left."""
+    """Manifest heads below this one are garbage. It is the stored head that describes this state;
+    if tiering is off, it is the one after that, so that no manifest is left."""
     serial: int
-    """That of the term's uploads from now on."""
+    """The leader's uploads from now on have this serial. Its earlier ones are garbage unless
+    named."""
 
     def has(self, key: str) -> bool:
-        """May this object be removed? Not if it is in another folder, or no broker wrote it."""
+        """Return whether the object `key` may be deleted. That is never so for an object in another
+        folder, or one that no broker wrote."""
         if key.rpartition("/")[0] != self.prefix:
             return False
         head = parse_head(key)
@@ -47,8 +50,12 @@ class RemoteGarbage(NamedTuple):
         return name.end <= self.log_start or (name.term, name.serial) < (self.term, self.serial)
 
     def has_or_is_foreign(self, key: str) -> bool:
-        """The same if no successor has written it, and an operator has given up all that is from
-        another history: that may have any term and serial."""
+        """Return whether the object `key` is garbage, or belongs to another history of the log,
+        whose objects may have any term and serial.
+
+        Use this only after an operator has given those up, and if no later leader can have written
+        `key`.
+        """
         name = parse_key(key)
         if name is None or (name.term, name.serial) == (self.term, self.serial):
             return self.has(key)

@@ -1,7 +1,17 @@
-"""The work of a tiered partition's leader in one term: upload, describe, remove.
+"""Runs the jobs of a tiered partition's leader in one term: upload, describe, delete.
 
-Each of these is a job of its own, and they run side by side. So a store that refuses one kind of
-request, or a limit on one, does not stop the others. The leadership may end at any `await`.
+Each is a job of its own, and they run side by side. So a store that refuses one kind of request, or
+a limit on one, does not stop the others. The leadership may end at any `await`.
+
+A segment passes through these steps. Each begins only when the one before is durable, so the
+records always have a copy that the log can find:
+
+1. Its data and index are uploaded (`_send`). If the leader fails now, they are garbage.
+2. An `Uploaded` entry that *names* the objects is committed (`_name`).
+3. A manifest that lists the segment is stored (`_describe`).
+4. Local retention may delete the local copies (`safe_end`, `local_copies`).
+5. A committed trim moves the log start past the segment, and a manifest without it is stored.
+6. Its objects are deleted (`_sweep`).
 """
 
 from __future__ import annotations
@@ -40,19 +50,23 @@ log = get_logger()
 
 SWEEP_INTERVALS_MIN: Final = 4
 SWEEP_INTERVALS_MAX: Final = 128
-"""The whole folder is listed when a term begins and after a failure, and then at growing distances:
-requests that have failed, or are a former leader's, may still take effect."""
+"""A *sweep* lists the whole folder for garbage: when a term begins and after a failure, and then at
+growing distances, up to this many intervals. Requests that have failed, or are a former leader's,
+may still take effect."""
 REPAIR_INTERVALS_MIN: Final = 2
 REPAIR_INTERVALS_MAX: Final = 128
-"""An object that is bad again after its repair waits for the next one, longer each time."""
+"""An object that is bad again after its repair waits longer for each further repair, up to this
+many intervals."""
 CLAIM_CHECKS: Final = 4
-"""Without tokens, a leader looks for a clone's manifest so often while that waits to remove."""
+"""Without owner tokens, a leader checks this many times for a clone's manifest within the time that
+a clone waits before it deletes."""
 BAD_MAX: Final = 1000
-"""Segments with a bad object that a leader remembers: the newest, which it may still have."""
+"""A leader remembers at most this many segments with a bad object: the newest, of which it may
+still have local copies."""
 
 
 class _Description(NamedTuple):
-    """What a manifest and the rules of removal are made of."""
+    """The state of a partition from which its manifest is written, and its garbage is decided."""
 
     facts: TopicFacts
     log_start: int
@@ -69,18 +83,19 @@ class _Repairs(NamedTuple):
 
 
 class TierLeader:
-    """The jobs of one partition."""
+    """Uploads, describes and deletes the objects of one partition, during one term of its
+    leader."""
 
     def __init__(
         self, replica: PartitionReplica, prefix: str, facts: TopicFacts, around: Surroundings
     ) -> None:
-        """`replica` is the confirmed leader."""
+        """`replica` must be the leader, and have committed an entry of its own term."""
         self.name = f"{replica.topic}-{replica.partition}"
         self.replica = replica
         self.term = replica.leader_epoch
         self.facts = facts
         self.bad: dict[RemoteSegment, str] = {}
-        """Segments whose objects are missing or damaged, with a sentence."""
+        """This maps each segment with a missing or damaged object to a message about the fault."""
         self._prefix = prefix
         self._around = around
         self._writer = ManifestWriter(around.store, prefix, self.term)
@@ -95,10 +110,12 @@ class TierLeader:
         self.jobs = *own, *self._scrub.jobs
         self._serial = new_serial(replica, around)
         self._is_off = False
-        """Tiering is certainly turned off, and the log names no object any more."""
+        """This is true once tiering is confirmed to be off, and the log names no object any
+        more."""
         self._turns_off = False
         self._namings = 0
-        """Entries that name objects and are not committed yet. They exclude `_turns_off`."""
+        """This counts the proposed entries that name objects and are not committed yet. Tiering is
+        not turned off while there are any, and none is proposed while `_turns_off` is set."""
         self._transfer: ObjectUpload | None = None
         self._restore: TieredRestore | None = None
         self._described: _Description | None = None
@@ -107,19 +124,20 @@ class TierLeader:
         self._beyond_repair: set[RemoteSegment] = set()
         self._repairs: dict[RemoteSegment, _Repairs] = {}
         self._swept_start = 0
-        """The log start below which objects were removed."""
+        """The objects below this log start offset have been deleted."""
         self._trimmed = ""
-        """The last key of a listing of those that has not ended."""
+        """An unfinished listing of the objects below the log start continues after this key."""
         self._sweep_us = 0
         self._sweep_intervals = Backoff(SWEEP_INTERVALS_MIN, SWEEP_INTERVALS_MAX)
         self._after: str | None = None
-        """The last key of a listing of the whole folder that has not ended."""
+        """An unfinished listing of the whole folder continues after this key; None if there is
+        none."""
         self._checked_us = 0
-        """When the folder was last found to have no higher manifest."""
+        """This is when the folder was last checked for a higher manifest than this leader's."""
 
     @property
     def leads(self) -> bool:
-        """Is the replica still the leader of this term?"""
+        """Whether the replica is still the leader of the term for which these jobs were made."""
         return self.replica.is_leader and self.replica.leader_epoch == self.term
 
     @property
@@ -129,14 +147,16 @@ class TierLeader:
 
     @property
     def _may_upload(self) -> bool:
-        """Not before a manifest of this serial is stored. So a successor never finds one from
-        before tiering was turned off, when the log names objects again."""
+        """Whether uploads may begin, which needs a stored manifest of the current serial. So a
+        successor never finds a manifest from before tiering was turned off, when the log names
+        objects again."""
         described = self._described
         is_described = described is not None and described.serial == self._serial
         return self._copies and self.claim.is_held and is_described and not self._turns_off
 
     def look(self) -> None:
-        """To be called periodically, and once more when the leadership has ended."""
+        """Schedule the jobs that are due. Call this periodically, and once more when the leadership
+        has ended, which cancels them."""
         if self._transfer is not None and not self._copies:
             self._transfer.cancel()
         if not self.leads:
@@ -186,7 +206,8 @@ class TierLeader:
                 self._removals.want()
 
     def resume(self, stop_id: str) -> bool:
-        """Give up the other history's objects, if this is the present stop."""
+        """Resume stopped uploads, and give up the objects that the log does not know. Return False,
+        and do nothing, unless `stop_id` identifies the present stop."""
         if self.claim.stop is None or self.claim.stop.id != stop_id:
             return False
         self.claim.accepted = stop_id
@@ -194,8 +215,8 @@ class TierLeader:
         return True
 
     def safe_end(self) -> int:
-        """No local copy may go from this offset on: a stored manifest names the segments below it,
-        and none of their objects is known to be bad."""
+        """Return the offset below which local copies may be deleted: a stored manifest lists the
+        segments below it, and none of their objects is known to be bad."""
         if self._described is None or not (self.claim.is_held and self._around.ownership.may_write):
             return 0
         start = self.replica.local_start_offset
@@ -223,7 +244,9 @@ class TierLeader:
         return self.leads and await Call[bool](begin)
 
     async def _name(self, segments: list[RemoteSegment], serial: int) -> bool:
-        """Not if tiering was turned off since they were begun, at `serial`: they are garbage."""
+        """Commit an entry that names uploaded segments, and return whether that succeeded. If
+        tiering was turned off since their upload began at `serial`, they stay unnamed and become
+        garbage."""
         if self._turns_off or serial != self._serial:
             return False
         self._namings += 1
@@ -266,7 +289,11 @@ class TierLeader:
         return self.claim.is_held
 
     async def _follow_settings(self) -> None:
-        """An image that lags may not know that tiering is on again: then nothing may be deleted."""
+        """Drop the log's remote segments if tiering was turned off for the topic.
+
+        This broker's metadata may lag, and not show that tiering is on again. So it catches up with
+        the controller before anything is given up.
+        """
         replica = self.replica
         if self._is_wanted():
             self._is_off = False
@@ -304,6 +331,8 @@ class TierLeader:
         await writer.write(wanted.facts, wanted.log_start, wanted.segments)
         if not self.claim.is_held:
             return
+        # Only now that the manifest is stored may objects that it lacks be deleted. The garbage is
+        # decided by `wanted`, because the log may have changed during the write.
         self._described = wanted
         head = writer.head[0], writer.head[1] + wanted.is_off
         self._garbage = RemoteGarbage(
@@ -345,7 +374,8 @@ class TierLeader:
     async def _counted(
         self, plan: SegmentUpload, former: RemoteSegment | None
     ) -> RemoteSegment | None:
-        """None if the upload was cancelled, or retention has removed the file."""
+        """Upload a segment and update the metrics. Return None if the upload was cancelled, or
+        retention has removed the file."""
         queues = self._around.queues
         queues.uploads.spend(plan.size)
         queues.counters.copy_requests += 1
@@ -362,8 +392,11 @@ class TierLeader:
         return segment
 
     async def _send(self, plan: SegmentUpload, former: RemoteSegment | None) -> RemoteSegment:
-        """A retry has the same keys and the same bytes, so either may arrive last. So has the
-        repair of a `former` upload."""
+        """Upload a segment's batches, and then their index.
+
+        A retry has the same keys and the same bytes, so it does not matter which attempt arrives
+        last. The repair of a `former` upload reuses its keys too.
+        """
         store = self._around.store
         term = self.term if former is None else former.term
         serial = self._serial if former is None else former.serial
@@ -382,7 +415,8 @@ class TierLeader:
         return segment
 
     def found_bad(self, segment: RemoteSegment, fault: str) -> None:
-        """An object of this segment is missing or damaged. It is uploaded again, if possible."""
+        """Record that an object of this segment is missing or damaged, and upload it again if
+        possible."""
         if not self.replica.log.tier.segments.names(segment.data_key):
             return
         if segment not in self.bad:
@@ -395,7 +429,8 @@ class TierLeader:
             self._uploads.want()
 
     def can_repair(self, segment: RemoteSegment) -> bool:
-        """Does this broker have all its records, as far as is known?"""
+        """Return whether this broker has all records of a bad segment, and no repair has proved
+        futile."""
         return segment.base >= self.replica.log.files_start and segment not in self._beyond_repair
 
     def _to_repair(self) -> RemoteSegment | None:
@@ -405,7 +440,8 @@ class TierLeader:
         return min([x for x in due if self.can_repair(x) and named.names(x.data_key)], default=None)
 
     async def _repair(self, bad: RemoteSegment) -> None:
-        """Replicas compact on their own, so this one's files may differ from the uploader's."""
+        """Upload a bad segment again from local files. Replicas compact on their own, so these
+        files may differ from the first uploader's; the segment is then beyond repair."""
         plan = await self._read(partial(self.replica.upload_again, bad))
         sent = None if plan is None or plan.size != bad.size else await self._counted(plan, bad)
         if sent is not None and sent.index_crc == bad.index_crc:
@@ -438,7 +474,8 @@ class TierLeader:
         return await self._sweep()
 
     async def _sweep(self) -> bool:
-        """Remove the garbage in one page of the folder: the first, if the log start has moved."""
+        """Delete the garbage in one page of the folder's listing, and return whether more is due.
+        If the log start has moved, the oldest objects come first."""
         garbage = self._garbage
         if garbage is None:
             return False
@@ -463,10 +500,13 @@ class TierLeader:
         return more
 
     async def _sweep_page(self, garbage: RemoteGarbage, after: str) -> tuple[str, bool]:
-        """The last key of the page, and whether there are more."""
+        """Delete the garbage in the page of the listing that follows the key `after`. Return the
+        page's last key, and whether more pages follow."""
         store, stored = self._around.store, head_key(self._prefix, *self._writer.head)
         keys, more = await page_of(store, self._prefix, after)
         found = [*filter(garbage.has, keys)]
+        # List first, then check the claim: objects of another cluster that writes here would look
+        # like garbage, but its manifest ends the claim.
         if (found or not more) and await self._holds_claim() and self._garbage is not None:
             await self._around.queues.remove(store, found)
         if not (more or self._is_off or stored <= after or stored in keys):
@@ -482,5 +522,6 @@ class TierLeader:
                 return
             found = [*filter(self._garbage.has_or_is_foreign, keys)]
             await self._around.queues.remove(store, found)
+        # The marker goes last, so that it protects the folder until the discard is complete.
         await self._around.queues.remove(store, [keep_key(self._prefix)])
         self.claim.discarded()

@@ -18,8 +18,11 @@ SEGMENTS_PER_TURN: Final = 256
 
 
 class LocalCopies:
-    """The leader decides for all replicas. One whose disk is nearly full may get no entries, so it
-    also decides for itself."""
+    """Applies local retention to one replica of a tiered partition.
+
+    The leader decides for all replicas, with an entry in the log. A replica whose disk is nearly
+    full may get no entries, so it also decides for itself.
+    """
 
     def __init__(
         self, replica: PartitionReplica, manager: ReplicaManager, around: Surroundings
@@ -32,7 +35,7 @@ class LocalCopies:
         self._around = around
 
     def look(self) -> None:
-        """To be called periodically."""
+        """Schedule the job if local retention has segments to delete. Call this periodically."""
         if self._target() is not None:
             self.job.want()
 
@@ -63,6 +66,8 @@ class LocalCopies:
                     self.leader.found_bad(segment, fault)
                 break
             seen = segment
+        # The leadership, the settings or the list of segments may have changed during the requests.
+        # Delete only what was seen in the object store, and was due both before and after.
         still = self._target()
         if (
             seen is not None

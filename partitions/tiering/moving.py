@@ -18,35 +18,38 @@ from raftlog.tasks import run
 AT_ONCE: Final = 4
 """This many partitions are compared at the same time."""
 KEPT_US: Final = 15 * 60 * 1_000_000
-"""What a long comparison has found counts for this time after its end."""
+"""The result of a comparison that outlasted its request stays valid for this time after its end."""
 
 
 class MoveCheck:
-    """Compares one URL with the logs. Its sentences continue "broker N ..."."""
+    """Checks that the object store at a new URL has the segments of this broker's logs. Its
+    messages are worded to follow "broker N"."""
 
     def __init__(self, reactor: Reactor, present: ObjectStore, new: ObjectStore) -> None:
         self._reactor = reactor
         self._present = present
         self._new = new
         self._compared: dict[str, int] = {}
-        """By partition's folder, the offset up to which the new store has all."""
+        """For each partition's folder, the new store has all segments below this offset."""
         self._is_long = self._has_advanced = False
         self._ended_us: int | None = None
         self._workers = self._partitions_left = 0
         self._doubts: list[str] = []
-        """These say what the new store lacks, unless the present one lacks it too."""
+        """These messages describe objects that the new store lacks, while it is being checked
+        whether the present store lacks them too."""
         self._problem = ""
         self._done: Callable[[str], None] = lambda problem: None
 
     @property
     def is_outdated(self) -> bool:
-        """Does a further request need a new comparison?"""
+        """Whether the comparison has ended, and a further request must not reuse its result."""
         if self._workers or self._ended_us is None:
             return False
         return not self._is_long or self._reactor.now_us() > self._ended_us + KEPT_US
 
     def compare(self, logs: Iterable[RemoteList], done: Callable[[str], None]) -> None:
-        """Only the latest caller gets the problem, or an empty text."""
+        """Start the comparison, or join the running one. At its end, only the latest caller's
+        `done` is called: with the problem, or with "" if the new store has everything."""
         self._done, self._has_advanced = done, False
         if not self._workers:
             named = [each for each in logs if each]
@@ -56,7 +59,8 @@ class MoveCheck:
                 run(self._compare_all(waiting), self._ended, ObjectStoreError)
 
     def postpone(self) -> str:
-        """A request cannot wait any longer. Returns why, or nothing if the store is silent."""
+        """Keep the comparison for a later request, because the present one cannot wait any longer.
+        Return a message for that request, or "" if the store has not answered meanwhile."""
         self._is_long = True
         if self._problem or self._doubts:
             return self._problem or self._doubts[0]
@@ -91,7 +95,8 @@ class MoveCheck:
             self._compared[folder], self._has_advanced = end, True
 
     async def _is_lost(self, segment: RemoteSegment) -> bool:
-        """A move cannot lose what the present store is known to lack."""
+        """Return whether the present store lacks the segment too, so that the move cannot lose
+        it."""
         try:
             return bool(await fault_of(self._present, segment))
         except ObjectStoreError:

@@ -26,31 +26,31 @@ class OwnedStore:
         self._ownership = ownership
 
     def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
-        """See `ObjectStore`."""
+        """Upload an object, once it is confirmed that this cluster owns the store's folder."""
         upload = DeferredUpload(key, content, done)
         self._if_owned(lambda: upload.begin(self._store), done)
         return upload
 
     def copy(self, source: str, key: str, done: Done) -> None:
-        """See `ObjectStore`."""
+        """Copy an object, once it is confirmed that this cluster owns the store's folder."""
         self._if_owned(lambda: self._store.copy(source, key, done), done)
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
-        """See `ObjectStore`."""
+        """Delete objects, once it is confirmed that this cluster owns the store's folder."""
         self._if_owned(lambda: self._store.delete(keys, done), done)
 
     def get(
         self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
     ) -> None:
-        """See `ObjectStore`."""
+        """Read a range of an object, which any cluster may do."""
         self._store.get(key, position, length, done, background=background)
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
-        """See `ObjectStore`."""
+        """List a page of a folder's objects, which any cluster may do."""
         self._store.list(folder, after, done)
 
     def folders(self, folder: str, done: OnFolders) -> None:
-        """See `ObjectStore`."""
+        """List the subfolders of a folder, which any cluster may do."""
         self._store.folders(folder, done)
 
     def _if_owned(self, begin: Callable[[], None], failed: Done) -> None:

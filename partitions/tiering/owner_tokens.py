@@ -22,7 +22,8 @@ _TOKEN_TEXT: Final = (
 
 
 class OwnerToken(NamedTuple):
-    """Tokens are ordered as the names of their objects are."""
+    """A token by which a cluster proves that it owns its folder in the object store. Tokens sort as
+    the names of their objects do, and the highest counts."""
 
     generation: int
     number: int
@@ -30,26 +31,29 @@ class OwnerToken(NamedTuple):
 
     @classmethod
     def of(cls, record: OwnerTokenSet) -> OwnerToken:
-        """The one that a cluster has committed."""
+        """Return the token in a committed record of the cluster's metadata."""
         return cls(record.generation, record.number, record.token)
 
 
 class Stored(NamedTuple):
-    """What a listing has found."""
+    """The newest owner token that a listing of the object store has found; None if there is
+    none."""
 
     newest: OwnerToken | None = None
     modified_ms: int = 0
-    """That of the newest, by the object store's clock."""
+    """This is when the newest token was written, by the object store's clock."""
 
 
 def owner_folder(cluster_id: str) -> str:
-    """The folder of a cluster's tokens."""
+    """Return the folder of the object store that has a cluster's owner tokens."""
     return f"{cluster_prefix(cluster_id)}/{OWNER_FOLDER}"
 
 
 async def newest_token(store: ObjectStore, folder: str, own: OwnerTokenSet | None) -> Stored:
-    """Raises ObjectStoreError. Old tokens pile up while removals fail, so the listing begins just
-    below the cluster's own."""
+    """Find the highest owner token in `folder`. Raises ObjectStoreError.
+
+    Old tokens pile up while deletions fail, so the listing begins just below the cluster's `own`.
+    """
     if own is not None:
         after = _key(folder, OwnerToken(own.generation, max(0, own.number - 1), b""))
         if (found := await _newest_after(store, folder, after)).newest is not None:
@@ -70,12 +74,13 @@ async def _newest_after(store: ObjectStore, folder: str, after: str) -> Stored:
 
 
 async def store_token(store: ObjectStore, folder: str, token: OwnerToken) -> None:
-    """Raises ObjectStoreError."""
+    """Write an owner token's object to `folder`. Raises ObjectStoreError."""
     await Call[None](partial(store.put, _key(folder, token), BytesContent(_TOKEN_TEXT)))
 
 
 async def remove_tokens_below(store: ObjectStore, folder: str, kept: OwnerToken) -> None:
-    """Remove those of one page. Raises ObjectStoreError."""
+    """Delete the tokens below `kept` that are in the first page of the listing. Raises
+    ObjectStoreError."""
     keys, _ = await page_of(store, folder, "")
     if older := [key for key in keys if (_parse(folder, key) or kept) < kept]:
         await Call[None](partial(store.delete, older))
@@ -91,10 +96,11 @@ def _parse(folder: str, key: str) -> OwnerToken | None:
 
 
 def is_known(token: OwnerToken, own: OwnerTokenSet | None, url: str | None) -> bool:
-    """May a cluster with this record, and now with this URL, take the token for its own?
+    """Return whether a stored token belongs to the cluster whose metadata has the record `own`, and
+    whose object store is now at `url`.
 
-    The token in the record may not be stored yet. After a move, the new URL has the token from the
-    time when the objects were copied.
+    The record's previous token counts too, because its newest may not be stored yet. After a move,
+    the new URL has the token from the time when the objects were copied.
     """
     if own is None:
         return False

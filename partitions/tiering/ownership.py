@@ -54,12 +54,13 @@ log = get_logger()
 
 INTERVAL_US_MIN: Final = 100_000
 INTERVAL_US_MAX: Final = 10_000_000
-"""Between two tokens. Within these bounds it is the interval of tiered storage."""
+"""The owner token is renewed at the interval of tiered storage, but within these two bounds."""
 START_INTERVALS: Final = 3
 ACTIVE_US: Final = 6 * INTERVAL_US_MAX
-"""A token that is younger shows that its cluster may still run."""
+"""A stored token that is younger than this shows that its cluster may still be running."""
 LISTINGS_MAX: Final = 3
-"""For one answer, if the cluster's own token changes during each."""
+"""One check of ownership lists the tokens at most this often, if the cluster's own token changes
+during each listing."""
 
 OnDone = Callable[[bool], None]
 _UNKNOWN: Final = "the object store has the token of another cluster with the same id"
@@ -73,24 +74,38 @@ class ClusterAccess(NamedTuple):
 
     cluster_id: str
     recovery: str
-    """The id in `meta.properties`."""
+    """This is the recovery id in `meta.properties`, which a forced recovery or a restore
+    changes."""
     url: Callable[[], str | None]
     image: Callable[[], MetadataImage]
     catch_up: Callable[[OnDone], None]
     is_controller: Callable[[], bool]
     forget: Callable[[bytes], None]
-    """Tells the controller that a deleted topic has no objects any more."""
+    """This tells the controller that a deleted topic has no objects any more."""
     set_token: Callable[[bytes | None, OwnerTokenSet, OnDone], None]
-    """Replaces a token, and calls back with True if that is committed."""
+    """This replaces the cluster's owner token if that is still the given one, and calls back with
+    True once the change is committed."""
 
 
 def removal_wait_us(limits: TieringLimits) -> int:
-    """After a start, nothing is removed for this time: five minutes by default."""
+    """Return how long a cluster deletes no objects after it has started: five minutes by
+    default."""
     return 10 * max(min(limits.interval_us, INTERVAL_US_MAX), limits.request_us)
 
 
 class Ownership:
-    """One per broker. Each compares the stored token by itself, and the controller renews it."""
+    """Tracks on one broker whether its cluster owns the folder in the object store.
+
+    Each broker compares the stored token by itself, and the controller renews it. After a start, a
+    broker passes through these states:
+
+    | State       | may_write | may_remove | Ends when                                       |
+    |-------------|-----------|------------|-------------------------------------------------|
+    | starting    | no        | no         | no other owner is seen, and a new token commits |
+    | writing     | yes       | no         | `removal_wait_us` is over, or a token says so   |
+    | established | yes       | yes        | a listing shows another owner                   |
+    | refused     | no        | no         | this cluster takes the folder over, or back     |
+    """
 
     def __init__(
         self,
@@ -102,9 +117,10 @@ class Ownership:
     ) -> None:
         """`on_change` is called when `may_write` has become true."""
         self.refusal = ""
-        """Why this cluster is not the owner; empty if it is, or if that is not known yet."""
+        """This tells why the cluster is not the owner; it is empty if it is, or if that is not
+        known yet."""
         self.failure = ""
-        """Why the last comparison or renewal has failed."""
+        """This is the error of the last check or renewal of the token; empty if that succeeded."""
         self._reactor = reactor
         self._store = store
         self._cluster = cluster
@@ -114,42 +130,46 @@ class Ownership:
         self._wakeup = Wakeup(reactor)
         self._has_begun = self._is_needed = self._is_tidying = False
         self._first: OwnerTokenSet | None = None
-        """The record when this broker registered."""
+        """This was the cluster's token when this broker registered."""
         self._seen: OwnerTokenSet | None = None
         self._compared_us: int | None = None
-        """When the last listing began that has shown no other owner."""
+        """This is when the last listing began that showed no other owner."""
         self._unopposed_us: int | None = None
-        """Since then every listing has shown no other owner."""
+        """Since this time, every listing has shown no other owner."""
         self._writes_us: int | None = None
-        """Since then this broker may write."""
+        """Since this time, this broker has been allowed to write."""
         self._has_waited = False
-        """The wait before removals is over, or was not needed."""
+        """This is true once the wait before deletions is over, or if none was needed."""
         self._held: tuple[int, str] | None = None
-        """The generation and the URL with which this broker has last seen its cluster own."""
+        """These are the token's generation and the store's URL at the last time that this broker
+        saw its cluster as the owner."""
         self._askers: list[Done] = []
 
     @property
     def has_tokens(self) -> bool:
-        """Does the feature level allow them?"""
+        """Whether the cluster's feature level allows owner tokens."""
         return self._cluster.image().feature_level >= OBJECT_STORE_OWNER
 
     @property
     def may_write(self) -> bool:
-        """As far as is known. `confirm` makes sure."""
+        """Whether this broker may write to the object store, as of the last listing of the tokens.
+        `confirm` makes sure that the listing is recent."""
         return self._unopposed_us is not None and self._has_started()
 
     @property
     def may_remove(self) -> bool:
-        """The same for objects that the original of this cluster could need."""
+        """Whether this broker may also delete objects. That waits longer after a start, because
+        this cluster may be a clone whose original needs them."""
         return self.may_write and self._is_established()
 
     def _has_started(self) -> bool:
-        """Is the wait after a start over? Then the controller has committed another token."""
+        """Return whether the wait after a start is over: the controller has committed a new token
+        since this broker registered, or the cluster has none."""
         own = self._cluster.image().owner_token
         return self._has_begun and (own is None or own != self._first)
 
     def _is_established(self) -> bool:
-        """Is the wait before removals over?"""
+        """Return whether the wait before deletions, which follows a start, is over."""
         if self._writes_us is not None and not self._has_waited:
             waited_us = self._reactor.now_us() - self._writes_us
             self._has_waited = waited_us >= removal_wait_us(self._limits())
@@ -159,7 +179,8 @@ class Ownership:
         return max(INTERVAL_US_MIN, min(self._limits().interval_us, INTERVAL_US_MAX))
 
     def image_changed(self) -> None:
-        """To be called from the moment at which the image has this process's registration."""
+        """React to new metadata. Call this for each change, once the image has this process's
+        registration."""
         image = self._cluster.image()
         own, was_needed = image.owner_token, self._is_needed
         self._is_needed = bool(image.remote_topics)
@@ -209,7 +230,7 @@ class Ownership:
             done(error)
 
     def problem(self) -> str:
-        """A sentence if this cluster is not the owner."""
+        """Return a message for the operator if this cluster is not the owner; otherwise ""."""
         if not (self.refusal and self._is_needed):
             return ""
         return (
@@ -263,7 +284,8 @@ class Ownership:
     # --- renewing
 
     async def _work(self) -> None:
-        """A broker that may write, and is not the controller, compares only before its writes."""
+        """Check and renew the token periodically. A broker that may write, and is not the
+        controller, checks only before its writes."""
         while True:
             failure = ""
             if self._is_needed and (self._cluster.is_controller() or not self.may_write):
@@ -287,22 +309,29 @@ class Ownership:
             await self._replace(own, other, other.generation + 1, may_remove=True)
 
     def _has_given_way(self) -> bool:
-        """Would an original have renewed the token by now?"""
+        """Return whether the token has stayed unchanged for so long that a running original of this
+        cluster would have renewed it."""
         assert self._compared_us is not None and self._unopposed_us is not None
         return self._compared_us - self._unopposed_us >= self._start_wait_us()
 
     def _start_wait_us(self) -> int:
-        """An original has the interval of the record, while a clone's settings may differ."""
+        """Return how long to wait for an original's renewal. The interval comes from the token's
+        record, because a clone's settings may differ from the original's."""
         return 0 if self._first is None else START_INTERVALS * self._first.interval_ms * 1000
 
     def _was_displaced_by(self, other: OwnerToken) -> bool:
-        """This broker has not restarted since its cluster was the owner, so the other one is the
-        copy. After a take-over, the other has a higher generation."""
+        """Return whether the token `other` is a clone's, from which the folder should be taken
+        back.
+
+        That is so if this broker has not restarted since its cluster was the owner. An operator's
+        take-over has a higher generation, and is respected.
+        """
         is_held = self._held == (other.generation, self._cluster.url())
         return is_held and self._has_waited
 
     async def _renew(self, own: OwnerTokenSet | None, stored: Stored) -> None:
-        """The next token is committed only when the last one is stored, since a record has two."""
+        """Commit and store the next token. The last one is stored first if need be: a record has
+        only two tokens, so the cluster would not recognize an older stored one as its own."""
         last = None if own is None else OwnerToken.of(own)
         if last is not None and last != stored.newest:
             await store_token(self._store, self._folder, last)
@@ -314,7 +343,7 @@ class Ownership:
             run(removal, self._tidied, ObjectStoreError)
 
     def _tidied(self, error: ObjectStoreError | None) -> None:
-        """Renewals do not wait for this. After a failure, the next one tries again."""
+        """End a deletion of old tokens. An error is ignored: the next renewal tries again."""
         self._is_tidying = False
 
     async def _replace(
@@ -338,6 +367,7 @@ class Ownership:
             may_remove=may_remove,
         )
         seen = None if own is None else own.token
+        # Commit first: a stored token that the metadata lacks would look like another cluster's.
         if not await Call[bool](partial(self._cluster.set_token, seen, record)):
             return False
         await store_token(self._store, self._folder, OwnerToken.of(record))

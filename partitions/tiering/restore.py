@@ -31,16 +31,19 @@ from partitions.tiering.surroundings import Surroundings
 from raftlog.tasks import Call, run
 
 AT_ONCE: Final = 3
-"""Segments that a partition copies at the same time."""
+"""A partition copies this many segments at the same time."""
 CHUNKS_PER_READ: Final = 4
 TERM: Final = 0
-"""In the keys of copies. No leader has it, so no upload has such a key."""
+"""The keys of restored copies have this term. No leader has it, so no upload has such a key."""
 
 
 async def waiting_restore(around: Surroundings, folder: str) -> str:
-    """The name of a topic whose restore still needs this folder of a topic or a partition, or "".
-    A restored partition gets its first manifest when it names all copies. Raises
-    ObjectStoreError."""
+    """Return the name of a topic whose restore still copies from `folder`, a topic's or a
+    partition's; "" if there is none. Raises ObjectStoreError.
+
+    A restored partition gets its first manifest only when all its copies are done, so a missing
+    manifest shows an unfinished restore.
+    """
     if not await Call[bool](around.catch_up):
         raise ObjectStoreUnavailable(
             "without a controller, it is unknown whether a restore needs objects"
@@ -62,7 +65,7 @@ async def waiting_restore(around: Surroundings, folder: str) -> str:
 
 
 class TieredRestore:
-    """The work for one partition, in one term."""
+    """Copies the source's segments into one restored partition, during one term of its leader."""
 
     def __init__(self, replica: PartitionReplica, prefix: str, store: ObjectStore) -> None:
         self._replica = replica
@@ -71,12 +74,15 @@ class TieredRestore:
         self._source = f"{replica.config.remote_log_restore_from}/{replica.partition}"
         self._segments: tuple[RemoteSegment, ...] | None = None
         self._unchecked: dict[RemoteSegment, range] = {}
-        """By source, the chunks of a finished copy that are still to be read back."""
+        """This maps each copied source segment to the chunks of its copy that are still to be
+        verified."""
         self._damaged: dict[RemoteSegment, range] = {}
-        """By source, where its last copy was damaged. The source is checked there first."""
+        """This maps a source segment to the chunks in which its last copy was damaged. The source
+        is checked there before it is copied again."""
 
     async def copy_next(self) -> list[RemoteSegment]:
-        """The copies that continue the log's list. Raises ObjectStoreError."""
+        """Copy and verify the next few segments, and return the copies that continue the log's
+        list. Raises ObjectStoreError."""
         try:
             sources = await self._next()
             self._unchecked = {s: at for s, at in self._unchecked.items() if s in sources}
@@ -110,8 +116,9 @@ class TieredRestore:
         copies: list[RemoteSegment],
         done: Callable[[int | ObjectStoreError], None],
     ) -> None:
-        """The result is the number of copies before the first failure, or that failure if there are
-        none: the records before a bad object can be read."""
+        """Copy segments concurrently. `done` gets the number of copies before the first failure, so
+        that the records before a bad object can be read; or the error, if the very first has
+        failed."""
         results: dict[int, ObjectStoreError | None] = {}
 
         def copied(at: int, result: ObjectStoreError | None) -> None:

@@ -29,24 +29,25 @@ log = get_logger()
 FIRST_PAUSE_US: Final = 1_000_000
 DOUBLINGS_MAX: Final = 10
 AT_ONCE: Final = 4
-"""Jobs of one kind, unless a setting says how many."""
+"""This many jobs of one kind run at the same time, unless a setting gives another number."""
 
 
 class TieringLimits(NamedTuple):
-    """The broker's settings of this work, and the time limit of a request."""
+    """The broker's settings for the jobs of tiered storage, and the timeout of a request."""
 
     interval_us: int
     uploads: int
     bytes_per_second: int
     request_us: int
     age_ms: int
-    """An open segment is closed after this time; -1: no limit."""
+    """An active segment is rolled after this time, so that it can be uploaded; -1 means no
+    limit."""
     scrub_bytes_per_second: int
 
 
 @dataclass(slots=True)
 class Counters:
-    """Totals since the start."""
+    """The totals of tiered storage's jobs since the broker started, for the metrics."""
 
     copy_requests: int = 0
     copy_errors: int = 0
@@ -60,7 +61,8 @@ class Counters:
 
 
 class Job:
-    """One kind of work for one partition, or for one deleted topic. Its turns never overlap."""
+    """One kind of work for one partition, or for one deleted topic. It runs in *turns*, each of
+    which does a bounded part, and which never overlap."""
 
     def __init__(
         self, scheduler: Scheduler, name: str, turn: Callable[[], Coroutine[Any, Any, bool]]
@@ -70,25 +72,27 @@ class Job:
         self.name = name
         self.turn = turn
         self.problem = ""
-        """Why its last turn has failed; empty if it has not."""
+        """This is the error of the job's last turn; empty if that succeeded."""
         self.failures = 0
-        """In a row."""
+        """This counts the job's consecutive failures, up to DOUBLINGS_MAX."""
         self.is_wanted = False
         self._scheduler = scheduler
 
     def want(self) -> None:
-        """Have a turn that begins after this call. A pause is not cut short."""
+        """Request a turn that begins after this call. A backoff after a failure is not cut
+        short."""
         self.is_wanted = True
         self._scheduler.add(self)
 
     def cancel(self) -> None:
-        """Have no further turn, until the next `want`."""
+        """Cancel further turns until the next `want`. A running turn is not interrupted."""
         self.is_wanted = False
         self._scheduler.discard(self)
 
 
 class Scheduler:
-    """The queue of one kind of work."""
+    """Runs the queued jobs of one kind, within a limit of concurrent jobs and of bytes per
+    second."""
 
     def __init__(
         self,
@@ -105,26 +109,28 @@ class Scheduler:
         self._slots = slots
         self._rate = rate
         self._waiting: list[dict[Job, None]] = [{} for _ in range(DOUBLINGS_MAX + 1)]
-        """By the number of their failures."""
+        """The waiting jobs are grouped by the number of their consecutive failures."""
         self._running: dict[Job, bool] = {}
-        """With False if it was cancelled meanwhile."""
+        """This maps each running job to False if it was cancelled meanwhile, and to True
+        otherwise."""
         self._pausing: dict[Job, Timer] = {}
         self._failures = 0
-        """In a row, of any jobs."""
+        """This counts the consecutive failures of all jobs of this kind together."""
         self._retried_us = 0
         self._owed = self._owed_us = 0
-        """Millionths of bytes that were spent ahead of the rate, as of that time."""
+        """`_owed` millionths of a byte were transferred ahead of the rate limit, as of
+        `_owed_us`."""
         self._timer: Timer | None = None
         self._timer_us = 0
 
     def add(self, job: Job) -> None:
-        """See `Job.want`."""
+        """Queue a job for a turn, unless it is running or backing off."""
         if job not in self._running and job not in self._pausing:
             self._waiting[job.failures][job] = None
             self._start_after(0)
 
     def discard(self, job: Job) -> None:
-        """See `Job.cancel`."""
+        """Take a job out of the queue, and cancel its backoff. A running turn continues."""
         self._waiting[job.failures].pop(job, None)
         if job in self._running:
             self._running[job] = False
@@ -132,18 +138,20 @@ class Scheduler:
             self._pausing.pop(job).cancel()
 
     def spend(self, size: int) -> None:
-        """A transfer of `size` bytes begins. The next turn waits until the rate allows for it."""
+        """Count a transfer of `size` bytes against the rate limit, which delays the next turn."""
         self._repay()
         self._owed += size * 1_000_000
 
     async def pace(self, size: int) -> None:
-        """The same inside a long turn, which waits here for what it has spent before."""
+        """Wait until the rate limit has caught up with earlier transfers, and then count `size`
+        bytes. A long turn calls this before each transfer."""
         while wait_us := min(self._repay(), self._queues.limits().interval_us):
             await sleep(self._reactor, wait_us)
         self.spend(size)
 
     def _repay(self) -> int:
-        """The time until nothing is owed."""
+        """Credit the time that has passed, and return the microseconds until the rate allows
+        more."""
         now_us, rate = self._reactor.now_us(), self._rate()
         repaid = (now_us - self._owed_us) * rate if rate else self._owed
         self._owed, self._owed_us = max(0, self._owed - repaid), now_us
@@ -160,7 +168,8 @@ class Scheduler:
             self._timer, self._timer_us = self._reactor.call_at(when_us, self._start), when_us
 
     def _start(self) -> None:
-        """One turn in a pass: thousands that have nothing to do must not hold the loop."""
+        """Start at most one turn in this pass of the event loop, so that thousands of jobs with
+        nothing to do cannot hold it up."""
         self._timer = None
         if len(self._running) >= self._slots():
             return
@@ -175,7 +184,8 @@ class Scheduler:
             self._start_after(0)
 
     def _next_retry(self) -> Job | None:
-        """The job that has failed least often, if it may begin now."""
+        """Return the waiting job with the fewest failures among those that have failed, if a retry
+        may begin now."""
         failed = next(filter(None, self._waiting[1:]), None)
         slots, now_us = self._slots(), self._reactor.now_us()
         if failed is None or sum([job.failures > 0 for job in self._running]) >= -(-slots // 2):
@@ -222,12 +232,12 @@ class Scheduler:
 
 
 class Queues:
-    """The queues of one broker, and what they have in common."""
+    """Holds a broker's `Scheduler` for each kind of job, and their shared counters and warnings."""
 
     def __init__(
         self, reactor: Reactor, limits: Callable[[], TieringLimits], requests: Mapping[str, int]
     ) -> None:
-        """`requests` are those of the whole broker to the object store, by kind."""
+        """`requests` counts the whole broker's requests to the object store, by kind."""
         self.counters = Counters()
         self.requests = requests
         self.limits = limits
@@ -258,7 +268,7 @@ class Queues:
         self.counters.objects_removed += len(keys)
 
     def failed(self, job: Job) -> None:
-        """A turn has failed."""
+        """Count a job's failed turn, and log a warning unless one was logged recently."""
         self.counters.failed_turns += 1
         if self._warnings.may():
             self._has_warned = True
@@ -270,13 +280,14 @@ class Queues:
             )
 
     def all_is_well(self) -> None:
-        """No job has a problem."""
+        """Log that tiered storage has recovered, if a failure was logged. Call this when no job
+        fails."""
         if self._has_warned:
             self._has_warned = False
             log.warning("tiered storage works again")
 
 
 def grace_us(limits: TieringLimits) -> int:
-    """A time after which a request that has failed is not expected to take effect any more.
-    It is longer than the time limit of a copy."""
+    """Return the time after which a failed request is no longer expected to take effect. It is
+    longer than the timeout of a copy."""
     return 30 * max(limits.interval_us, limits.request_us)

@@ -28,18 +28,21 @@ from raftlog.backoff import Backoff
 from raftlog.tasks import Call
 
 FIRST_INTERVALS: Final = 20
-"""From the beginning of a term to the first audit and the first scrub."""
+"""The first audit and the first scrub begin this many intervals after the start of a term."""
 AUDIT_INTERVALS: Final = 128
 SCRUB_INTERVALS: Final = 20_000
-"""Between the end of a pass and the next one: by default about an hour, and a week."""
+"""These many intervals pass between two audits, and between two scrubs: by default about an hour,
+and a week."""
 RECHECK_INTERVALS: Final = 2
-"""Until bad objects are looked at again. It doubles, up to AUDIT_INTERVALS."""
+"""Bad objects are checked again after this many intervals. The pause doubles, up to
+AUDIT_INTERVALS."""
 REQUEST_BYTES: Final = 64 * 1024
-"""A request counts as at least this, for the rate."""
+"""Each request counts as at least this many bytes against the scrub's rate limit."""
 
 
 class RemoteScrub:
-    """The two jobs of one leader."""
+    """Checks one partition's objects for its leader, with two jobs: the audit compares their sizes,
+    and the scrub their checksums."""
 
     def __init__(
         self,
@@ -49,7 +52,8 @@ class RemoteScrub:
         bad: dict[RemoteSegment, str],
         found_bad: Callable[[RemoteSegment, str], None],
     ) -> None:
-        """`found_bad` adds to `bad`, from which those that are sound again are removed."""
+        """`found_bad` must add a segment to `bad`. This class removes those that are intact
+        again."""
         name, queues = f"{replica.topic}-{replica.partition}", around.queues
         self._audits = Job(queues.audits, name, self._audit)
         self._scrubs = Job(queues.scrubs, name, self._scrub)
@@ -63,17 +67,18 @@ class RemoteScrub:
         self._recheck_us = 0
         self._recheck_intervals = Backoff(2 * RECHECK_INTERVALS, AUDIT_INTERVALS)
         self._listed = 0
-        """The offset up to which this pass of the audit has come."""
+        """The current audit has compared the segments below this offset."""
         self._ranges: list[tuple[int, int]] = []
-        """The offsets that this pass of the scrub has still to read."""
+        """The current scrub has yet to read these ranges of offsets."""
         self._chunks: dict[RemoteSegment, range] = {}
-        """Where the scrub has found damage: one chunk, or none for the index."""
+        """This maps each damaged segment to the chunk in which the scrub found damage; to an empty
+        range for the index."""
 
     def _after(self, intervals: int) -> int:
         return self._around.reactor.now_us() + intervals * self._around.queues.limits().interval_us
 
     def look(self) -> None:
-        """To be called periodically."""
+        """Schedule the audit and the scrub if they are due. Call this periodically."""
         now_us = self._around.reactor.now_us()
         self._chunks = {each: at for each, at in self._chunks.items() if each in self._bad}
         if not self._bad:
@@ -120,7 +125,7 @@ class RemoteScrub:
         self._recheck_us = self._after(self._recheck_intervals.next())
 
     async def _scrub(self) -> bool:
-        """Read one segment."""
+        """Verify the checksums of the next segment, and return whether the scrub has more to do."""
         named, reactor = self._replica.log.tier.segments, self._around.reactor
         if not (named and self._reads()) or reactor.now_us() < self._scrub_us:
             return False
@@ -148,7 +153,8 @@ class RemoteScrub:
         *,
         is_paced: bool = False,
     ) -> str:
-        """A sentence if the index or one of these chunks is bad."""
+        """Return a message if the segment's index or one of its `chunks` is missing or damaged;
+        else ""."""
         queues, store = self._around.queues, self._around.store
 
         async def read(key: str, position: int, length: int) -> bytes:

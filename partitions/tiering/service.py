@@ -1,4 +1,5 @@
-"""A broker's periodic look at its tiered replicas, and at deleted topics that had objects."""
+"""Checks a broker's tiered replicas and deleted tiered topics periodically, and starts their
+jobs."""
 
 from __future__ import annotations
 
@@ -34,7 +35,8 @@ _PLACE: Final = "duty tiering"
 
 
 class Tiering:
-    """One per broker."""
+    """Runs tiered storage on one broker: schedules the jobs of its replicas, and reports their
+    state."""
 
     def __init__(
         self, around: Surroundings, manager: ReplicaManager, cluster: ClusterAccess
@@ -42,19 +44,21 @@ class Tiering:
         self.queues = around.queues
         self.ownership = around.ownership
         self.leaders: dict[int, TierLeader] = {}
-        """By group. One may have been deposed since the last look."""
+        """These are the jobs of each led partition, by Raft group. A leader may have been deposed
+        since the last `look`."""
         self.deleted: dict[bytes, DeletedTopic] = {}
-        """By topic id, on the controller."""
+        """On the controller, these empty the folders of deleted topics, by topic id."""
         self._local: dict[int, LocalCopies] = {}
-        """By group."""
+        """These apply local retention to each tiered replica, by Raft group."""
         self._around = around
         self._manager = manager
         self._cluster = cluster
         self._looks = 0
-        """That are under way or wanted."""
+        """This counts the running `look` and the calls that have arrived during it."""
 
     def look(self) -> None:
-        """Begin the work that is due. Calls during a look share one more."""
+        """Check all tiered replicas, and schedule the jobs that are due. Any number of calls during
+        a running check cause one more check."""
         self._looks += 1
         if self._looks == 1:
             self._go_on(self._look_at_all())
@@ -132,8 +136,8 @@ class Tiering:
         return leader
 
     def _close_segment(self, replica: PartitionReplica) -> None:
-        """The open segment is closed when it is old, or an idle log would keep it. On a nearly
-        full disk it is closed at once, so that it can be uploaded and removed."""
+        """Roll the active segment when it is old, or an idle log would never upload it. On a nearly
+        full disk it is rolled at once, so that it can be uploaded and deleted."""
         config, log, now_ms = replica.config, replica.log, self._around.reactor.wall_ms()
         if not config.remote_storage_enable or config.remote_log_copy_disable:
             return
@@ -153,7 +157,8 @@ class Tiering:
             log.roll_after(age_ms, now_ms)
 
     def _has_space(self) -> bool:
-        """A new segment's files must fit, since a failed write ends the process."""
+        """Return whether a new segment's files fit on the disk. A failed write would end the
+        process."""
         try:
             return usable_bytes(self._around.fs, PARTITIONS_DIRECTORY) >= ROLL_BYTES
         except OSError:
@@ -174,7 +179,8 @@ class Tiering:
             self.deleted[topic_id].look(all_heard)
 
     def resume(self, topic_id: bytes, partition: int, stop_id: str) -> bool:
-        """End a leader's stop, at an operator's word. False unless it is the present one."""
+        """Resume a partition's stopped uploads, at an operator's request. Return False unless this
+        broker leads the partition, and `stop_id` identifies its present stop."""
         replica = self._manager.replica(topic_id, partition)
         leader = None if replica is None else self._leading(replica)
         return leader is not None and not self.ownership.refusal and leader.resume(stop_id)
@@ -186,7 +192,7 @@ class Tiering:
     # --- reports
 
     def _failing(self) -> list[Job]:
-        """One job for each partition or deleted topic."""
+        """Return one failing job for each partition or deleted topic that has any."""
         jobs = [job for each in self.leaders.values() if each.leads for job in each.jobs]
         jobs += [each.job for each in self._local.values()]
         jobs += [each.job for each in self.deleted.values()]
@@ -197,7 +203,8 @@ class Tiering:
         return [*found.values()]
 
     def _with_damage(self) -> list[PartitionReplica]:
-        """The replicas with a bad object. Forgets what reads have met, unless it is needed."""
+        """Return the replicas that have a bad object. Also forget the damage that reads have found
+        in segments which no log names any more."""
         damage = self._manager.remote.damage
         found = {each.replica: None for each in self.leaders.values() if each.leads and each.bad}
         for folder in sorted(damage):
@@ -237,7 +244,8 @@ class Tiering:
         )
 
     def problem(self) -> str:
-        """A sentence about what fails on this broker; empty if nothing does."""
+        """Describe the most important failure of tiered storage on this broker; "" if there is
+        none."""
         if refusal := self.ownership.problem():
             return refusal
         stopped = [each for each in self.leaders.values() if each.leads and each.claim.stop]
@@ -260,7 +268,7 @@ class Tiering:
         return ""
 
     def tiers_of(self, replica: PartitionReplica) -> PartitionTiers:
-        """The state of a replica that leads."""
+        """Report a leading replica's local and remote sizes, its upload lag, and its problems."""
         log, leader = replica.log, self._leading(replica)
         config, remote = replica.config, log.tier.segments
         copies = config.remote_storage_enable and not config.remote_log_copy_disable
@@ -301,7 +309,8 @@ class Tiering:
         return [replica.log.tier.segments for replica in self._manager.running()]
 
     def led(self, topic_id: bytes) -> list[PartitionReplica]:
-        """The replicas of a topic that lead here, if it is tiered or ever was."""
+        """Return the topic's replicas that lead on this broker; none unless it is or ever was
+        tiered."""
         image = self._around.image()
         topic = image.topics.get(topic_id) if topic_id in image.remote_topics else None
         numbers = range(0 if topic is None else len(topic.partitions))
@@ -320,6 +329,7 @@ def _stop_of(leader: TierLeader) -> str:
 
 
 def _retention(config: TopicConfig) -> dict[str, str]:
-    """For manifests, also if it is the cluster's default: a restore must not delete earlier."""
+    """Return a topic's effective retention settings for its manifests. The cluster's defaults are
+    included, so that a restore into another cluster does not delete records earlier."""
     limits = {"retention.ms": config.retention_ms, "retention.bytes": config.retention_bytes}
     return {name: str(limit if config.deletes else -1) for name, limit in limits.items()}

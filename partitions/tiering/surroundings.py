@@ -15,7 +15,7 @@ OnDone = Callable[[bool], None]
 
 
 class Surroundings(NamedTuple):
-    """One per broker."""
+    """The parts of a broker that all its jobs of tiered storage use."""
 
     reactor: Reactor
     fs: FileSystem
@@ -24,4 +24,5 @@ class Surroundings(NamedTuple):
     queues: Queues
     image: Callable[[], MetadataImage]
     catch_up: Callable[[OnDone], None]
-    """Calls back with True when the image has all that was committed before the call."""
+    """This calls back with True once the metadata image has all that was committed before the
+    call."""

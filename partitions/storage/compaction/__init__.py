@@ -6,8 +6,14 @@ Raft log, and become part of the partition's snapshot. Records keep their offset
 gaps. Each replica compacts its own files. A follower that needs an entry from the compacted part
 gets a snapshot with these files.
 
-`job` has the interface between the log, which knows the files, and the work itself, which runs in a
-process of its own. On the log's side, start reading at `part`: the files of one log. `adoption`
-decides what can be compacted, and whether a result still fits; `stream` and `receiving` send the
-files to a follower.
+The log knows the files, and a child process does the work. Start reading at `part` or `compact`.
+
+    shared   job, messages    what the log asks of the process, and the result
+             names, index     the names and the index of compacted files
+    log      part, files      the compacted files of one log, and reads from them
+             adoption         what can be compacted, and whether a result still fits
+             stream           sends the files to a follower, where `receiving` writes them
+    process  process, compact the child process, and the passes of one compaction
+             filtering        which records stay, by `latest_positions` and `transactions`
+             reading, writing the files' I/O, which `pace` throttles
 """

@@ -16,13 +16,14 @@ class Compactable(NamedTuple):
 
     sources: tuple[CompactionSource, ...]
     dirty_from: int
-    """Offset of the first segment that was never compacted."""
+    """The dirty part, which was never compacted, begins at this offset."""
     clean_bytes: int
     dirty_bytes: int
     oldest_ms: int
-    """The earliest timestamp with which a segment of the dirty part begins; -1 if there is none."""
+    """This is the earliest first timestamp of a dirty segment; -1 if there is none."""
     is_blocked: bool = False
-    """The next segment is replicated, but has young records or those of an open transaction."""
+    """This is true if the next segment is committed, but has records that are too young to compact
+    or that are not below the last stable offset."""
 
 
 @only_reads
@@ -33,7 +34,7 @@ def find_compactable(
     end_offset: int,
     newest_ms: int,
 ) -> Compactable:
-    """See `PartitionLog.compactable`."""
+    """Select the files that a compaction would read now; see `PartitionLog.compactable`."""
     dirty: list[Segment] = []
     is_blocked = False
     for segment in segments[:-1]:
@@ -64,9 +65,11 @@ def matches(
     job: CompactionJob,
     files: Sequence[CompactedSegment],
 ) -> int | None:
-    """The number of segments that the new files replace; None if the sources have changed.
+    """Return how many segments the new `files` of a compaction replace, or None if they cannot be
+    used because the log no longer has exactly the job's sources.
 
-    While followers receive the snapshot, its files can only be replaced by those of another one.
+    While followers receive the snapshot, its files may only be replaced by a compaction that also
+    moves the snapshot's position: the bytes of one snapshot must not change.
     """
     count = len(job.sources) - len(part.files)
     if not part.awaits(job) or not files or not 0 <= count < len(segments):

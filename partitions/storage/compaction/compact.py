@@ -1,9 +1,11 @@
-"""The compaction of a log: reads its files, and writes new ones with the latest values.
+"""Compacts a log: reads its files, and writes new ones with the latest value of each key.
 
-There are two passes, as in Kafka. The first reads the dirty part, for the last position of every
-key. The second reads everything, and writes what remains. If the keys do not fit in memory, the
-first covers a part only, and both are repeated on the new files. The log uses the result when it
-has adopted it: a crash leaves files that nothing refers to.
+There are two passes, as in Kafka. The first reads the dirty part, and finds the last position of
+every key. The second reads everything, and writes what remains. If the keys do not fit in memory,
+the first pass covers only a part, and both are repeated on the new files.
+
+The sources are never changed here. The log uses the new files only after it has adopted them, so a
+crash just leaves files that nothing refers to.
 """
 
 from __future__ import annotations
@@ -54,7 +56,8 @@ def compact(
 def attempt(
     fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
 ) -> CompactionResult | CompactionFailure:
-    """`compact`, with the expected errors as a result."""
+    """Run `compact`, and return damage or an I/O error as a CompactionFailure instead of raising
+    it."""
     try:
         return compact(fs, job, sleep)
     except CorruptLog as error:
@@ -64,13 +67,13 @@ def attempt(
 
 
 class _Rounds:
-    """The rounds of one compaction, each over the files of the one before."""
+    """Runs the rounds of one compaction. Each round reads the files that the round before wrote."""
 
     def __init__(
         self, fs: FileSystem, job: CompactionJob, sleep: Callable[[float], object]
     ) -> None:
         self.result: CompactionResult | None = None
-        """Set by the last round."""
+        """This stays None until the last round has finished."""
         self._fs = PartitionFileSystem(fs)
         self._job = job
         self._sources, self._dirty_from = job.sources, job.dirty_from
@@ -111,7 +114,8 @@ class _Rounds:
         self._dirty_from = latest.end
 
     def _keyed_batches(self) -> Iterator[tuple[BatchHeader, memoryview]]:
-        """The batches whose keys count, from the start of the dirty part."""
+        """Yield the dirty part's batches whose keys supersede earlier ones: all but markers and
+        aborted transactions."""
         for source in self._sources:
             if source.end <= self._dirty_from:
                 continue
@@ -122,8 +126,8 @@ class _Rounds:
                     yield header, batch
 
     def _rewrite(self, latest: LatestPositions, writer: CompactionWriter) -> tuple[int, int, int]:
-        """Write what remains; returns the records read, the records kept, and the unreadable
-        batches."""
+        """Write the records that remain. Return the numbers of records read, of records kept, and
+        of unreadable batches."""
         now_ms = self._job.now_ms
         horizon = Horizon(now_ms, now_ms + min(self._job.delete_retention_ms, RETENTION_MS_MAX))
         rules = CompactionFilter(latest, self._aborted, horizon)
@@ -137,6 +141,8 @@ class _Rounds:
                     kept += parse_header(remains).records_count
                     writer.add(remains)
                 elif header.next_offset == self._end or writer.gap(header) > GAP_MAX:
+                    # An empty batch stands in for the last one, so that consumers reach the end.
+                    # One also breaks up a gap that would overflow a file's relative offsets.
                     writer.add(without_records(header))
         return read, kept, rules.unreadable
 

@@ -1,4 +1,4 @@
-"""Reading the compacted files of a log."""
+"""Reads the compacted files of a log, and checks their batch headers against their indexes."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ from raftlog.seams import File
 from raftlog.thresholds import threshold
 
 _NEAR_BYTES = 2 * INTERVAL_BYTES
-"""Additional bytes to read, as they have most of the headers to check."""
+"""A read takes this many extra bytes on each side, which hold most of the headers to check."""
 _HEADERS_MAX = threshold(2048, tiny=(2,))
-"""Checked headers after which a read ends: each takes half a microsecond, on the event loop."""
+"""A read ends after checking this many headers: each takes the event loop half a microsecond."""
 
 
 class CompactedFile(BatchFile):
@@ -44,7 +44,7 @@ class CompactedFile(BatchFile):
         self.size = segment.size
         self.max_timestamp = segment.max_timestamp
         self.hides_times = False
-        """Has a `time_check` found records that are later than the index says?"""
+        """This is true if a `time_check` has found records that are later than the index says."""
 
     @property
     def file(self) -> File:
@@ -52,11 +52,12 @@ class CompactedFile(BatchFile):
 
     @property
     def index(self) -> FileIndex:
-        """The index, with the headers' checksums."""
+        """The file's cached index, which also has the checksums of the batch headers."""
         return self.files.tables.get(self, self.read_index)
 
     def read_index(self) -> FileIndex:
-        """The index as it is on the disk. A reader that can wait does so while it is rebuilt."""
+        """Read the index from the disk, bypassing the cache. If it is damaged, request a repair,
+        and raise WouldBlock under `nowait` or CorruptLog otherwise."""
         data = self.files.read(self.index_path, self.files.size(self.index_path), 0)
         try:
             return decode_index(data, self.index_path)
@@ -71,11 +72,11 @@ class CompactedFile(BatchFile):
 
     @property
     def source(self) -> CompactionSource:
-        """This file as the source of a compaction."""
+        """This file's path, offsets and size, as input for the next compaction."""
         return CompactionSource(self.log_path, self.base, self.end_offset, self.size)
 
     def all_paths(self) -> tuple[str, str]:
-        """The file and its index."""
+        """Return the paths of the compacted file and of its index."""
         return self.log_path, self.index_path
 
     def position_before(self, offset: int) -> FilePosition:
@@ -83,8 +84,8 @@ class CompactedFile(BatchFile):
         return FilePosition(point.position, self.base + point.offset)
 
     def read(self, length: int, position: int) -> bytes:
-        """Bytes of the file, fewer if there are thousands of batches. Raises CorruptLog if a header
-        in or near them has changed."""
+        """Read bytes of the file; fewer than asked for if they hold thousands of batches. Raises
+        CorruptLog if a batch header in or near them has changed."""
         index, end, count = self.index, position + length, 0
         number = index.points.number_at(position)
         at = index.points.point(number).position
@@ -98,8 +99,9 @@ class CompactedFile(BatchFile):
         return data[position - begin : min(at, end) - begin]
 
     def _check_headers(self, at: int, stop: int, checksum: int, data: bytes, begin: int) -> int:
-        """Compare the checksum of the headers from `at` to `stop`; returns their number. `data` are
-        the file's bytes from `begin` on: most headers are there."""
+        """Verify the checksum of the batch headers from byte `at` to `stop`, and return their
+        number. `data` has the file's bytes from `begin` on; headers outside it are read from the
+        file."""
         found, count, last = 0, 0, len(data) - CHECKED_BYTES
         while at < stop:
             position = at - begin
@@ -115,7 +117,8 @@ class CompactedFile(BatchFile):
         return count
 
     def batch_at(self, position: int) -> FilePosition:
-        """The start of the batch that has byte `position`, which is in the file."""
+        """Return the start of the batch that contains byte `position`, which must be in the
+        file."""
         point = self.points.point(self.points.number_at(position))
         for start, header in self.headers(point.position, self.size, self.base + point.offset):
             if start + header.size > position:
@@ -126,7 +129,8 @@ class CompactedFile(BatchFile):
 def open_compacted(
     files: FileCache, directory: str, segments: Iterable[CompactedSegment]
 ) -> list[CompactedFile]:
-    """The files that a manifest lists. Raises CorruptLog if one is missing, or has another size."""
+    """Open the compacted files that a manifest lists. Raises CorruptLog if one is missing, or has
+    another size."""
     found = [CompactedFile(files, directory, segment) for segment in segments]
     for each in found:
         size = each.unchecked_bytes = each.file.size()

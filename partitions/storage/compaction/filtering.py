@@ -1,9 +1,17 @@
-"""Decides what remains of a batch.
+"""Decides which records of a batch survive a compaction.
 
-A record stays if no later one has its key. Records of aborted transactions go. A tombstone and a
-transaction's marker get a delete horizon when they are compacted for the first time, and go after
-it: until then consumers can see that a key was deleted. As in Kafka, the horizon replaces the
-batch's base timestamp, and is marked in its attributes.
+| Record                                | Result                                        |
+|---------------------------------------|-----------------------------------------------|
+| a later record has its key            | removed                                       |
+| of an aborted transaction             | removed                                       |
+| the latest value of its key           | kept                                          |
+| tombstone, compacted the first time   | kept, and gets a delete horizon               |
+| tombstone, past its horizon           | removed, unless an earlier batch is unreadable|
+| marker whose transaction has records  | kept                                          |
+| any other marker                      | gets a delete horizon, and is removed after it|
+
+Until the delete horizon, consumers can see that a key was deleted. As in Kafka, the horizon
+replaces the batch's base timestamp, and is marked in its attributes.
 
 A batch that loses nothing is copied, unless it has linked LZ4 blocks, which earlier releases wrote
 and Java's client cannot read: it is compressed again.
@@ -31,16 +39,17 @@ from partitions.storage.compaction.transactions import AbortedTransactions, Open
 from raftlog.types import Buffer
 
 RETENTION_MS_MAX = 100 * 365 * 86_400_000
-"""A longer delete.retention.ms counts as this. Timestamps are stored as distances from the horizon,
-and Sarama holds these in 64 bits of nanoseconds, which is 292 years."""
+"""A longer `delete.retention.ms` is capped at this. Timestamps are stored as distances from the
+delete horizon, and Sarama holds those in 64 bits of nanoseconds, which is 292 years."""
 
 
 class Horizon(NamedTuple):
-    """Times for the delete horizons of batches, ms since 1970."""
+    """The present time and the next delete horizon, in milliseconds since 1970."""
 
     now: int
     next: int
-    """The horizon of what is compacted for the first time."""
+    """Tombstones and markers that are compacted for the first time may be deleted after this
+    time."""
 
 
 class CompactionFilter:
@@ -50,14 +59,15 @@ class CompactionFilter:
         self, latest: LatestPositions, aborted: AbortedTransactions, horizon: Horizon
     ) -> None:
         self.unreadable = 0
-        """Batches that could not be read; they are kept as they are."""
+        """This counts the batches that could not be decoded, which are kept unchanged."""
         self._latest = latest
         self._aborted = aborted
         self._open = OpenTransactions()
         self._horizon = horizon
 
     def remains(self, header: BatchHeader, batch: Buffer) -> Buffer | None:
-        """The batch itself, another one with the same offsets, or None."""
+        """Return what survives of a batch: the batch itself, a rewritten one with the same offsets,
+        or None if no record does."""
         if header.control:
             return self._marker(header, batch)
         if (
@@ -107,8 +117,9 @@ class CompactionFilter:
 
 
 def without_records(header: BatchHeader) -> Buffer:
-    """A header alone, for the batch's last offset: consumers go on after it. Sarama 1.38 goes on
-    after an empty batch's first offset, and would fetch a longer one for ever."""
+    """Return an empty batch at the last offset of `header`'s batch, so that consumers continue
+    after it. It spans one offset only: Sarama 1.38 continues after an empty batch's first offset,
+    and would fetch a longer one for ever."""
     return encode_batch(
         header._replace(
             base_offset=header.last_offset,
@@ -134,7 +145,7 @@ def _with_independent_blocks(header: BatchHeader, batch: Buffer) -> Buffer:
 
 
 def _with_records(header: BatchHeader, columns: Columns, kept: list[int]) -> Buffer:
-    """The batch with these records only."""
+    """Encode the batch with only the records whose numbers are in `kept`."""
     data, ends = columns.data, columns.ends
     starts = [0, *ends]
     records = b"".join([data[starts[number] : ends[number]] for number in kept])
@@ -142,8 +153,8 @@ def _with_records(header: BatchHeader, columns: Columns, kept: list[int]) -> Buf
 
 
 def _with_horizon(header: BatchHeader, columns: Columns, kept: list[int], horizon: int) -> Buffer:
-    """The batch with these records and a delete horizon. Their timestamps are relative to the
-    field that has the horizon now, so they are encoded anew."""
+    """Encode the batch with the records `kept` and a delete horizon. The horizon replaces the base
+    timestamp, so the records' relative timestamps are encoded anew."""
     data, starts = columns.data, [0, *columns.ends]
     records = bytearray()
     for number in kept:

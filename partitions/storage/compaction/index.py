@@ -26,28 +26,28 @@ _CRC = Struct("<I")
 _HEAD_BYTES = len(_MAGIC) + _CRC.size
 _CHECKED = Struct(">qiibI")
 CHECKED_BYTES = _CHECKED.size
-"""The first fields of a header, up to the CRC of the rest: the checksum covers them."""
+"""The index's checksums cover this many bytes of each batch header, up to and including its CRC."""
 
 
 class FileIndex(NamedTuple):
-    """The index of one file."""
+    """The decoded index of a compacted file: its points, and the checksums of its batch headers."""
 
     points: SparseIndex
     last_checksum: int
 
     @property
     def memory_bytes(self) -> int:
-        """An estimate."""
+        """An estimate of the memory that the decoded index takes in the cache."""
         return len(self.points) * POINT_BYTES + 1000
 
     def checksum(self, number: int) -> int:
-        """The checksum of the headers between points `number` - 1 and `number`."""
+        """Return the checksum of the batch headers between points `number` - 1 and `number`."""
         points = self.points
         return points.point(number).index if number < len(points) else self.last_checksum
 
 
 def index_name(name: str) -> str:
-    """The index of the compacted file `name`."""
+    """Return the name of the index that belongs to the compacted file `name`."""
     return f"{name.removesuffix('.log')}.index"
 
 
@@ -55,18 +55,18 @@ class IndexBuilder:
     """Builds the index while batches are appended to a compacted file."""
 
     def __init__(self, base: int) -> None:
-        """`base`: the file's base offset."""
+        """`base` is the base offset of the compacted file."""
         self.size = 0
-        """Bytes of all batches so far."""
+        """This is the total size of the batches that were added."""
         self.max_timestamp = -1
-        """The largest timestamp of all batches so far, ms."""
+        """This is the largest timestamp of the batches that were added; -1 if there is none."""
         self._base = base
         self._points = SparseIndex()
         self._next = INTERVAL_BYTES
         self._checksum = 0
 
     def add(self, header: BatchHeader) -> None:
-        """The next batch of the file."""
+        """Add the header of the file's next batch."""
         if self.size >= self._next:
             offset = header.base_offset - self._base
             self._points.add(self._checksum, offset, self.size, self.max_timestamp)
@@ -77,13 +77,14 @@ class IndexBuilder:
         self.max_timestamp = max(self.max_timestamp, header.max_timestamp)
 
     def encode(self) -> bytes:
-        """The content of the index file."""
+        """Return the content of the index file."""
         body = _CRC.pack(self._checksum) + self._points.encode(0)
         return _MAGIC + _CRC.pack(crc32c(body)) + body
 
 
 def is_same_index(rebuilt: bytes, damaged: bytes) -> bool:
-    """Does the checksum or the body of a damaged index show that it was this one?"""
+    """Return whether a rebuilt index is the one that was damaged: either the checksum or the body
+    of the damaged file must still match."""
     crc = slice(len(_MAGIC), _HEAD_BYTES)
     return rebuilt[crc] == damaged[crc] or rebuilt[_HEAD_BYTES:] == damaged[_HEAD_BYTES:]
 

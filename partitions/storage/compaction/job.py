@@ -1,4 +1,4 @@
-"""A compaction as data: what to read, what to write, and the files that came of it."""
+"""Describes a compaction and its result as plain data, which can be sent to another process."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from partitions.storage.states.transactions import AbortedTransaction
 
 
 class CompactionSource(NamedTuple):
-    """A file with batches to compact. Offsets `base` to `end` - 1, in `size` bytes."""
+    """A file that a compaction reads. It has the offsets `base` to `end` - 1 in `size` bytes."""
 
     path: str
     base: int
@@ -17,28 +17,30 @@ class CompactionSource(NamedTuple):
 
 
 class CompactionJob(NamedTuple):
-    """Everything from the log's start to the end of the last source, oldest first."""
+    """The request to compact a log from its start to the end of the last of `sources`, which are
+    ordered oldest first."""
 
     directory: str
-    """The partition's directory, which gets the new files."""
+    """The new files are written to this directory, which is the partition's."""
     sources: tuple[CompactionSource, ...]
     dirty_from: int
-    """Records below this offset were compacted before: at most one for each key."""
+    """Records below this offset were compacted before, so they have each key at most once."""
     aborted: tuple[AbortedTransaction, ...]
-    """The aborted transactions with records in the sources; all others are committed."""
+    """These are the aborted transactions with records in the sources; all others are committed."""
     generation: int
-    """Makes the names of the new files unique in the directory."""
+    """This number makes the names of the new files unique in the directory."""
     now_ms: int
     delete_retention_ms: int
-    """delete.retention.ms: how long tombstones and markers are kept after they were compacted."""
+    """Tombstones and markers are kept this long after their first compaction
+    (`delete.retention.ms`)."""
     segment_bytes: int
-    """Limit of a new file, if its first batch is smaller."""
+    """A new file has at most this size, unless its first batch alone is larger."""
     key_map_bytes: int
-    """log.cleaner.dedupe.buffer.size: limit of the map from keys to offsets."""
+    """The map from keys to offsets may take this much memory (`log.cleaner.dedupe.buffer.size`)."""
     bytes_per_second: float
-    """log.cleaner.io.max.bytes.per.second, reads and writes together."""
+    """Reads and writes together stay below this rate (`log.cleaner.io.max.bytes.per.second`)."""
     free_bytes_min: int = 0
-    """log.dirs.free.bytes.min: disk space that the new files must leave."""
+    """The new files must leave this much disk space free (`log.dirs.free.bytes.min`)."""
 
 
 class CompactedSegment(NamedTuple):
@@ -49,32 +51,34 @@ class CompactedSegment(NamedTuple):
     """
 
     name: str
-    """In the partition's directory: `<base offset>.<generation>.log`."""
+    """The file is `<base offset>.<generation>.log` in the partition's directory."""
     base: int
     end: int
-    """The next segment's base; at most `config.SPAN_MAX` above this one's."""
+    """The next file begins at this offset, which is at most `config.SPAN_MAX` above `base`."""
     size: int
     max_timestamp: int
-    """Largest timestamp of its records, ms; -1 if it has none."""
+    """This is the largest timestamp of the file's records; -1 if it has none."""
 
 
 class CompactionResult(NamedTuple):
-    """The result: durable files that replace the sources."""
+    """The outcome of a successful compaction: durable files that can replace its sources."""
 
     segments: tuple[CompactedSegment, ...]
-    """They cover the sources' offsets without a gap. The last one ends with a batch up to its end,
-    if need be one without records: a consumer must find something at every offset below the log's
+    """The new files cover the sources' offsets without a gap. The last one has a batch that reaches
+    its end, if need be an empty one: a consumer must find a batch for every offset below the log's
     end, or it waits there forever."""
     bytes_read: int
     records_read: int
     records_kept: int
     unreadable_batches: int = 0
-    """Kept as they are: clients sent them like that, before the topic was compacted."""
+    """This counts the batches that could not be decoded, and were kept unchanged. Clients sent them
+    before the topic was compacted."""
 
 
 class CompactionFailure(NamedTuple):
-    """There is no result, and there are no new files."""
+    """The outcome of a compaction that has failed, and has left no new files."""
 
     reason: str
     is_corrupt: bool
-    """A source has changed since it was written: this replica must not vote."""
+    """This is true if a source file has changed since it was written; the replica must then not
+    vote."""

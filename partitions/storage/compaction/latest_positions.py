@@ -17,28 +17,29 @@ from partitions.records import BatchHeader, read_columns
 from raftlog.types import Buffer
 
 _ENTRY_BYTES = getsizeof(b"") + 15 + getsizeof(1 << 40) + 16
-"""Memory of a key and its position, without the key's own bytes and the dictionary. The allocator
-rounds up by at most 15 bytes, and the sorted positions take 16."""
+"""Each key takes this much memory besides its own bytes and the dictionary. The allocator rounds up
+by at most 15 bytes, and the sorted positions take 16."""
 _NEVER = 1 << 62
 
 
 class LatestPositions:
-    """The last position of every key, from the start of the log's dirty part to `end`."""
+    """Maps each key to its last position, from the start of the log's dirty part to offset
+    `end`."""
 
     def __init__(self, start: int) -> None:
         self.end = start
         self._start = start
         self._positions: dict[bytes | None, int] = {None: _NEVER}
         self._unreadable: list[int] = []
-        """The positions of unreadable batches: they stay, and have no keys."""
+        """These are the positions of unreadable batches, which are kept and contribute no keys."""
         self._key_bytes = 0
         self._sorted = array("q")
         self.get = self._positions.get
-        """The position of a key, if this part has it; records without a key are always outdated."""
+        """This looks up a key's last position. Records without a key always count as superseded."""
 
     def read(self, batches: Iterable[tuple[BatchHeader, Buffer]], bytes_max: int) -> bool:
-        """Add the records of these batches. False if the keys take more than `bytes_max`; then
-        `end` is before the last batches."""
+        """Add the keys of these batches. Return False if they need more than `bytes_max` of memory;
+        `end` is then the offset up to which they were added."""
         fits = True
         for header, batch in batches:
             # The dictionary's table doubles when it grows.
@@ -69,7 +70,8 @@ class LatestPositions:
             self._key_bytes += new * _ENTRY_BYTES + min(sum(sizes), new * max(sizes, default=0))
 
     def outdate(self, header: BatchHeader) -> bool:
-        """Are all records of this batch outdated? Needs no look at them; False if it would."""
+        """Return True if the header alone shows that later records supersede all records of its
+        batch."""
         if not self._start <= header.base_offset < self.end:
             return False
         at = bisect_left(self._sorted, header.base_offset)

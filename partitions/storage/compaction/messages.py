@@ -29,12 +29,12 @@ _INT = Int()
 
 
 def _struct(make: Any, **special: CborSchema) -> Struct:
-    """All fields are numbers, but for the special ones."""
+    """Build the schema of a NamedTuple whose fields are integers, except those in `special`."""
     return Struct(make, tuple([(name, special.get(name, _INT)) for name in make._fields]))
 
 
 class _Rate:
-    """A rate as a whole number; fractions and infinity are not plain data."""
+    """Encodes a rate as a bounded integer, because the messages allow no fractions or infinity."""
 
     def pack(self, value: float) -> int:
         return round(min(max(value, 1), _RATE_MAX))
@@ -59,25 +59,27 @@ _RESULT = Tagged(
 
 
 def encode_job(job: CompactionJob) -> bytes:
-    """A job as a frame. Raises SchemaError if it has too many sources or aborted transactions."""
+    """Encode a job as a frame. Raises SchemaError if it has too many sources or aborted
+    transactions."""
     return _frame(cbor2.dumps(_JOB.pack(job)))
 
 
 def decode_job(data: bytes) -> CompactionJob:
-    """The job in a frame, without its prefix. Raises ValueError."""
+    """Decode a job from a frame whose length prefix was removed. Raises ValueError."""
     job: CompactionJob = _JOB.unpack(decode_plain(data, items_max=_ITEMS_MAX, depth_max=4))
     return job
 
 
 def encode_result(result: CompactionResult | CompactionFailure) -> bytes:
-    """A result as a frame."""
+    """Encode a compaction's result or failure as a frame with a length prefix."""
     if isinstance(result, CompactionFailure):
         result = result._replace(reason=result.reason[:_REASON_MAX])
     return _frame(cbor2.dumps(_RESULT.pack(result)))
 
 
 def decode_result(data: bytes) -> CompactionResult | CompactionFailure:
-    """The result in a frame, without its prefix. Raises ValueError."""
+    """Decode a result or failure from a frame whose length prefix was removed. Raises
+    ValueError."""
     result: CompactionResult | CompactionFailure = _RESULT.unpack(
         decode_plain(data, items_max=_ITEMS_MAX, depth_max=4)
     )

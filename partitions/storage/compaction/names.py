@@ -10,23 +10,24 @@ from partitions.storage.config import SEGMENT_BYTES_MAX, SPAN_MAX, segment_name
 
 _NAME = re.compile(r"(\d{20})\.(\d+)\.log")
 _ANY_NAME = re.compile(r"\d{20}\.(\d+)(\.\d+)?\.(log|index)")
-"""Files and their indexes, also of an unfinished compaction."""
+"""This matches compacted files and their indexes, also those of an unfinished compaction."""
 
 
 def compacted_name(base: int, generation: int | str) -> str:
-    """The name of a compacted file: Kafka's, with the number of the compaction; for the files of an
-    unfinished one, also with that of its round."""
+    """Return `<base offset>.<generation>.log`. The generation numbers the compaction; for
+    intermediate files, it also has the number of the round."""
     return f"{segment_name(base)}.{generation}.log"
 
 
 def generation_of(name: str) -> int | None:
-    """The number of the compaction that made the file `name`; None for other files."""
+    """Return the number of the compaction that made the file `name`; None for other files."""
     found = _ANY_NAME.fullmatch(name)
     return int(found[1]) if found else None
 
 
 def check_segments(segments: Sequence[CompactedSegment], end: int) -> None:
-    """Raise ValueError unless these can be the compacted files below offset `end`."""
+    """Raise ValueError unless the compacted files have valid names and sizes, and follow each other
+    without a gap up to offset `end`."""
     ends = [*[each.base for each in segments[1:]], end]
     for segment, after in zip(segments, ends, strict=False):
         found = _NAME.fullmatch(segment.name)

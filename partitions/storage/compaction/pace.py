@@ -1,4 +1,4 @@
-"""The pace of a compaction: a limit of its reads and writes, and of the disk space it takes."""
+"""Throttles a compaction's reads and writes, and stops it before it fills the disk."""
 
 from __future__ import annotations
 
@@ -28,12 +28,13 @@ class CompactionPace:
         self._sleep = sleep
 
     def read(self, size: int) -> None:
-        """`size` bytes were read."""
+        """Count `size` bytes that were just read, and sleep for their share of the rate."""
         self.bytes_read += size
         self._sleep(size / self._bytes_per_second)
 
     def write(self, size: int) -> None:
-        """`size` bytes will be written. Raises OSError if the broker needs this space."""
+        """Sleep before a write of `size` bytes. Raises OSError if it would leave too little free
+        space."""
         if usable_bytes(self._fs, self._path) < self._free_bytes_min + size:
             raise OSError(
                 errno.ENOSPC,

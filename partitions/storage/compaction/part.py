@@ -34,22 +34,24 @@ class CompactedPart:
         """`found`: the files that the manifest lists; the opening of the log has removed all
         others. `generation`: the last one that was used."""
         self.files = list(found)
-        """Oldest first, without gaps between their offsets."""
+        """These are the compacted files in use, oldest first, without gaps between their
+        offsets."""
         self.stream: SnapshotStream | None = None
-        """The snapshot that followers receive."""
+        """This is the snapshot that followers are receiving, if any. Its files must not be
+        deleted."""
         self._cache = files
         self._path = path
         self._garbage: list[str] = []
-        """Paths of files that are not needed any more."""
+        """These are the paths of files that are no longer needed, and wait to be deleted."""
         listed = [generation_of(each.segment.name) or 0 for each in found]
         self.generation = max([generation, *listed])
-        """The newest number in the names of files."""
+        """This is the highest generation that a file name has used. Names are never used twice."""
         self._running = -1
-        """The generation of the compaction whose result is wanted."""
+        """Only the result of the compaction with this generation is accepted; -1 for none."""
 
     @property
     def segments(self) -> tuple[CompactedSegment, ...]:
-        """The files, for the manifest."""
+        """The descriptions of the compacted files, as the manifest lists them."""
         return tuple([each.segment for each in self.files])
 
     @property
@@ -59,50 +61,53 @@ class CompactedPart:
 
     @property
     def size_bytes(self) -> int:
-        """Bytes of all batches."""
+        """The total size of the compacted files, without their indexes."""
         return sum(each.size for each in self.files)
 
     @property
     def hides_times(self) -> bool:
-        """Do look-ups by time miss records until the files are written again?"""
+        """Whether look-ups by time miss records until a compaction has rewritten the files."""
         return any(each.hides_times for each in self.files)
 
     @property
     def sources(self) -> tuple[CompactionSource, ...]:
-        """The files, for the next compaction."""
+        """The compacted files, as input for the next compaction."""
         return tuple([each.source for each in self.files])
 
     # --- changes
 
     def new_generation(self, now_ms: int = 0) -> int:
-        """A number for the names of new files. With the time, no earlier process has used it."""
+        """Return an unused number for the names of new files. With `now_ms`, no earlier process has
+        used it either."""
         self.generation = max(self.generation + 1, now_ms)
         return self.generation
 
     def begin(self, now_ms: int) -> int:
-        """A compaction begins; returns its generation. The result of an earlier one is refused."""
+        """Register a new compaction, and return its generation. Results of earlier ones are
+        refused."""
         self._running = self.new_generation(now_ms)
         return self._running
 
     def awaits(self, job: CompactionJob) -> bool:
-        """Is this the compaction that was begun last, and is its result not there yet?"""
+        """Return whether `job` is the compaction that was begun last, and has had no result yet."""
         return job.generation == self._running
 
     def replace(self, segments: Sequence[CompactedSegment]) -> None:
-        """These files replace all others."""
+        """Use these compacted files from now on, and mark all earlier ones for deletion."""
         self._running = -1
         self._remove(self.files)
         self.files = [CompactedFile(self._cache, self._path, each) for each in segments]
 
     def drop_below(self, offset: int) -> bool:
-        """The log starts at `offset` now: drop whole files below it. False if there are none."""
+        """Mark the files that end at or below `offset` for deletion. Return whether there were
+        any."""
         dropped = [each for each in self.files if each.end_offset <= offset]
         self._remove(dropped)
         del self.files[: len(dropped)]
         return bool(dropped)
 
     def discard(self, generation: int) -> None:
-        """Remove all files of a compaction whose result is not used."""
+        """Mark for deletion all files of a compaction whose result is not used."""
         if self._running == generation:
             self._running = -1
         needed = {path for each in self.files for path in each.all_paths()}
@@ -117,25 +122,26 @@ class CompactedPart:
     # --- removal
 
     def add_garbage(self, paths: Sequence[str]) -> None:
-        """Have files removed that no manifest has ever listed."""
+        """Mark files for deletion that no manifest has ever listed."""
         self._garbage += paths
 
     def garbage(self) -> list[str]:
-        """Files that the manifest need not list any more, and that no follower receives."""
+        """Return the paths that are marked for deletion, except those that a follower is
+        receiving."""
         sent = self.stream.paths if self.stream is not None else frozenset()
         return [path for path in self._garbage if path not in sent]
 
     def take_garbage(self) -> list[str]:
-        """The files to remove once a manifest without them is durable."""
+        """Return and forget the paths to delete once a manifest without them is durable."""
         taken = self.garbage()
         self._garbage = sorted(set(self._garbage).difference(taken))
         return taken
 
     def all_paths(self) -> list[str]:
-        """The files in use, and those that are to be removed."""
+        """Return the paths of the files in use, and of those that are marked for deletion."""
         return [*self._garbage, *(path for each in self.files for path in each.all_paths())]
 
     def close(self) -> None:
-        """Release the files."""
+        """Close all compacted files and their indexes."""
         for path in self.all_paths():
             self._cache.forget(path)

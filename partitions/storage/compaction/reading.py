@@ -26,8 +26,9 @@ class CompactionReader:
         self._pace = pace
 
     def batches(self, source: CompactionSource) -> Iterator[tuple[BatchHeader, memoryview]]:
-        """All batches. Raises CorruptLog for one that has changed since it was written. The leader
-        epochs, which no CRC covers, are checked when the new file is read."""
+        """Yield the header and bytes of each batch of a file. Raises CorruptLog for one that has
+        changed since it was written. The leader epochs, which no CRC covers, are checked when the
+        new file is read."""
         file = self._fs.open(source.path)
         is_compacted = generation_of(source.path.rpartition("/")[2]) is not None
         index = IndexBuilder(source.base) if is_compacted else None
@@ -60,7 +61,7 @@ class CompactionReader:
             file.close()
 
     def _chunk(self, file: File, source: CompactionSource, position: int) -> memoryview:
-        """At least one whole batch."""
+        """Read a chunk of the file that has at least the whole batch at `position`."""
         left = source.size - position
         chunk = file.pread(min(CHUNK_BYTES, left), position)
         if len(chunk) >= HEADER_BYTES:
@@ -74,7 +75,7 @@ class CompactionReader:
 
 
 def _header(chunk: memoryview, at: int) -> BatchHeader | None:
-    """The header of the batch at `at`, if the chunk has all of it."""
+    """Return the header of the batch at byte `at`, or None unless the chunk has the whole batch."""
     if at + HEADER_BYTES > len(chunk):
         return None
     header = parse_header(chunk, at)
@@ -85,7 +86,8 @@ def _header(chunk: memoryview, at: int) -> BatchHeader | None:
 def _check(
     source: CompactionSource, position: int, header: BatchHeader, batch: memoryview, offset: int
 ) -> None:
-    """`offset`: where the batch before ends."""
+    """Raise CorruptLog unless the batch is intact and in order. The previous one ends at
+    `offset`."""
     if not plausible(header):
         raise _corrupt(source, position, "this is not a batch")
     if header.base_offset < offset or header.next_offset > source.end:

@@ -21,7 +21,7 @@ from raftlog.types import Buffer
 
 
 class FileReceiver:
-    """Writes the files under names of its own."""
+    """Checks the compacted files of a leader's snapshot, and writes them under new local names."""
 
     def __init__(
         self,
@@ -35,7 +35,7 @@ class FileReceiver:
         self._write = write
         self._generation = generation
         self._missing = list(reversed(segments))
-        """The files that are not complete, the next one last."""
+        """These are the files that are not complete yet, in reverse order."""
         self._epochs = epochs
         self._complete: list[CompactedSegment] = []
         self._start()
@@ -52,7 +52,8 @@ class FileReceiver:
             self._end()
 
     def write(self, data: memoryview) -> None:
-        """The next bytes of the files. Raises PeerFault if they are not their batches."""
+        """Check and write the next bytes of the files. Raises PeerFault if they are not valid
+        batches."""
         while data:
             if not self._missing:
                 raise PeerFault(f"{len(data)} bytes follow the last file of a partition snapshot")
@@ -74,7 +75,8 @@ class FileReceiver:
         self._complete.append(segment._replace(name=self._name, max_timestamp=index.max_timestamp))
 
     def finish(self) -> tuple[CompactedSegment, ...]:
-        """All files. Raises PeerFault if some are missing."""
+        """Return the descriptions of all received files. Raises PeerFault if some are
+        incomplete."""
         if self._missing:
             raise PeerFault(f"{len(self._missing)} files of a partition snapshot are incomplete")
         return tuple(self._complete)
@@ -85,19 +87,19 @@ class _Batches:
 
     def __init__(self, segment: CompactedSegment, epochs: Sequence[tuple[int, int]]) -> None:
         self.received = 0
-        """Bytes so far."""
+        """This counts the bytes of the file that have arrived."""
         self.index = IndexBuilder(segment.base)
         self._segment = segment
         self._epochs = epochs
         self.end = segment.base
-        """The offset after the last batch."""
+        """This is the offset after the last complete batch."""
         self._head = b""
         self._header: BatchHeader | None = None
-        """The batch of which a part is missing."""
+        """This is the header of the batch that has arrived only in part, if any."""
         self._crc = 0
 
     def add(self, data: memoryview) -> None:
-        """The next bytes. Raises PeerFault."""
+        """Check the file's next bytes. Raises PeerFault if they are not valid batches."""
         self.received += len(data)
         while data:
             if self._header is None:

@@ -17,7 +17,7 @@ from raftlog.types import Buffer, SnapshotMeta
 
 
 class SnapshotStream:
-    """One snapshot of a log."""
+    """Serves the bytes of one snapshot of a log to followers, in chunks."""
 
     def __init__(
         self,
@@ -28,15 +28,17 @@ class SnapshotStream:
     ) -> None:
         self.meta = meta
         self.paths = frozenset(path for each in files for path in each.all_paths())
-        """The files that must remain."""
+        """These files must not be deleted while the stream is in use."""
         self._manifest = manifest
         self._starts = [0, *accumulate(map(len, manifest))]
-        """Where each part of the manifest begins, and where the last ends."""
+        """These are the positions at which each part of the manifest begins, and where the last
+        ends."""
         self._files = [each for each in files if each.size]
         self._epochs = epochs
 
     def read(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """(the snapshot's metadata, bytes from `cursor`, whether they are the last)."""
+        """Return the snapshot's metadata, its bytes from `cursor` on, and whether they are the
+        last."""
         starts, end = self._starts, cursor + max_bytes
         if cursor < starts[-1]:
             first, stop = bisect_right(starts, cursor) - 1, bisect_right(starts, end)
@@ -53,7 +55,8 @@ class SnapshotStream:
         return self.meta, b"", True
 
     def _checked(self, file: CompactedFile, position: int, max_bytes: int) -> Buffer:
-        """Whole batches from `position` on, or a part of a large one."""
+        """Return checked whole batches from `position` on, or a part of a batch above
+        `max_bytes`."""
         start = file.batch_at(position)
         if start.position == position:
             checked = check_batches(file, self._epochs, start, max_bytes)

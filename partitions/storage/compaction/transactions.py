@@ -1,4 +1,4 @@
-"""Which batches belong to aborted transactions, and which markers are still needed."""
+"""Tells a compaction which batches were aborted, and which transaction markers must stay."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _first_offset = attrgetter("first_offset")
 
 
 class AbortedTransactions:
-    """The aborted transactions of a log."""
+    """Looks up whether a batch belongs to one of a log's aborted transactions."""
 
     def __init__(self, aborted: Iterable[AbortedTransaction]) -> None:
         self._by_producer: dict[int, list[AbortedTransaction]] = {}
@@ -21,7 +21,7 @@ class AbortedTransactions:
             self._by_producer.setdefault(each.producer_id, []).append(each)
 
     def contain(self, header: BatchHeader) -> bool:
-        """Is this batch of records part of one?"""
+        """Return whether this batch of records belongs to an aborted transaction."""
         if not header.transactional:
             return False
         own = self._by_producer.get(header.producer_id, [])
@@ -30,21 +30,22 @@ class AbortedTransactions:
 
 
 class OpenTransactions:
-    """The transactions with records in the new files, and no marker yet, while these are written.
+    """Tracks the transactions that have records in a compaction's new files, but no marker yet.
 
-    A marker is needed as long as there are records of its transaction.
+    A marker must stay as long as any record of its transaction does.
     """
 
     def __init__(self) -> None:
         self._producers: set[int] = set()
 
     def kept(self, header: BatchHeader) -> None:
-        """A batch of records is kept."""
+        """Note that a batch of records survives the compaction."""
         if header.transactional:
             self._producers.add(header.producer_id)
 
     def end(self, header: BatchHeader) -> bool:
-        """A marker: has its transaction any records?"""
+        """Close the transaction of this marker, and return whether any of its records has
+        survived."""
         if header.producer_id not in self._producers:
             return False
         self._producers.remove(header.producer_id)

@@ -13,9 +13,10 @@ from raftlog.thresholds import threshold
 from raftlog.types import Buffer
 
 BUFFER_BYTES = threshold(256 * 1024, tiny=(300,))
-"""Bytes that are written and synced together: larger syncs delay those of the write-ahead log."""
+"""This many bytes are written and synced together. Larger syncs delay the write-ahead log's."""
 GAP_MAX = SPAN_MAX // 8
-"""Offsets without a batch, approximately. A file's offsets include the gap before the next file."""
+"""An empty batch is written after about this many offsets without a batch. A file's offsets include
+the gap before the next file, and must stay within SPAN_MAX."""
 
 
 class CompactionWriter:
@@ -36,7 +37,7 @@ class CompactionWriter:
         self._segment_bytes = segment_bytes
         self._segments: list[CompactedSegment] = []
         self._paths: list[str] = []
-        """All files that were created."""
+        """These are the paths of all files that this writer has created."""
         self._file: File | None = None
         self._buffer = bytearray()
 
@@ -49,7 +50,8 @@ class CompactionWriter:
         self._file = self._create(self._name)
 
     def _create(self, name: str) -> File:
-        """A new file, even if an earlier process still writes to one with this name."""
+        """Create a file with a new inode, because an earlier process may still write to one of this
+        name."""
         path = f"{self._directory}/{name}"
         if self._fs.exists(path):
             self._fs.unlink(path)
@@ -70,7 +72,7 @@ class CompactionWriter:
             self._flush()
 
     def gap(self, header: BatchHeader) -> int:
-        """The offsets without a batch, if this one is left out."""
+        """Return how many offsets in a row would have no batch if this batch were left out."""
         return header.next_offset - self._batches_end
 
     def _flush(self) -> None:
@@ -104,7 +106,7 @@ class CompactionWriter:
         return tuple(self._segments)
 
     def discard(self) -> None:
-        """Remove all files."""
+        """Delete all files that this writer has created."""
         if self._file is not None:
             self._file.close()
         for path in self._paths:

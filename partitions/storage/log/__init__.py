@@ -1,9 +1,9 @@
-"""One partition's log.
+"""The log of one partition, which Raft writes and consumers read.
 
-partition_log      `PartitionLog`: entries in segments, written by Raft and read by consumers
-saved_states       the producers and transactions as they were at an earlier offset
-segment_producers  which segments get a table of the producers, and when it is written
-uploads            what tiered storage uploads next, and what it keeps on this disk
+partition_log      `PartitionLog` keeps the entries in segments
+saved_states       rebuilds the producers and transactions as of an earlier offset
+segment_producers  decides which segments get a table of the producers, and when
+uploads            plans what tiered storage uploads next, and what it keeps on this disk
 """
 
 from __future__ import annotations

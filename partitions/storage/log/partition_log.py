@@ -59,16 +59,26 @@ from raftlog.types import Buffer, Configuration, Entry, EntryKind, LogPosition, 
 POINTS_PER_RECORD = threshold(64, tiny=(2,))
 ABORTED_PER_TURN = threshold(2000, tiny=(1,))
 UNSAVED_TIERING_MAX = threshold(64, tiny=(2,))
-"""Entries about the remote tier after which a manifest is due, so that they leave memory."""
+"""After this many committed entries about tiered storage, the log writes a manifest, so that those
+entries can leave memory."""
 DIRECT_BYTES_MIN = threshold(256 * 1024, tiny=(1, 1000))
-"""A smaller append is no cheaper without the page cache."""
+"""Only an append of at least this size bypasses the page cache. A smaller one gains nothing."""
 DIRECT_FREE_BYTES = threshold(64 * 1024 * 1024, tiny=(0,))
-"""Near the end of a segment nothing is queued, so that its seal finds no write to wait for."""
+"""Within this many bytes of a segment's limit, appends are not queued for direct writes. So sealing
+the segment finds no write to wait for."""
 _DATA = EntryKind.DATA
 
 
 class PartitionLog:
-    """The log of one partition."""
+    """The log of one partition replica: Raft entries by index, and record batches by offset.
+
+    The boundaries of a tiered log, from old to new:
+
+        log_start_offset    consumers can read from here
+        local_start_offset  records below this are only in the object store
+        snapshot().position the Raft log begins; local records below are in compacted files
+        end                 the next record gets this offset
+    """
 
     __slots__ = (
         "birth",
@@ -107,23 +117,25 @@ class PartitionLog:
     )
 
     def __init__(self, files: FileCache, path: str, config: LogConfig, loaded: Loaded) -> None:
-        """Used by `create` and `open`."""
+        """Do not call this directly: use `create` or `open`."""
         self.path = path
         self.config = config
         self.files = files
         self.sync = SyncState(files, path)
         self.index_bytes: Callable[[], int] | None = None
-        """A delay topic tells the size of its index. Then its control entries count too."""
+        """For a delay topic, this returns the size of its index of delayed records. If it is set,
+        that index and the control entries count towards the log's size."""
         self._rolled_ms = 0
-        """Time of the last `roll_after`."""
+        """This is the time at which `roll_after` last rolled a segment."""
         self._adopt(loaded, 0)
 
     def _adopt(self, loaded: Loaded, generation: int) -> None:
         self.superseded = loaded.superseded
-        """The checkpoint for `open` belongs to a log that a snapshot has replaced since: the
-        write-ahead log's records of this group before that must be ignored."""
+        """This is true if a snapshot has replaced the log since the checkpoint that `open` got. The
+        write-ahead log's records of this group from before that snapshot must be ignored."""
         self.birth = loaded.birth
-        """The index and term at which the log was created, or last replaced by a snapshot."""
+        """The index and term at which the log was created, or last replaced by a snapshot, identify
+        its files."""
         self.catalog = loaded.catalog or Catalog(self.files, self.path, loaded.birth)
         self._meta = loaded.meta
         self._segments = loaded.segments
@@ -131,29 +143,34 @@ class PartitionLog:
         self.log_start_offset = loaded.log_start
         self.tier = loaded.tier
         self._tier_saved = self._tier_unsaved = 0
-        """The tier's index in the manifest that was written last, and its entries since."""
+        """These are `tier.index` as of the last manifest, and the number of entries about tiered
+        storage that were applied since."""
         self.states = loaded.states
         self.producers = loaded.states.producers
         self.transactions = loaded.states.transactions
         self.compacted = CompactedPart(self.files, self.path, loaded.compacted, generation)
         self._receiver: SnapshotReceiver | None = None
-        """A snapshot that is not installed yet."""
+        """This receives a leader's snapshot until it is installed."""
         self._aborted: tuple[int, int, list[AbortedTransaction]] | None = None
-        """The arguments of an unfinished `aborted_between`, and what it has found."""
+        """An `aborted_between` that WouldBlock has interrupted keeps its arguments and results
+        here."""
         self._garbage: list[Segment] = []
         self._leaving: list[Source] = []
-        """Garbage that sync jobs have taken. The manifest on disk may still end before it."""
+        """Sync jobs are removing these segments. Until their manifest is written, a scan of the
+        producers may still need their batches."""
         self._manifest: list[bytes] | None = None
         self._scan: StatesScan | None = None
-        """The last one that was begun, until the log is cut or loses files."""
+        """The last scan of the producers is kept until the log is truncated or loses files."""
         self._segment_producers = SegmentProducers(loaded.since_table)
         self._committed_index = 0
         self._unsaved_from = self._segments[-1].first_index
         self._unsaved_bytes = self._segments[-1].size
-        """The first entry, and the bytes, that `log.producers` lacks."""
+        """These are the first entry, and the number of bytes, that `log.producers` does not
+        cover."""
         self._sealed_bytes = 0
         self._with_aborted: list[Segment] = []
-        """The sealed segments that have aborted transactions, and the active one."""
+        """This lists the sealed segments that have aborted transactions, and then the active
+        segment."""
         self._summarize()
         for segment in loaded.unsynced:
             self.sync.touch(segment.raft_path)
@@ -167,7 +184,7 @@ class PartitionLog:
         ]
 
     def _summarize(self) -> None:
-        """Compute again what spares requests a walk through all segments."""
+        """Recompute the totals that spare each request a walk through all segments."""
         sealed = self._segments[:-1]
         self._sealed_bytes = sum([segment.size for segment in sealed])
         self._with_aborted = [segment for segment in sealed if segment.tables.has_aborted]
@@ -226,31 +243,32 @@ class PartitionLog:
 
     @only_reads
     def snapshot(self) -> SnapshotMeta:
-        """The snapshot below the first segment."""
+        """Return the position and Raft configuration just before the first segment."""
         return self._meta
 
     @only_reads
     def last(self) -> LogPosition:
-        """The last entry."""
+        """Return the index, term and end offset of the last entry."""
         active = self._segments[-1]
         return LogPosition(active.last_index, self._runs.last_term, active.end_offset)
 
     @property
     @only_reads
     def end(self) -> int:
-        """The next offset to be assigned."""
+        """The log end offset, which the next record gets."""
         return self._segments[-1].end_offset
 
     @property
     @only_reads
     def size_bytes(self) -> int:
-        """Bytes of all batches on this disk, and of a delay topic's control entries and index."""
+        """The bytes of all batches on this disk, plus a delay topic's control entries and index."""
         size = self._sealed_bytes + self._segments[-1].size + self.compacted.size_bytes
         return size if self.index_bytes is None else size + sum(self._delay_index_bytes().values())
 
     @only_reads
     def _delay_index_bytes(self) -> dict[BatchFile, int]:
-        """Return what a delay topic stores beside each segment. The index counts for the last."""
+        """Return the bytes that a delay topic stores beside each segment: its sidecar, and for the
+        last segment also the index of delayed records. Other topics get an empty result."""
         if self.index_bytes is None:
             return {}
         sizes: dict[BatchFile, int] = {each: each.side_size for each in self._segments}
@@ -260,60 +278,64 @@ class PartitionLog:
     @property
     @only_reads
     def local_start_offset(self) -> int:
-        """The offsets from the log's start up to this one are only in the remote tier."""
+        """The first offset that is read from this disk. Records from the log start up to it are
+        only in the object store."""
         first = self.compacted.files[0] if self.compacted.files else self._segments[0]
         return max(self.log_start_offset, min(first.base, self.tier.reach))
 
     @property
     @only_reads
     def is_restoring(self) -> bool:
-        """Was the log created above records whose segments it does not name yet?"""
+        """Whether a restore from tiered storage has yet to add some of its segments to this log."""
         return max(self.tier.end, self.log_start_offset) < self.tier.restored_end
 
     @property
     @only_reads
     def segments(self) -> Sequence[Segment]:
-        """The segments, oldest first; the last one grows."""
+        """The log's segments, oldest first. Only the last one is appended to."""
         return self._segments
 
     @property
     @only_reads
     def files_start(self) -> int:
-        """The first offset in a local file. It may be below the log's start."""
+        """The base offset of the oldest local file, which may be below the log start offset."""
         return (self.compacted.files[0] if self.compacted.files else self._segments[0]).base
 
     @only_reads
     def file_at(self, offset: int) -> BatchFile:
-        """The last file that begins at or before `offset`, which is in the log."""
+        """Return the last local file that begins at or before `offset`, which must be in the
+        log."""
         is_compacted = offset < self._segments[0].base and self.compacted.files
         files: Sequence[BatchFile] = self.compacted.files if is_compacted else self._segments
         return files[max(0, bisect_right(files, offset, key=lambda file: file.base) - 1)]
 
     @only_reads
     def batch_files(self) -> list[BatchFile]:
-        """The compacted files and the segments, oldest first; the last one grows."""
+        """Return the compacted files and then the segments, oldest first."""
         return [*self.compacted.files, *self._segments]
 
     @property
     @only_reads
     def epoch_cache(self) -> tuple[tuple[int, int], ...]:
-        """(leader epoch, start offset), both rising (KIP-101)."""
+        """Kafka's leader epoch cache (KIP-101): pairs of epoch and start offset, both rising."""
         return self._runs.epochs()
 
     @only_reads
     def end_of_epoch(self, epoch: int) -> tuple[int, int] | None:
-        """(largest epoch <= `epoch`, its end offset); None when undefined (KIP-101, KIP-279)."""
+        """Return the largest leader epoch up to `epoch`, and the offset at which it ends. None
+        stands for Kafka's undefined epoch (KIP-101, KIP-279)."""
         found = end_of_epoch(self._runs.epochs(), epoch, self.end)
         return None if found[0] < 0 else found
 
     @only_reads
     def controls(self) -> list[Entry]:
-        """The CONTROL entries above the snapshot that a start must apply, oldest first."""
+        """Return the CONTROL entries that must be applied again after a restart, oldest first."""
         return [entry for segment in self._segments for entry in segment.controls()]
 
     @only_reads
     def all_epochs(self) -> tuple[tuple[int, int], ...]:
-        """The epochs, with that of the snapshot if there is no earlier one."""
+        """Return (leader epoch, start offset) pairs that cover every segment: the snapshot's term
+        comes first if no known epoch begins that early."""
         epochs, position = self._runs.epochs(), self._meta.position
         if not epochs or epochs[0][1] > position.offset:
             return ((position.term, position.offset), *epochs)
@@ -331,12 +353,13 @@ class PartitionLog:
     def read_batches(
         self, offset: int, max_bytes: int, end_offset: int, *, at_least_one: bool = True
     ) -> Buffer:
-        """Whole batches from the first one that ends after `offset`, all below `end_offset`.
+        """Return whole batches, from the first that ends after `offset`, all below `end_offset`.
 
-        At most `max_bytes` (and some 2,000 batches), but with `at_least_one` the first batch
-        whatever its size; empty at the end. One file's bytes at a time. Raises OffsetOutOfRange,
-        and CorruptLog for a batch that differs from the written one. The remote tier raises
-        WouldBlock even outside `nowait`.
+        The result comes from one file, and has at most `max_bytes` and some 2,000 batches. With
+        `at_least_one`, it has the first batch whatever its size. It is empty at the log's end.
+
+        Raises OffsetOutOfRange, and CorruptLog for a batch that differs from the written one. A
+        read from tiered storage raises WouldBlock even outside `nowait`.
         """
         if not self.log_start_offset <= offset <= self.end:
             raise OffsetOutOfRange(offset, self.log_start_offset, self.end)
@@ -358,7 +381,8 @@ class PartitionLog:
 
     @only_reads
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
-        """The aborted transactions with records in `batches`, which were read from `offset` on."""
+        """Return the aborted transactions with records in `batches`, which were read at
+        `offset`."""
         if offset < self._meta.position.offset and offset < self.local_start_offset and batches:
             if parse_header(batches).base_offset < self.local_start_offset:
                 return self._remote().aborted_transactions(offset, batches)
@@ -370,9 +394,9 @@ class PartitionLog:
     def offset_for_timestamp(
         self, timestamp_ms: int, search: reading.TimeSearch | None = None
     ) -> tuple[int, int] | None:
-        """(timestamp, offset) of the first record at or after `timestamp_ms`.
+        """Return the timestamp and offset of the first record at or after `timestamp_ms`, or None.
 
-        The only look-up that decodes records. Raises KafkaError if a batch cannot be decompressed.
+        Only look-ups by time decode records. Raises KafkaError if a batch cannot be decompressed.
         """
         search = search or reading.TimeSearch()
         files: Iterable[BatchFile] = self.batch_files()
@@ -384,7 +408,7 @@ class PartitionLog:
     def max_timestamp(
         self, end_offset: int | None = None, search: reading.TimeSearch | None = None
     ) -> tuple[int, int] | None:
-        """(timestamp, offset) of the first record with the largest timestamp (KIP-734).
+        """Return the timestamp and offset of the first record with the largest timestamp (KIP-734).
 
         With `end_offset`, which must be the end of a batch, only records before it count.
         """
@@ -403,7 +427,7 @@ class PartitionLog:
         return self._runs.term(index)
 
     def end_offset(self, index: int) -> int:
-        """The offset after entry `index`; the last thousand entries need no read."""
+        """Return the offset after entry `index`. The last thousand entries need no disk read."""
         if index == self._meta.position.index:
             return self._meta.position.offset
         self._check(index)
@@ -459,11 +483,12 @@ class PartitionLog:
         raise Compacted(f"{self.path}: entry {index} is at or below the snapshot")
 
     def nowait(self) -> AbstractContextManager[None]:
-        """See `FileCache.nowait`."""
+        """Return a context in which reads raise WouldBlock instead of waiting for the disk."""
         return self.files.nowait()
 
     def _states_at(self, offset: int) -> FoundStates:
-        """The states as they were at `offset`; a read like any other under `nowait`."""
+        """Rebuild the producers and transactions as of `offset`. Under `nowait`, this raises
+        WouldBlock until the scan is complete."""
         scan, reactor = self._scan, self.files.reactor
         may_wait = reactor is None or self.files.may_wait
         if scan is None or scan.offset != offset or (may_wait and scan.result is None):
@@ -477,7 +502,8 @@ class PartitionLog:
         return StatesScan(self.files, self.path, self.config, sources, self._leaving, offset)
 
     def _position_after(self, position: LogPosition) -> FilePosition | None:
-        """See `StatesScan.get`."""
+        """Return where the entry at `position` ends in its segment, or None if the log does not
+        have that entry with that term and offset."""
         if not self._meta.position.index < position.index <= self._segments[-1].last_index:
             return None
         file_position = self._segment_of(position.index).locate(position.index + 1)
@@ -529,7 +555,8 @@ class PartitionLog:
         self._write(active, written, data, side, is_direct)
 
     def append_direct(self, entries: Sequence[Entry]) -> None:
-        """See `raftlog.storage.DirectLog`."""
+        """Append entries whose segment is synced next, so that large batches may bypass the page
+        cache. See `raftlog.storage.DirectLog`."""
         self.append(entries, may_queue=True)
 
     def _checked_header(self, entry: Entry) -> BatchHeader:
@@ -613,8 +640,8 @@ class PartitionLog:
             self._write_sidecar(active, side)
 
     def _may_save_times(self, active: Segment) -> bool:
-        """Can a segment say from its first batch on that it needs no `time_check`? That also says
-        so of the compacted files."""
+        """Return whether a new segment may record with its first batch that it needs no
+        `time_check`. That record also vouches for the compacted files."""
         if active.times_saved or not self.files.tables.has_catalogs():
             return False
         return not self.compacted.files or any(each.times_saved for each in self._segments[-2:])
@@ -649,14 +676,15 @@ class PartitionLog:
         return new
 
     def _forget_tails(self) -> None:
-        """Only the positions of the log's newest entries stay in memory."""
+        """Free the cached file positions of all but the log's newest entries."""
         segments, newest = self._segments, self._segments[-1].last_index - TAIL_ENTRIES
         count = bisect_left(segments, newest, key=lambda segment: segment.last_index)
         while count and segments[count - 1].forget_tail():
             count -= 1
 
     def save_times(self, segment: Segment) -> None:
-        """Record that the segment needs no `time_check` again; durable with the next job."""
+        """Record in the sidecar that the segment needs no further `time_check`. The next sync job
+        makes that durable."""
         tables = segment.tables
         count = tables.points_saved if tables.is_resident else 0
         record = Times(segment.max_timestamp, tables.fresh.points.encode_times(count))
@@ -686,6 +714,8 @@ class PartitionLog:
         self.producers.forget_unwritten()
         if first > self._segments[-1].last_index:
             return
+        # The segment with the last surviving entry becomes the active one. The first segment always
+        # stays, even if it loses all its entries. `plan_cut` reads before any file is changed.
         active = self._segment_of(max(first - 1, self._segments[0].first_index))
         cut = active.plan_cut(first)
         if active is not self._segments[-1]:
@@ -697,10 +727,13 @@ class PartitionLog:
         file_position = cut.end
         self.sync.cut(active.log_path, file_position.position, active.size)
         active.cut(cut, self.config.index_interval_bytes)
+        # The sidecar is never truncated here. A TRUNCATE record cancels its earlier records.
         self._write_sidecar(active, [Truncate(first, file_position.offset, file_position.position)])
         self._runs.cut(first)
         while self._configurations and self._configurations[-1][0] >= first:
             self._configurations.pop()
+        # Only recent batches can be undone in memory. Otherwise the producers and transactions are
+        # rebuilt from a saved table and the surviving batches.
         if not self.states.truncated(first, file_position.offset):
             self.states.restore(self._states_at(file_position.offset).states, self.controls())
         self._scan = None
@@ -710,14 +743,14 @@ class PartitionLog:
     @property
     @only_reads
     def has_garbage(self) -> bool:
-        """Are there files on disk that the next `sync_job` removes, or is a manifest due?"""
+        """Whether the next `sync_job` has files to delete, or must write a manifest anyway."""
         is_due = self._tier_unsaved >= UNSAVED_TIERING_MAX
         return bool(self._garbage or self.compacted.garbage()) or is_due
 
     @only_reads
     def retention_target(self, now_ms: int, high_watermark: int) -> int | None:
-        """The log start after retention by age and size, to propose as a trim; None for no
-        change."""
+        """Return the log start offset that retention by age and size calls for, or None for no
+        change. The leader proposes it as a trim; nothing is deleted here."""
         if self.is_restoring:
             return None
         files, config, start = self.batch_files(), self.config, self.log_start_offset
@@ -730,7 +763,8 @@ class PartitionLog:
         )
 
     def committed(self, index: int, offset: int) -> None:
-        """Everything up to entry `index`, below `offset`, is committed: carry out trims."""
+        """Apply the control entries, such as trims, up to the commit index `index`. `offset` is the
+        offset after that entry."""
         self._committed_index = index
         first_control = self.states.controls.first_index
         for at, control in self.states.committed(index, offset):
@@ -743,8 +777,11 @@ class PartitionLog:
                 segment.tables.committed(index)
 
     def _tiering(self, index: int, control: TierControl) -> int:
-        """Apply a committed entry to the remote tier; returns an offset to trim to."""
+        """Apply a committed entry about tiered storage. Return the log start offset that it calls
+        for, or 0 for no change."""
         self._tier_unsaved += 1
+        # The manifest may already include this entry's effect, although the entry is still in a
+        # segment and is applied again after a restart.
         if index <= self.tier.index:
             return 0
         tier = self.tier._replace(index=index)
@@ -759,7 +796,8 @@ class PartitionLog:
         return start
 
     def apply_local_trim(self, offset: int, applied_index: int) -> None:
-        """Without an entry, remove the segments below `offset` whose records are in the store."""
+        """Remove the local segments below `offset` whose records are in the object store. No log
+        entry is needed, so a replica with a full disk can do this on its own."""
         if self.tier.end:
             self.tier = self.tier.with_local_start(offset)
             self.apply_trim(0, applied_index)
@@ -775,11 +813,14 @@ class PartitionLog:
         end = self._segments[-1].end_offset
         self.log_start_offset = max(self.log_start_offset, min(offset, end))
         self.tier = self.tier.trimmed(self.log_start_offset)
+        # A segment must stay while it has an unapplied entry about tiered storage: the manifest
+        # that replaces the segment would lack that entry's effect.
         if applied_index is not None:
             applied_index = self.states.controls.before_tiering(applied_index)
         if self.compacted.drop_below(max(self.log_start_offset, self.tier.local_start)):
             self._manifest = None
         active = self._segments[-1]
+        # The active segment is never dropped. If all its records may go, roll it first.
         if active.size and self._superfluous(active, applied_index) and self.sync.may_create():
             self._roll()
         dropped = 0
@@ -791,6 +832,8 @@ class PartitionLog:
             self._drop(dropped)
 
     def _superfluous(self, segment: Segment, applied_index: int | None) -> bool:
+        """Return whether all of the segment's records may be deleted from this disk, and all its
+        entries are known to be committed."""
         if segment.end_offset > max(self.log_start_offset, self.tier.local_start):
             return False
         if applied_index is None:
@@ -798,6 +841,9 @@ class PartitionLog:
         return segment.last_index <= applied_index
 
     def _drop(self, count: int) -> None:
+        """Move the snapshot past the oldest `count` segments. Their files stay on disk until a
+        sync job has made the new manifest durable, so a crash finds either the old log or the
+        new one."""
         last = self._segments[count - 1]
         position = LogPosition(last.last_index, self.term(last.last_index), last.end_offset)
         self._meta = SnapshotMeta(position, self._configuration_at(position.index))
@@ -812,20 +858,22 @@ class PartitionLog:
     # --- compaction
 
     def roll(self) -> None:
-        """Begin a new segment, so that all entries up to now can be compacted."""
+        """Begin a new segment unless the active one is empty. Only sealed segments can be compacted
+        or uploaded."""
         if self._segments[-1].size:
             self._roll()
 
     @property
     @only_reads
     def begins_without_time(self) -> bool:
-        """Has the newest segment's first batch no timestamp? Appends do not close it by age."""
+        """Whether the active segment's first batch has no timestamp. Appends then never roll the
+        segment by age."""
         return self._segments[-1].first_timestamp < 0 < self._segments[-1].size
 
     def roll_after(self, age_ms: int, now_ms: int) -> None:
-        """The same if the segment's first batch is older than `age_ms`: without new batches, no
-        append would do it. Clients may send old timestamps, so it happens ten times in `age_ms` at
-        most."""
+        """Roll the active segment if its first batch is older than `age_ms`, which no append would
+        do in an idle log. Clients may send old timestamps, so this rolls at most ten times within
+        `age_ms`."""
         active = self._segments[-1]
         is_old = active.size and active.began_ms(now_ms) < now_ms - age_ms
         if is_old and now_ms - self._rolled_ms >= age_ms // 10:
@@ -834,14 +882,16 @@ class PartitionLog:
 
     @only_reads
     def compactable(self, index: int, end_offset: int, newest_ms: int) -> Compactable:
-        """What a compaction would read: sealed segments with entries up to `index`, which is
-        committed, below `end_offset`, and without timestamps after `newest_ms`."""
+        """Return the files that a compaction would read now. It takes sealed segments that end at
+        or before the committed entry `index` and `end_offset`, and have no timestamp after
+        `newest_ms`."""
         return find_compactable(self.compacted, self._segments, index, end_offset, newest_ms)
 
     @only_reads
     def aborted_between(self, low: int, high: int) -> tuple[AbortedTransaction, ...]:
-        """The aborted transactions with records at offsets `low` to `high` - 1, which are stable.
-        There may be millions: after WouldBlock, the same call goes on where it was."""
+        """Return the aborted transactions with records at offsets `low` to `high` - 1, which must
+        be below the last stable offset. There may be millions, so after WouldBlock a call with the
+        same arguments continues where it was."""
         if self._aborted is None or self._aborted[:2] != (low, high):
             self._aborted = low, high, []
         found = self._aborted[2]
@@ -854,9 +904,10 @@ class PartitionLog:
         return tuple(found)
 
     def adopt(self, job: CompactionJob, files: Sequence[CompactedSegment]) -> bool:
-        """Replace the sources of a compaction by these files, durably with the next `sync_job`.
+        """Replace the sources of the compaction `job` by its new `files`. The next `sync_job` makes
+        that durable, and only then deletes the sources.
 
-        False if the log has changed so that they cannot be used: then they are removed.
+        Returns False, and discards the new files, if the log has changed so that they do not fit.
         """
         count = matches(self.compacted, self._segments, job, files)
         if count is None:
@@ -872,7 +923,8 @@ class PartitionLog:
     # --- snapshots
 
     def manifest(self) -> bytes:
-        """The snapshot at `snapshot().position`, see partitions.storage.snapshot_manifest."""
+        """Return the encoded snapshot at `snapshot().position`; `snapshot_manifest` has the
+        format."""
         return b"".join(self._manifest_parts())
 
     def _manifest_parts(self) -> list[bytes]:
@@ -882,17 +934,22 @@ class PartitionLog:
         return self._manifest
 
     def _encoder(self) -> Callable[[FoundStates], list[bytes]]:
-        """Makes the manifest as of now from the states at its position, on any thread."""
+        """Capture the log's present description, and return a function that encodes it as a
+        manifest. That function takes the producers at the snapshot's position, and may run on any
+        thread."""
         epochs, segments = self._runs.epochs(self._meta.position.index), self.compacted.segments
         manifest = partial(SnapshotManifest, self.birth, self._meta, self.log_start_offset, epochs)
         tier = self.tier
         return lambda found: manifest_parts(manifest(found.states, segments, tier), found.encoded)
 
     def _take_garbage(self) -> tuple[Callable[[], bytes], list[str]]:
-        """For a sync job: what makes the manifest, and the files to remove after it."""
+        """Return a function that encodes the manifest in a sync job, and the paths that the job
+        deletes once that manifest is durable."""
         if not self.sync.owes_manifest:
             self._leaving = []
         encode = self._encoder()
+        # The scan may need the batches of the dropped segments. It runs in the job, before the
+        # manifest is written and so before they are deleted.
         scan = self._new_scan(self._segments[:1], self._meta.position.offset)
         self._leaving = self._leaving + sources_of(self._garbage)
         removed = [path for segment in self._garbage for path in segment.all_paths()]
@@ -901,8 +958,11 @@ class PartitionLog:
         return lambda: b"".join(encode(scan.run())), [*removed, *self.compacted.take_garbage()]
 
     def _forget_tiering(self) -> None:
-        """The next job writes the manifest, and only later ones write rows of the catalog without
-        these entries."""
+        """Forget the entries about tiered storage whose effect the next manifest has.
+
+        That is safe because the next job writes the manifest, and only later jobs write catalog
+        rows without those entries.
+        """
         for segment in reversed(self._segments) if self._tier_unsaved else ():
             if segment.last_index < self._tier_saved:
                 break
@@ -910,7 +970,8 @@ class PartitionLog:
         self._tier_saved, self._tier_unsaved = self.tier.index, 0
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """(the snapshot's metadata, bytes from `cursor`, whether they are the last)."""
+        """Return the snapshot's metadata, its bytes from `cursor` on, and whether they are the
+        last."""
         stream = self.compacted.stream
         if stream is None or stream.meta != self._meta:
             stream = self.compacted.stream = SnapshotStream(
@@ -919,7 +980,7 @@ class PartitionLog:
         return stream.read(cursor, max_bytes)
 
     def snapshot_sent(self) -> None:
-        """No follower receives the snapshot any more."""
+        """Allow the snapshot's files to be deleted again, because no follower receives them now."""
         self.compacted.stream = None
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotReceiver:
@@ -929,8 +990,11 @@ class PartitionLog:
         return self._receiver
 
     def _installed(self, manifest: SnapshotManifest) -> None:
-        """Only segments from the snapshot's offset on, which were never committed, have names that
-        the new log may need."""
+        """Switch to the log that an installed snapshot describes, and delete the old log's files.
+
+        Segments from the snapshot's offset on were never committed. The new log may need their
+        names, so they are deleted at once; all other files are deleted in the background.
+        """
         paths = self.compacted.all_paths()
         for segment in [*self._garbage, *self._segments]:
             if segment.base >= manifest.meta.position.offset:
@@ -954,7 +1018,8 @@ class PartitionLog:
         return Checkpoint(self.last(), detail)
 
     def pin_end(self) -> FileEnd | None:
-        """See `raftlog.storage.ReferableLog`."""
+        """Keep the active segment open, so that the write-ahead log can refer to its batches
+        instead of copying them. Returns None if it cannot. See `raftlog.storage.ReferableLog`."""
         active = self._segments[-1]
         file = self.sync.pin(active.log_path)
         if file is None:
@@ -965,7 +1030,7 @@ class PartitionLog:
         return FileEnd(file, first_index, active.size)
 
     def close(self) -> None:
-        """Release files; nothing is synced. The directory may be removed after running jobs."""
+        """Close the files without syncing them. The directory may be removed after running jobs."""
         self.sync.close()
         self._receive_no_more()
         for segment in [*self._garbage, *self._segments]:
@@ -973,7 +1038,8 @@ class PartitionLog:
         self.compacted.close()
 
     def sync_job(self) -> Callable[[], None]:
-        """A job that makes all entries durable. It also removes trimmed segments, durably."""
+        """Return a job for the storage thread that makes all present entries durable. If segments
+        were trimmed, it also writes a manifest and then deletes them."""
         producers = self._recent_producers()
         self.sync.also(
             self.catalog.job(self._segments, self._runs, partial(self.sync.touch, recent_bytes=0))
@@ -985,7 +1051,8 @@ class PartitionLog:
         return self.sync.job(manifest, removed, producers, tables)
 
     def _recent_producers(self) -> Callable[[], bytes] | None:
-        """Save the producer table if opening the log would otherwise need many batch headers."""
+        """Return a function that encodes `log.producers`, if opening the log would otherwise read
+        too many batch headers; else None."""
         if self._unsaved_bytes < self.config.producers_save_bytes:
             return None
         last = self.last()

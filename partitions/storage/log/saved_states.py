@@ -1,7 +1,9 @@
-"""The states of a running log at an earlier offset: for a truncation, and for a manifest.
+"""Rebuilds the producers and open transactions of a running log as of an earlier offset.
 
-They follow from the nearest saved table and the batches after it, which may be many segments. So
-they are read on the background thread, in steps, through files of their own.
+A truncation needs them at the log's new end, and a manifest (`log.snapshot`) at the start of the
+first segment. They follow from the nearest saved table and the batches after it, which may fill
+many segments. So the scan reads on the background thread, in steps, through file descriptors of its
+own.
 """
 
 from __future__ import annotations
@@ -34,12 +36,13 @@ from raftlog.types import LogPosition
 T = TypeVar("T")
 
 READ_BYTES = threshold(32 * 1024, tiny=(512,))
-"""The thread holds the interpreter between two reads: for a millisecond, with tiny batches."""
+"""The scan reads this many bytes at a time. Between two reads its thread holds the interpreter's
+lock, which takes a millisecond with tiny batches."""
 READS_PER_STEP = threshold(64, tiny=(1,))
 
 
 class Source(NamedTuple):
-    """A segment as it was when the scan began."""
+    """A segment's path (without suffix) and offsets, copied so that another thread can use them."""
 
     path: str
     base: int
@@ -47,20 +50,22 @@ class Source(NamedTuple):
 
 
 def sources_of(segments: Sequence[Segment]) -> list[Source]:
-    """The segments as they are now."""
+    """Copy the present paths and offsets of the segments, for a scan on another thread."""
     return [Source(each.path, each.base, each.end_offset) for each in segments]
 
 
 class FoundStates(NamedTuple):
-    """The result of a scan."""
+    """The producers and open transactions that a `StatesScan` has rebuilt."""
 
     states: StatesSnapshot
     encoded: bytes
-    """Its producers, for a manifest: the event loop does not encode them."""
+    """The producers are also encoded as CBOR here, so that the event loop need not do that for a
+    manifest."""
 
 
 class StatesScan:
-    """Finds the states at `offset`. The batches below it must stay as they are meanwhile."""
+    """Rebuilds a log's producers and open transactions as of `offset`. The batches below that
+    offset must not change during the scan."""
 
     def __init__(
         self,
@@ -71,8 +76,8 @@ class StatesScan:
         leaving: Sequence[Source],
         offset: int,
     ) -> None:
-        """`leaving` are the segments before `sources` that a sync job removes. They are only read
-        if it has not written its manifest yet."""
+        """`leaving` are the segments before `sources` that a sync job is removing. They are only
+        read if that job has not written its manifest yet."""
         self.offset = offset
         self.result: FoundStates | None = None
         self._fs = files.fs
@@ -82,15 +87,17 @@ class StatesScan:
         self._states = LogStates(config)
         self._found: tuple[StatesSnapshot | None, tuple[LogPosition, StatesSnapshot] | None] | None
         self._found = None
-        """The nearest table of a segment or of the manifest, and the log's recent one."""
+        """These are the two tables from which the scan can start: the nearest one of a segment or
+        of the manifest, and the one in `log.producers`."""
         self._next: FilePosition | None = None
-        """The next batch."""
+        """This is the position of the next batch to read; None until the scan has chosen a
+        table."""
         self._begin = 0
-        """Batches below this offset are in the table."""
+        """The starting table already covers the batches below this offset."""
         self._error: CorruptLog | None = None
 
     def run(self) -> FoundStates:
-        """All at once, on any thread."""
+        """Do the whole scan in one blocking call, on any thread."""
         self._start(self._nearest(), None)
         while self.result is None:
             self._step()
@@ -99,8 +106,9 @@ class StatesScan:
     def get(
         self, reactor: Reactor, locate: Callable[[LogPosition], FilePosition | None]
     ) -> FoundStates:
-        """The result, or WouldBlock for the next step. `locate` is where an entry ends in its
-        segment; None if it is not in the log."""
+        """Return the result, or raise WouldBlock, whose wait runs the scan's next step on the
+        background thread. `locate` returns where an entry ends in its segment, or None if the log
+        does not have that entry."""
         if self._error is not None:
             raise self._error
         if self.result is not None:
@@ -114,6 +122,8 @@ class StatesScan:
                 recent is not None
                 and (saved.offset if saved else 0) < recent[0].offset <= self.offset
             ):
+                # `log.producers` survives truncations, so it is only valid if the log still has the
+                # entry at which it was saved.
                 file_position = locate(recent[0])
                 saved = saved if file_position is None else recent[1]
             self._start(saved, file_position)
@@ -135,8 +145,11 @@ class StatesScan:
         self._found = self._nearest(), self._optional(f"{self._path}/{RECENT_NAME}", decode_recent)
 
     def _nearest(self) -> StatesSnapshot | None:
-        """A segment may have no table, or an unreadable one: the one before it and the batches have
-        the same data."""
+        """Return the newest table of a segment up to the scan's offset, or else the manifest's.
+
+        A missing or unreadable table of a segment is skipped, because an earlier table and the
+        batches have the same data. A damaged manifest raises CorruptLog.
+        """
         for source in reversed(self._sources):
             saved = self._optional(f"{source.path}.producers", decode_states)
             if saved is not None and saved.offset == source.base:
@@ -159,6 +172,8 @@ class StatesScan:
         if saved is not None:
             self._states.restore(saved)
             self._begin = saved.offset
+        # Once the manifest of a sync job is written, its table covers the leaving segments. They
+        # are then left out here, so the scan never opens a file that the job has deleted.
         sources = [*self._leaving, *self._sources]
         self._sources = [each for each in sources if each.end_offset > self._begin]
         if not self._sources:
@@ -186,7 +201,8 @@ class StatesScan:
             self._next = FilePosition(0, source.end_offset)
 
     def _read(self, file: File, path: str, file_position: FilePosition, end: int) -> None:
-        """Apply the batches below offset `end` whose headers are in one read."""
+        """Read READ_BYTES once, and apply the batches below offset `end` whose headers are
+        there."""
         data, at, offset = file.pread(READ_BYTES, file_position.position), 0, file_position.offset
         if len(data) < HEADER_BYTES:
             raise _corrupt(path, file_position.position, offset)

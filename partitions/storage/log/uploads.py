@@ -1,4 +1,4 @@
-"""What tiered storage asks of a log: what to upload next, and what to keep on this disk."""
+"""Plans for one tiered log what to upload next, and which segments to keep on this disk."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ from raftlog.only_reads import only_reads
 from raftlog.thresholds import threshold
 
 ABORTED_MAX = threshold(50_000, tiny=(1,))
-"""A remote segment ends with the marker of so many aborted transactions: its index is one read."""
+"""A remote segment ends at the marker of this many aborted transactions, so that its index can be
+fetched with one read."""
 
 
 @dataclass(slots=True)
 class _AbortedScan:
-    """The aborted transactions with records at offsets `base` to `end` - 1, as far as found."""
+    """The aborted transactions found so far that have records at offsets `base` to `end` - 1."""
 
     birth: tuple[int, int]
     """The scan begins again if a snapshot has replaced the log since."""
@@ -36,18 +37,24 @@ class UploadPlanner:
     def __init__(self, log: PartitionLog) -> None:
         self._log = log
         self._scan: _AbortedScan | None = None
-        """The search for the next upload's aborted transactions, while it waits for the disk."""
+        """The search for an upload's aborted transactions is kept here while it waits for the
+        disk."""
 
     @only_reads
     def next_sealed(self, stable_offset: int) -> BatchFile | None:
-        """The file in which the remote tier ends, if it is sealed and below this offset."""
+        """Return the local file with the first offset that is not uploaded yet. Return None unless
+        that file is sealed and ends at or below `stable_offset`."""
         log = self._log
         file = log.file_at(max(log.tier.end, log.log_start_offset))
         return None if file is log.segments[-1] or file.end_offset > stable_offset else file
 
     def next_upload(self, stable_offset: int) -> SegmentUpload | None:
-        """The rest of the sealed file in which the remote tier ends, if it is below the last stable
-        offset. Another leader may have rolled elsewhere. A read like any other under `nowait`."""
+        """Plan the next upload, or return None if no sealed file below the last stable offset
+        waits.
+
+        The upload may begin inside a file, because an earlier leader may have rolled its segments
+        at other offsets. Under `nowait`, this may raise WouldBlock.
+        """
         log = self._log
         tiered_end, start = log.tier.end, max(log.tier.end, log.log_start_offset)
         file = self.next_sealed(stable_offset)
@@ -57,7 +64,8 @@ class UploadPlanner:
         return self._upload_of(base, file.end_offset)
 
     def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
-        """What makes the objects of a named segment, if all its records are local."""
+        """Plan the upload that recreates a remote segment's objects. Return None unless all its
+        records are on this disk."""
         log = self._log
         if segment.base < log.files_start or segment.end > log.end:
             return None
@@ -85,7 +93,8 @@ class UploadPlanner:
         )
 
     def _find_aborted(self, base: int, end: int) -> _AbortedScan:
-        """After WouldBlock, it goes on where it was."""
+        """Collect the aborted transactions for an upload of offsets `base` to `end` - 1. After
+        WouldBlock, the next call continues the search."""
         log = self._log
         scan = self._scan
         if scan is None or scan.birth != log.birth or scan.base != base or scan.end > end:
@@ -105,7 +114,7 @@ class UploadPlanner:
 
     @only_reads
     def upload_lag(self) -> tuple[int, int]:
-        """The number and the bytes of the sealed files that are not wholly in the store."""
+        """Return the number and the bytes of the sealed files that are not completely uploaded."""
         log = self._log
         start = max(log.tier.end, log.log_start_offset)
         sizes = [file.size for file in log.batch_files()[:-1] if file.end_offset > start]
@@ -113,8 +122,8 @@ class UploadPlanner:
 
     @only_reads
     def pending(self, now_ms: int) -> tuple[int, int]:
-        """The bytes of all files that are not wholly in the store, also of the open one, and the
-        milliseconds since the first of them got its first batch."""
+        """Return the bytes of all files that are not completely uploaded, including the active
+        segment, and the milliseconds since the oldest of them got its first batch."""
         log = self._log
         start = max(log.tier.end, log.log_start_offset)
         files = [file for file in log.batch_files() if file.size and file.end_offset > start]
@@ -123,23 +132,24 @@ class UploadPlanner:
         return sum([file.size for file in files]), max(0, now_ms - _arrived_ms(files[0], now_ms))
 
     def open_for_ms(self, now_ms: int) -> int:
-        """The time since the open segment got its first batch, whatever that batch's timestamp is;
-        -1 if it has none. It counts from the first call, so this is called periodically."""
+        """Return the time since the active segment got its first batch, whatever that batch's
+        timestamp is; -1 if it is empty. The first call that sees a batch starts the count, so call
+        this periodically."""
         active = self._log.segments[-1]
         return max(0, now_ms - _arrived_ms(active, now_ms)) if active.size else -1
 
     @property
     @only_reads
     def open_start(self) -> int:
-        """The first offset of the open segment."""
+        """The base offset of the active segment."""
         return self._log.segments[-1].base
 
     @only_reads
     def local_retention_target(
         self, now_ms: int, retention_ms: int, retention_bytes: int, end: int = 1 << 62
     ) -> int | None:
-        """The local start by these limits, never beyond the remote tier or `end`; None for no
-        change."""
+        """Return the offset below which local retention by these limits may delete segments, or
+        None for no change. It is never beyond the uploaded records, or beyond `end`."""
         log = self._log
         config = replace(log.config, retention_ms=retention_ms, retention_bytes=retention_bytes)
         start = max(log.local_start_offset, log.tier.local_start)
@@ -149,7 +159,8 @@ class UploadPlanner:
 
 
 def _arrived_ms(file: BatchFile, now_ms: int) -> int:
-    """By this broker's clock. After a start, only the file's last write is known."""
+    """Estimate when the file got its first batch, by this broker's clock. After a restart, only the
+    time of the file's last write is known."""
     if not isinstance(file, Segment):
         return min(now_ms, file.written_ms())
     if file.seen_ms < 0:

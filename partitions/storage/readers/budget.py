@@ -14,29 +14,32 @@ from raftlog.thresholds import threshold
 
 TURN_BYTES = threshold(512 * 1024, tiny=(20000,))
 CALL_BYTES = 8 * 1024
-"""What a callback counts, apart from its reads."""
+"""Each callback counts as this many bytes against the budget, in addition to its reads."""
 
 
 class ReadBudget:
-    """One per broker. For those who wait, a turn begins with a timer: deferred calls would run
-    before the sockets. If nobody waits, the turn just ends with its pass."""
+    """Limits the bytes that a broker reads before its event loop does other work.
+
+    Postponed reads resume from a timer, because deferred calls would run before the sockets are
+    served. If no read is postponed, the budget is simply renewed at the end of the pass.
+    """
 
     __slots__ = ("_is_due", "_queues", "_reactor", "spent")
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self.spent = 0
-        """Bytes read in this turn."""
+        """This counts the bytes that were read since the event loop last did other work."""
         self._queues: tuple[deque[Callable[[], None]], ...] = deque(), deque()
         self._is_due = False
 
     @property
     def is_over(self) -> bool:
-        """Should further reads be done `later`?"""
+        """Whether the budget is used up, so that further reads should be postponed with `later`."""
         return self.spent >= TURN_BYTES
 
     def spend(self, size: int) -> None:
-        """These bytes were read."""
+        """Count `size` bytes that were read against the budget."""
         if self.spent < TURN_BYTES <= self.spent + size and not self._is_due:
             self._reactor.call_soon(self._end_turn)
         self.spent += size
@@ -46,8 +49,8 @@ class ReadBudget:
             self.spent = 0
 
     def later(self, callback: Callable[[], None], *, from_disk: bool = False) -> None:
-        """Run `callback` in a turn. Those who have waited for the disk have a queue of their
-        own."""
+        """Run `callback` in a later pass of the event loop, within the budget. Operations that have
+        waited for the disk (`from_disk`) have a queue and a budget of their own."""
         self._queues[from_disk].append(callback)
         self._schedule()
 

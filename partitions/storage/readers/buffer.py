@@ -15,14 +15,16 @@ from raftlog.errors import CorruptLog
 from raftlog.thresholds import threshold
 
 STREAMS_MAX = threshold(8192, tiny=(2,))
-"""Ends of blocks that are remembered, to notice who reads on."""
+"""The ends of this many blocks are remembered, to detect sequential reads."""
 SAMPLE_CHUNKS = threshold(16, tiny=(1,))
 SAMPLES_MAX = threshold(1024, tiny=(2,))
-"""Every so many chunks are remembered, and so many of them, to notice what is read twice."""
+"""To detect data that is read twice, every SAMPLE_CHUNKS-th chunk is remembered, up to this
+many."""
 
 
 class ReadBlock(AwaitedRange):
-    """Chunks `first` to `stop` - 1 of a file: queued, then read by a thread, then finished."""
+    """One disk read, of chunks `first` to `stop` - 1 of a file. It is queued, then read by a
+    thread, and then holds its data or its error."""
 
     __slots__ = (
         "data",
@@ -43,9 +45,10 @@ class ReadBlock(AwaitedRange):
         self.stop = stop
         self.position = first * chunk_bytes
         self.size = (stop - first) * chunk_bytes
-        """Bytes to read; those that were read, once it is finished."""
+        """This is the number of bytes to read, and after the read the number that was read."""
         self.run = run
-        """Chunks that came from the disk right before it."""
+        """This counts the chunks directly before the block that were read from the disk in
+        sequence."""
         self.data: bytes | None = None
         self.error: CorruptLog | None = None
         self.is_dropped = False
@@ -60,7 +63,7 @@ class ReadBlock(AwaitedRange):
 
 
 class ReadBuffer(Eviction[ReadBlock]):
-    """Blocks by file and chunk."""
+    """Holds the read pool's blocks, by path and chunk number."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -69,7 +72,8 @@ class ReadBuffer(Eviction[ReadBlock]):
         self._samples: OrderedDict[tuple[str, int], None] = OrderedDict()
 
     def add(self, path: str, first: int, stop: int, chunk_bytes: int) -> ReadBlock:
-        """A new block from chunk `first` on. It ends early at another one."""
+        """Add an unread block of chunks `first` to `stop` - 1. It ends early where another block
+        begins."""
         chunks = self.files.setdefault(path, {})
         stop = next((number for number in range(first + 1, stop) if number in chunks), stop)
         before = chunks.get(first - 1)
@@ -81,7 +85,8 @@ class ReadBuffer(Eviction[ReadBlock]):
         return block
 
     def finish(self, block: ReadBlock, size: int, *, was_cold: bool) -> None:
-        """A running block has its data, or its error."""
+        """Account for a block whose read has ended with `size` bytes, or with an error. `was_cold`
+        means that it was not in the page cache."""
         self.size += size - block.size
         block.size = size
         self._unread[block] = None
@@ -93,11 +98,13 @@ class ReadBuffer(Eviction[ReadBlock]):
             block.run = 0
 
     def use(self, block: ReadBlock, now_us: int, *, to_end: bool) -> None:
-        """A read was served from a finished block."""
+        """Mark a block as recently used. Once it was read `to_end`, it is among the first to be
+        evicted."""
         self._use(block, now_us, is_spent=to_end or block in self._spent)
 
     def was_read_before(self, block: ReadBlock) -> bool:
-        """Did the same bytes come from the disk not long ago? Notes that they do now."""
+        """Return whether the block's bytes were read from the disk recently, and remember this
+        read."""
         first = -(-block.first // SAMPLE_CHUNKS) * SAMPLE_CHUNKS
         samples = [(block.path, number) for number in range(first, block.stop, SAMPLE_CHUNKS)]
         found = any(sample in self._samples for sample in samples)
@@ -107,7 +114,7 @@ class ReadBuffer(Eviction[ReadBlock]):
         return found
 
     def finished(self) -> Iterator[ReadBlock]:
-        """A copy of all finished blocks."""
+        """Iterate over the finished blocks. The caller may remove blocks meanwhile."""
         return iter([*self._spent, *self._unread])
 
     def remove(self, block: ReadBlock) -> None:

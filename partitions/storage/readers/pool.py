@@ -24,37 +24,37 @@ from raftlog.seams import File, FileSystem, Reactor
 log = get_logger()
 
 RUN_CHUNKS = 4
-"""After so many chunks in a row, somebody reads on: there is read-ahead, and the page cache does
-not keep the data."""
+"""This many chunks in a row count as a sequential read: the pool then reads ahead, and keeps the
+data out of the page cache."""
 AHEAD_CHUNKS_MIN, AHEAD_CHUNKS_MAX = 8, 64
 THREADS_MAX = 64
 QUEUED_MAX = 20_000
 HELD_BYTES_MAX = 256 * 1024 * 1024
-"""What one operation may hold: more than the largest batch."""
+"""One operation may protect this many bytes from eviction, which is more than the largest batch."""
 IDLE_US = 10_000_000
 """A block that is not used for this time is freed."""
 
 
 class ReadLimits(NamedTuple):
-    """The settings of the pool."""
+    """The read pool's number of threads, size of buffer, timeout of a wait, and unit of reads."""
 
     threads: int = 8
     buffer_bytes: int = 64 * 1024 * 1024
     timeout_us: int = 10_000_000
     chunk_bytes: int = 64 * 1024
-    """The unit of reads from the disk. It never changes."""
+    """Reads from the disk are multiples of this size, which never changes while the pool runs."""
 
 
 @dataclass(slots=True)
 class ReadCounters:
-    """Totals since the start."""
+    """The read pool's totals since the broker started, for the metrics."""
 
     reads: int = 0
-    """Reads by the threads that somebody has asked for."""
+    """This counts the disk reads that an operation has requested, unlike `reads_ahead`."""
     reads_ahead: int = 0
     read_bytes: int = 0
     failures: int = 0
-    """Waits that ended with an error to be retried."""
+    """This counts the waits that ended with a retriable error."""
 
 
 class _Job:
@@ -84,7 +84,7 @@ class _Job:
 
 
 class ReadPool:
-    """One per broker."""
+    """Reads blocks of partition files on threads, for all logs of a broker."""
 
     def __init__(self, fs: FileSystem, reactor: Reactor, limits: ReadLimits | None = None) -> None:
         self.limits = limits or ReadLimits()
@@ -93,16 +93,18 @@ class ReadPool:
         self.budget = ReadBudget(reactor)
         self.running = 0
         self.used: list[ReadBlock] = []
-        """The blocks that the current operation has read from; `FileCache.nowait` clears it."""
+        """These are the blocks that the current operation has read from; `FileCache.nowait` clears
+        them."""
         self.on_opened: Callable[[str], None] = lambda path: None
-        """Called with the path of a file that a thread has read."""
+        """This is called with the path of each file that a thread has read."""
         self.before_read: Callable[[str], None] = lambda path: None
-        """Called on the thread, with the path of the file that it is about to read."""
+        """This is called on the reading thread, with the path of the file that it is about to
+        read."""
         self._fs = fs
         self._reactor = reactor
         self._chunk_bytes = self.limits.chunk_bytes
         self._queues: tuple[dict[ReadBlock, None], dict[ReadBlock, None]] = {}, {}
-        """Of clients, and the urgent one."""
+        """Pending reads wait in two queues: one for clients, and one with priority."""
         self._urgent_is_next = True
         self._waits = Waits(
             reactor,
@@ -117,12 +119,13 @@ class ReadPool:
 
     @property
     def queued(self) -> int:
-        """Reads that wait for a thread, or for memory."""
+        """The number of reads that wait for a thread, or for memory."""
         return len(self._queues[False]) + len(self._queues[True])
 
     @property
     def is_crowded(self) -> bool:
-        """Would a further read wait long? Then a client gets one at a time."""
+        """Whether a further read would wait long. A client then gets only one disk read at a
+        time."""
         return self.queued >= self.limits.threads
 
     # --- reading
@@ -130,8 +133,8 @@ class ReadPool:
     def read(
         self, path: str, length: int, position: int, opened: Callable[[str], File | None]
     ) -> bytes:
-        """As `File.pread`, from the buffer and the page cache. `opened(path)` is the file, unless
-        opening it may have to wait. Raises WouldBlock and CorruptLog."""
+        """Read bytes of a file from the buffer and the page cache, or raise WouldBlock or
+        CorruptLog. `opened(path)` returns the open file, or None if opening it might block."""
         chunks, end = self.buffer.files.get(path), position + length
         if chunks is None:
             return self._cached(path, position, end, opened)
@@ -167,7 +170,7 @@ class ReadPool:
         return piece
 
     def _next_finished(self, chunks: dict[int, ReadBlock], at: int, end: int) -> int:
-        """The position of the next chunk after that of `at` that is in the buffer, or `end`."""
+        """Return the position of the next buffered chunk after the one at byte `at`, or `end`."""
         unit = self._chunk_bytes
         for number in range(at // unit + 1, -(-end // unit)):
             if number in chunks and chunks[number].data:
@@ -183,7 +186,7 @@ class ReadPool:
         return data
 
     def missing(self, path: str, at: int, end: int) -> WouldBlock:
-        """The error for an operation that needs these bytes from the disk."""
+        """Return the WouldBlock whose wait reads bytes `at` to `end` of a file from the disk."""
         has_begun = any(block.waking for block in self.used)
         held = list(dict.fromkeys(self.used)) if has_begun else []
         if sum(block.size for block in held) > HELD_BYTES_MAX:
@@ -192,11 +195,13 @@ class ReadPool:
         return WouldBlock(partial(self._wait, path, at // unit, -(-end // unit), held))
 
     def refusal(self, text: str) -> WouldBlock:
-        """The error for an operation that cannot read now, and should be tried again."""
+        """Return a WouldBlock whose wait fails with `text` after a pause, so that the client
+        retries."""
         return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     def drop(self, path: str) -> None:
-        """A file was truncated, replaced or removed. Those who wait for it begin again."""
+        """Evict all blocks of a file that was truncated, replaced or removed. Operations that wait
+        for them are retried."""
         for block in dict.fromkeys(self.buffer.files.get(path, {}).values()):
             self._remove(block)
             self._waits.wake(block)
@@ -272,7 +277,8 @@ class ReadPool:
     def _read_ahead(
         self, last: ReadBlock, chunks: dict[int, ReadBlock], end: int, length: int
     ) -> None:
-        """A read of `length` bytes has ended in block `last`: get the next one's bytes."""
+        """Prefetch the bytes that follow a sequential read of `length` bytes, which ended in
+        `last`."""
         unit = self._chunk_bytes
         if self.queued or 2 * self.running >= self.limits.threads:
             return

@@ -19,7 +19,7 @@ from raftlog.seams import Reactor
 FAILURE_US = 100_000
 """A failure is reported after this time, so that nobody repeats a read in a tight loop."""
 SWEEP_US = 250_000
-"""The interval at which a reader ends overdue waits, and frees unused data."""
+"""At this interval, a reader times out overdue waits and frees unused data."""
 
 
 class AwaitedRange:
@@ -29,12 +29,13 @@ class AwaitedRange:
 
     def __init__(self, asked_us: int = 0) -> None:
         self.asked_us = asked_us
-        """The time at which it was last asked for, or has arrived."""
+        """This is the time at which the range was last requested, or arrived."""
         self.waits: dict[ReadWait, None] = {}
         self.holders = 0
-        """The number of operations that need it when they are done again."""
+        """This counts the operations that need the range for their retry. While any do, it is not
+        evicted."""
         self.waking = 0
-        """The number of those that are being done again now."""
+        """This counts the holding operations that are being retried right now."""
 
     @property
     def name(self) -> str:
@@ -43,12 +44,12 @@ class AwaitedRange:
 
     @property
     def memory_bytes(self) -> int:
-        """The memory that it counts for."""
+        """The bytes that the range counts against its reader's memory limit."""
         raise NotImplementedError
 
 
 class ReadWait:
-    """An operation that waits."""
+    """One operation's wait for a range of bytes, with the ranges that it protects from eviction."""
 
     __slots__ = ("awaited", "callback", "held", "until_us")
 
@@ -79,7 +80,7 @@ class Waits:
         operation has let go of its data. `on_sweep(now_us)` frees unused data, and returns whether
         another sweep is needed."""
         self.woken = 0
-        """The number of waits that have ended, and still hold their data."""
+        """This counts the waits that have ended, and whose operations still hold their data."""
         self._reactor = reactor
         self._budget = budget
         self._from_disk = from_disk
@@ -96,8 +97,8 @@ class Waits:
     def add(
         self, awaited: AwaitedRange, held: Sequence[AwaitedRange], callback: ReadDone
     ) -> ReadWait:
-        """Wait for `awaited`. `held`, which includes it, is not evicted until the operation has
-        been done again."""
+        """Call `callback` when `awaited` has arrived. The ranges `held`, which include it, are not
+        evicted until the operation has been retried."""
         wait = ReadWait(awaited, held, callback, self._reactor.now_us() + self._timeout_us())
         for each in held:
             each.holders += 1
@@ -112,7 +113,7 @@ class Waits:
                 each.holders -= 1
 
     def wake(self, awaited: AwaitedRange, failure: str = "") -> None:
-        """End all waits for `awaited`: their operations are done again, or get the failure."""
+        """End all waits for `awaited`: their operations are retried, or fail with `failure`."""
         for wait in list(awaited.waits):
             self._end(wait, failure)
 
@@ -123,7 +124,7 @@ class Waits:
         self._reactor.call_at(self._reactor.now_us() + FAILURE_US, failed)
 
     def sweep_later(self) -> None:
-        """Make sure that a sweep is due."""
+        """Schedule the next check for timeouts and unused data, unless one is scheduled."""
         if not self._is_sweep_due:
             self._is_sweep_due = True
             self._reactor.call_at(self._reactor.now_us() + SWEEP_US, self._sweep)
@@ -138,7 +139,8 @@ class Waits:
             self._budget.later(partial(self._call, wait), from_disk=self._from_disk)
 
     def _call(self, wait: ReadWait) -> None:
-        """The operation is done again in the callback, or in a call that this defers."""
+        """Run the callback, which retries the operation at once or in a deferred call. The held
+        data is released only after those calls."""
         for each in wait.held:
             each.waking += 1
         wait.callback(None)
@@ -152,7 +154,8 @@ class Waits:
         self._on_release()
 
     def _sweep(self) -> None:
-        """The read of an overdue wait goes on, for the client's next attempt."""
+        """Fail the waits that have timed out. Their reads continue, for the client's next
+        attempt."""
         self._is_sweep_due, now_us = False, self._reactor.now_us()
         late_ms = self._timeout_us() // 1000
         while self._waits and (wait := next(iter(self._waits))).until_us <= now_us:
@@ -165,14 +168,16 @@ A = TypeVar("A", bound=AwaitedRange)
 
 
 class Eviction(Generic[A]):
-    """Keeps a reader's data within a limit of bytes. What was read to its end goes first."""
+    """Keeps a reader's data within a limit of bytes. Data that was read to its end is evicted
+    first."""
 
     def __init__(self) -> None:
         self.size = 0
-        """Bytes of the data that is being read, or has arrived."""
+        """This counts the bytes that are being read, or have arrived."""
         self._unread: OrderedDict[A, None] = OrderedDict()
         self._spent: OrderedDict[A, None] = OrderedDict()
-        """These two have the data that has arrived, least recently used first."""
+        """Data that has arrived is in `_unread`, or in `_spent` once it was read to its end. Both
+        have the least recently used first."""
 
     def remove(self, item: A) -> None:
         """Forget `item`, and free its memory."""

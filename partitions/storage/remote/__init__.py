@@ -1,10 +1,13 @@
-"""Old segments in an object store.
+"""The formats of tiered storage, and consumers' reads of segments in the object store.
 
-The stores are in `partitions.object_stores`. `folders` says where a partition's objects are.
+The object stores are in `partitions.object_stores`, and the jobs that upload and delete objects are
+in `partitions.tiering`.
 
-    segments   a remote segment's description and keys; a partition's list of them
-    tier       the entries that change the list, and the state that they leave
-    objects    makes a segment's objects from a local file; `index` is the format of one
-    reading    reads of consumers, through the broker's `reader` and its `cache`;
-               `streams` lets partitions take turns
+    folders    says where a partition's objects are
+    segments   describes a remote segment and its keys, and a partition's list of them
+    tier       has the log entries that change that list, and the state that they leave
+    objects    makes a segment's two objects from local files; `index` is the format of one
+    manifest   describes a partition in the object store, for a restore without the cluster
+    reading    serves consumers, through the broker's `reader` and its `cache`
+    streams    lets partitions take turns when the cache cannot serve all at once
 """

@@ -14,13 +14,14 @@ from partitions.storage.remote.index import CHUNK_BYTES, RemoteIndex
 from partitions.storage.remote.segments import RemoteSegment
 
 INDEX = -1
-"""In place of a chunk's number."""
+"""This chunk number stands for a segment's index object."""
 PIECE_BYTES = 1024
-"""What a piece counts, apart from its content."""
+"""Each piece counts this many bytes against the cache's limit, in addition to its content."""
 
 
 class CachedPiece(AwaitedRange):
-    """Queued, then requested, then finished: with its content, or with a failure."""
+    """A remote segment's index, or one chunk of its batches. It is queued, then requested, and then
+    holds its content or a failure."""
 
     __slots__ = (
         "data",
@@ -45,57 +46,61 @@ class CachedPiece(AwaitedRange):
         self.index: RemoteIndex | None = None
         self.failure = ""
         self.is_checked = False
-        """Was the chunk compared with its index? It may arrive before that."""
+        """This is true once the chunk's checksum was verified. A chunk may arrive before its
+        index."""
         self.run = 0
-        """Chunks that were read in sequence before it."""
+        """This counts the chunks directly before this one that were read in sequence."""
 
     @property
     def name(self) -> str:
-        """The key of its object."""
+        """The key of the object that this piece is part of."""
         return self.segment.index_key if self.number == INDEX else self.segment.data_key
 
     @property
     def memory_bytes(self) -> int:
-        """The memory that it counts for, from its request on."""
+        """The bytes that the piece counts against the cache's limit, from its request on."""
         return self.length + PIECE_BYTES
 
     @property
     def is_there(self) -> bool:
-        """Has its content arrived?"""
+        """Whether the piece's content has arrived from the object store."""
         return self.data is not None or self.index is not None
 
 
 class PieceCache(Eviction[CachedPiece]):
-    """Pieces by segment and number."""
+    """Caches pieces of remote segments, by segment and chunk number."""
 
     def __init__(self) -> None:
         super().__init__()
         self.pieces: dict[tuple[RemoteSegment, int], CachedPiece] = {}
 
     def add(self, piece: CachedPiece) -> CachedPiece:
-        """A piece that is not requested yet."""
+        """Register and return a piece that has not been requested yet."""
         self.pieces[piece.segment, piece.number] = piece
         return piece
 
     def use(self, piece: CachedPiece, now_us: int, *, to_end: bool = False) -> None:
-        """Its content has arrived, or was read."""
+        """Mark a piece as recently used. Once it was read `to_end`, it is among the first to be
+        evicted."""
         self._use(piece, now_us, is_spent=to_end)
 
     def give_up(self, folder: str) -> None:
-        """The pieces of this partition are not read soon: they may be evicted."""
+        """Make all pieces of the partition with this folder the first to be evicted."""
         for piece in [each for each in self._unread if each.segment.prefix == folder]:
             del self._unread[piece]
             self._spent[piece] = None
 
     def give_up_unused(self, before_us: int, is_read: Callable[[str], bool]) -> None:
-        """The same for those that were not used since, unless their partitions are being read."""
+        """Make the pieces that were last used before `before_us` the first to be evicted, except
+        those of partitions that are being read."""
         for piece in list(takewhile(lambda each: each.asked_us < before_us, self._unread)):
             if not is_read(piece.segment.prefix):
                 del self._unread[piece]
                 self._spent[piece] = None
 
     def expire(self, before_us: int) -> None:
-        """Evict the pieces that were not used since."""
+        """Evict the pieces that were last used before `before_us`, unless an operation holds
+        them."""
         for pieces in (self._spent, self._unread):
             for piece in list(takewhile(lambda each: each.asked_us < before_us, pieces)):
                 if not piece.holders:

@@ -12,39 +12,42 @@ from hashlib import sha256
 KEEP = "keep-"
 _PLAIN = re.compile(r"[A-Za-z0-9_+-][A-Za-z0-9._+-]{0,99}")
 OWNER_FOLDER = "owner"
-"""It stands beside the folders of a cluster's topics, and has the tokens of their owner."""
+"""This folder, beside those of a cluster's topics, has the tokens that say which cluster owns
+them."""
 
 
 def cluster_prefix(cluster_id: str) -> str:
-    """The cluster's folder: its id, or a hash if that has characters which a key cannot have."""
+    """Return the cluster's folder: its id, or a hash if that has characters which a key cannot
+    have."""
     if _PLAIN.fullmatch(cluster_id):
         return cluster_id
     return "=" + sha256(cluster_id.encode()).hexdigest()[:32]
 
 
 def topic_prefix(cluster_id: str, topic_id: bytes) -> str:
-    """A topic's folder."""
+    """Return the folder of a topic's objects: `<cluster id>/<topic id>`."""
     return f"{cluster_prefix(cluster_id)}/{topic_id.hex()}"
 
 
 def partition_prefix(cluster_id: str, topic_id: bytes, partition: int) -> str:
-    """A partition's folder."""
+    """Return the folder of a partition's objects: `<cluster id>/<topic id>/<partition>`."""
     return f"{topic_prefix(cluster_id, topic_id)}/{partition}"
 
 
 def partition_of(prefix: str) -> tuple[bytes, int]:
-    """The topic's id and the number in a partition's folder."""
+    """Parse a partition's folder into the topic id and the partition number."""
     _, topic_id, partition = prefix.split("/")
     return bytes.fromhex(topic_id), int(partition)
 
 
 def keep_key(prefix: str) -> str:
-    """The marker which says that a partition's folder must outlast its topic. It is in the topic's
-    folder, and in a listing after all partitions."""
+    """Return the key of the marker that protects a partition's folder when its topic is deleted.
+    The marker is in the topic's folder, and is listed after all partitions."""
     topic, _, partition = prefix.rpartition("/")
     return f"{topic}/{KEEP}{partition}"
 
 
 def marker_key(cluster_id: str) -> str:
-    """The object which says that the brokers have proven to share this store."""
+    """Return the key of the object which records that the brokers have proven to share this
+    store."""
     return f"{cluster_prefix(cluster_id)}/cluster"

@@ -19,10 +19,11 @@ from partitions.storage.remote.segments import RemoteSegment
 from partitions.storage.states.transactions import AbortedTransaction
 
 CHUNK_BYTES = 1024 * 1024
-"""The unit in which batches are requested, checked and cached."""
+"""A remote segment's batches are requested, checked and cached in chunks of this size."""
 _MAGIC = b"QRemx\x00\x00\x01"
 _HEAD = Struct("<8sQQIIII")
-"""Magic and version; base, end and size of the segment; numbers of points, epochs and aborted."""
+"""An index begins with magic and version; the segment's base, end and size; and the numbers of
+points, epochs and aborted transactions."""
 _CRC = Struct("<I")
 _EPOCH = Struct("<iQ")
 _ABORTED = Struct("<qQQQ")
@@ -35,7 +36,8 @@ def encode_index(
     epochs: Sequence[tuple[int, int]],
     aborted: Sequence[AbortedTransaction],
 ) -> bytes:
-    """`extent`: base, end and size of the segment."""
+    """Encode a remote segment's index. `extent` is the segment's base offset, end offset and
+    size."""
     return b"".join(
         [
             _HEAD.pack(_MAGIC, *extent, len(points), len(epochs), len(aborted)),
@@ -48,12 +50,13 @@ def encode_index(
 
 
 def chunks_of(size: int) -> int:
-    """The number of chunks in so many bytes."""
+    """Return how many chunks `size` bytes take, rounded up."""
     return -(-size // CHUNK_BYTES)
 
 
 class RemoteIndex:
-    """A decoded index. Raises ValueError, with a sentence, unless it is that of `segment`."""
+    """The decoded index of a remote segment. The constructor raises ValueError unless `data` is the
+    intact index of `segment`."""
 
     __slots__ = ("epochs", "points", "_aborted", "_checksums")
 
@@ -76,11 +79,11 @@ class RemoteIndex:
         self._aborted = data[aborted_at:]
 
     def has_chunk(self, number: int, data: bytes) -> bool:
-        """Are these the bytes of that chunk?"""
+        """Return whether `data` has the checksum of the segment's chunk `number`."""
         return bool(_CRC.unpack_from(self._checksums, number * _CRC.size)[0] == crc32c(data))
 
     def aborted(self, low: int, high: int) -> Iterator[AbortedTransaction]:
-        """The aborted transactions with records at offsets `low` to `high` - 1."""
+        """Yield the aborted transactions with records at offsets `low` to `high` - 1."""
         numbers = range(len(self._aborted) // _ABORTED.size)
         first = bisect_left(numbers, low, key=lambda at: self._transaction(at).last_offset)
         for transaction in map(self._transaction, numbers[first:]):

@@ -45,18 +45,18 @@ from raftlog.untrusted_cbor import decode_stored
 
 MAGIC: Final = b"QTier\x00\x00\x01"
 HEADS: Final = "manifest-"
-"""The beginning of the names of heads. In a listing they come after all other objects."""
+"""The names of manifest heads begin with this, so they are listed after all other objects."""
 PAGE_SEGMENTS = threshold(256, tiny=(2, 5))
 OBJECT_BYTES_MAX: Final = 4 * 1024 * 1024
 ATTEMPTS_MAX: Final = 5
-"""Of a reader, if the leader replaces the head between the listing and the read."""
+"""A reader tries this often if the leader replaces the head between the listing and the read."""
 Head = tuple[int, int]
-"""The term and the number in its name."""
+"""A manifest's head is identified and ordered by the term and the number in its name."""
 _TERM_SHIFT: Final = 32
 _CONTESTED: Final = 1 << 31
 _HEAD = re.compile(rf"{HEADS}([0-9]{{10}})-([0-9]{{20}})")
 _PAGE = CborTable({"follows": BOOL, "rows": Bytes(PAGE_BYTES_MAX)})
-"""If it follows another page, the first row is that one's last."""
+"""If `follows` is set, a page's first row repeats the last row of the page before."""
 _SUMMARY = CborTable(
     {
         "topic": Text(249, low=1),
@@ -73,55 +73,57 @@ class BadManifest(ObjectStoreError):
 
 
 class TopicFacts(NamedTuple):
-    """What each partition's manifest says of its topic."""
+    """The description of a topic that each of its partitions' manifests repeats."""
 
     topic: str
     topic_id: bytes
     partitions: int
     settings: Mapping[str, str]
-    """The topic's own, and its retention in force. None of a topic's settings is a secret."""
+    """These are the topic's own settings, and its effective retention. No topic setting is a
+    secret."""
 
 
 class RemoteManifest(NamedTuple):
-    """A partition as its leader has last described it."""
+    """A partition as its leader has last described it in the object store."""
 
     topic: str
     topic_id: bytes
     partitions: int
     settings: dict[str, str]
     log_start: int
-    """It may lie inside the first segment."""
+    """This is the partition's log start offset, which may lie inside the first segment."""
     end: int
-    """The end of the last segment; the log start if there is none."""
+    """This is the end offset of the last segment; the log start if there is none."""
     segments: tuple[RemoteSegment, ...]
-    """Without gaps, the oldest first."""
+    """These are the partition's remote segments, oldest first and without gaps."""
 
 
 class ManifestPage(NamedTuple):
-    """Segments, and the one before them, after which an earlier page is named."""
+    """A part of a manifest's list of segments. `previous` is the segment before them, after which
+    the preceding page is named."""
 
     previous: RemoteSegment | None
     segments: tuple[RemoteSegment, ...]
 
 
 def head_key(prefix: str, term: int, number: int) -> str:
-    """Keys of heads are in the order of their terms and numbers."""
+    """Return the key of a manifest's head. These keys sort by term and then by number."""
     return f"{prefix}/{HEADS}{term:010d}-{number:020d}"
 
 
 def parse_head(key: str) -> Head | None:
-    """None if this is no head's key."""
+    """Return the term and number in the key of a manifest's head; None for any other key."""
     found = _HEAD.fullmatch(key.rpartition("/")[2])
     return None if found is None else (int(found[1]), int(found[2]))
 
 
 def is_contested(head: Head) -> bool:
-    """Has its writer taken the folder back from another cluster?"""
+    """Return whether the head's writer has taken the folder back from another cluster."""
     return bool(head[1] & _CONTESTED)
 
 
 def page_key(last: RemoteSegment) -> str:
-    """The key of the page that ends with this segment."""
+    """Return the key of the manifest page that ends with the segment `last`."""
     return f"{last.stem}.list"
 
 
@@ -129,30 +131,31 @@ def page_key(last: RemoteSegment) -> str:
 
 
 class ManifestWriter:
-    """Keeps the manifest for one term of a leader, one `write` at a time."""
+    """Writes a partition's manifests during one term of its leader, one `write` at a time."""
 
     def __init__(
         self, store: ObjectStore, prefix: str, term: int, page_segments: int | None = None
     ) -> None:
         self.head = (term, 0)
-        """The last one that is known to be stored, if `has_written`."""
+        """This is the last head that is known to be stored. It is only valid if `has_written`."""
         self.has_written = False
         self._term = term
         self._tried = self.head
-        """The last one that may be stored."""
+        """This is the last head whose write was begun, so it may be stored."""
         self._store = store
         self._prefix = prefix
         self._page_segments = page_segments or PAGE_SEGMENTS
         self._paged: RemoteSegment | None = None
-        """The last segment that is in a page."""
+        """Stored pages cover the segments up to and including this one."""
         self._has_looked = False
 
     def is_below(self, head: Head | None) -> bool:
-        """Would that head count instead of this writer's?"""
+        """Return whether `head` is higher than any that this writer has tried to store."""
         return head is not None and head > self._tried
 
     def rise_above(self, head: Head | None, *, contested: bool) -> None:
-        """Give further heads higher names than this one, which no successor has written."""
+        """Give this writer's further heads higher names than `head`. The caller must have confirmed
+        that no later leader of the same log wrote `head`."""
         if head is not None and self.is_below(head):
             number = self._term << _TERM_SHIFT | _CONTESTED * contested
             self._tried = head[0] + (number <= head[1]), number
@@ -172,13 +175,16 @@ class ManifestWriter:
                 break
             await self._put(page_key(page.segments[-1]), page, {})
             self._paged = page.segments[-1]
+        # The head comes last, so that every page it leads to is stored. A failed write may still
+        # arrive later, so its name is never used again.
         head = self._tried = self._tried[0], self._tried[1] + 1
         summary = facts._asdict() | {"settings": dict(facts.settings), "log_start": log_start}
         await self._put(head_key(self._prefix, *head), page, summary)
         self.head, self.has_written = head, True
 
     async def _paged_before(self) -> RemoteSegment | None:
-        """How far earlier leaders have written pages. If in doubt, all are written again."""
+        """Return the last segment that earlier leaders have put in a page. If that is unknown,
+        return None, so that all pages are written again."""
         try:
             return (await newest_head(self._store, self._prefix))[1].previous
         except (ObjectMissing, BadManifest):
@@ -221,7 +227,8 @@ async def _whole(store: ObjectStore, prefix: str) -> RemoteManifest:
 
 
 async def newest_head(store: ObjectStore, prefix: str) -> tuple[RemoteManifest, ManifestPage]:
-    """The head that counts. Raises ObjectStoreError."""
+    """Read the highest head in a partition's folder, which is the valid one. Raises
+    ObjectStoreError."""
     for _ in range(ATTEMPTS_MAX):
         newest, keys, more = "", [f"{prefix}/{HEADS}"], True
         while more:
@@ -239,13 +246,14 @@ async def newest_head(store: ObjectStore, prefix: str) -> tuple[RemoteManifest, 
 async def read_head(
     store: ObjectStore, prefix: str, head: Head
 ) -> tuple[RemoteManifest, ManifestPage]:
-    """One that was listed. Raises ObjectStoreError."""
+    """Read and decode one particular head of a partition's manifest. Raises ObjectStoreError."""
     key = head_key(prefix, *head)
     return decode_head(prefix, key, await _get(store, key))
 
 
 def decode_head(prefix: str, key: str, data: bytes) -> tuple[RemoteManifest, ManifestPage]:
-    """The summary, and the newest segments. Raises BadManifest."""
+    """Decode a head into a manifest without segments, and the page of its newest segments. Raises
+    BadManifest."""
     values, page = _decode(prefix, key, data, _SUMMARY)
     last = page.segments[-1] if page.segments else page.previous
     end = max(values["log_start"], 0 if last is None else last.end)

@@ -29,7 +29,8 @@ POINT_INTERVAL_BYTES = threshold(64 * 1024, tiny=(200,))
 
 
 class SegmentUpload(NamedTuple):
-    """The batches of offsets `base` to `end` - 1: `size` bytes of a file, from `position` on."""
+    """The plan of one upload: offsets `base` to `end` - 1, which take `size` bytes from byte
+    `position` of the local file `path` on."""
 
     path: str
     position: int
@@ -37,14 +38,16 @@ class SegmentUpload(NamedTuple):
     base: int
     end: int
     has_gaps: bool
-    """The file is from a time when the topic was compacted."""
+    """This is true if offsets may be missing, because the topic was once compacted."""
     epochs: tuple[tuple[int, int], ...]
     aborted: tuple[AbortedTransaction, ...]
     further: tuple[tuple[int, str], ...] = ()
-    """Files in which the bytes go on, each after so many of them: replicas roll on their own."""
+    """The upload continues in these files, each given with the number of bytes before it. Replicas
+    roll their segments independently, so one remote segment may span several local files."""
 
     def locate(self, position: int) -> tuple[str, int, int]:
-        """The file that has this byte, its position there, and the bytes from there on."""
+        """Return the file that has this byte of the upload, the byte's position there, and how many
+        bytes of the upload that file has from there on."""
         path, shift, end = self.path, self.position, self.size
         for start, following in self.further:
             if start > position:
@@ -55,7 +58,8 @@ class SegmentUpload(NamedTuple):
 
 
 class Packer:
-    """The `Content` of the batches' object, for one attempt; then it has the index."""
+    """Reads and checks a segment's batches for one attempt to upload them, and builds their index
+    meanwhile. It is the `Content` of the data object."""
 
     def __init__(
         self, fs: FileSystem, upload: SegmentUpload, prefix: str, term: int, serial: int
@@ -69,16 +73,17 @@ class Packer:
         self._checksums: list[int] = []
         self._read_bytes = 0
         self._begun = bytearray()
-        """The part of a batch that the last read ended with."""
+        """This is the beginning of a batch that the last read has cut off."""
         self._position = 0
-        """Of the next batch to be checked."""
+        """The next batch to check starts at this byte of the upload."""
         self._next_point = POINT_INTERVAL_BYTES
         self._due = upload.base
         self._epoch, self._epoch_end = epoch_at(upload.epochs, upload.base)
         self._max_timestamp = self._modified_ms = -1
 
     def read(self, position: int, length: int) -> bytes:
-        """The next part. Raises CorruptLog, and OSError, also if the file was removed."""
+        """Read and check the next part of the upload; parts must be read in order. Raises
+        CorruptLog, and OSError, also if the file was removed."""
         if position != self._read_bytes:
             raise ValueError(f"byte {position} was asked for where {self._read_bytes} was due")
         upload, pieces, end = self._upload, [], position + length
@@ -106,7 +111,8 @@ class Packer:
         return data
 
     def finish(self) -> tuple[RemoteSegment, bytes]:
-        """The segment's description and its index, when all parts were read."""
+        """Return the remote segment's description and its encoded index. All parts must have been
+        read."""
         upload, name = self._upload, self._name
         if self._position != self.size:
             raise ValueError(f"{self.data_key} was not read to its end")

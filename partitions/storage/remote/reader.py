@@ -37,11 +37,12 @@ RETRY_US = 1_000_000
 """A piece that has failed is not requested again for this time, which doubles with each failure."""
 DOUBLINGS_MAX = 3
 ERROR_US = 300_000_000
-"""A failure of the store is reported for this time, unless a request succeeds."""
+"""`last_error` reports a failure of the object store for this time, unless a request succeeds."""
 
 
 class RemoteLimits(NamedTuple):
-    """The settings of the reader. Read-ahead uses three quarters of each."""
+    """The cache size and the number of concurrent requests for reads from the object store.
+    Read-ahead uses at most three quarters of each."""
 
     cache_bytes: int = 128 * 1024 * 1024
     requests: int = 16
@@ -49,18 +50,19 @@ class RemoteLimits(NamedTuple):
 
 @dataclass(slots=True)
 class RemoteCounters:
-    """Totals since the start."""
+    """The totals of reads from the object store since the broker started, for the metrics."""
 
     requests: int = 0
     read_bytes: int = 0
     failures: int = 0
-    """Waits that ended with an error."""
+    """This counts the waits that ended with an error."""
     damaged: int = 0
-    """Requests whose object was missing, or not as it was uploaded."""
+    """This counts the requests whose object was missing, or differed from what was uploaded."""
 
 
 class Damage(NamedTuple):
-    """A piece whose object was missing, or not as it was uploaded."""
+    """Reports a chunk or index of a remote segment that was missing, or differed from the
+    upload."""
 
     segment: RemoteSegment
     number: int
@@ -68,20 +70,21 @@ class Damage(NamedTuple):
 
 
 class RemoteRead(NamedTuple):
-    """What a consumer has got from one segment."""
+    """Describes a consumer's finished read of one remote segment, from which read-ahead is
+    planned."""
 
     size: int
     position: int
-    """Up to there its pieces were used."""
+    """The read has used the segment's bytes up to this position."""
     next_position: int
-    """From there on its next read needs them."""
+    """The consumer's next read needs the bytes from this position on."""
     is_last: bool
-    """It has no further remote records."""
+    """This is true if the consumer has reached the end of the records that are only remote."""
     used: list[CachedPiece]
 
 
 class RemoteWouldBlock(WouldBlock):
-    """The data is in the store, which may take seconds."""
+    """A read needs data from the object store, which may take seconds."""
 
     def __init__(
         self,
@@ -91,7 +94,8 @@ class RemoteWouldBlock(WouldBlock):
     ) -> None:
         super().__init__(lambda callback, urgent: None)  # A bound method would make a cycle.
         self.is_overdue = False
-        """A response should wait for it: its consumer asks too seldom to find it cached."""
+        """This is true if the Fetch should wait for the data, because its consumer polls too seldom
+        to find it still cached."""
         self.awaits_turn = False
         self.held = held
         self.wanted = wanted
@@ -100,8 +104,11 @@ class RemoteWouldBlock(WouldBlock):
         self._wait: ReadWait | None = None
 
     def wait(self, callback: ReadDone, *, urgent: bool = False) -> None:
-        """Callers keep this error to cancel the wait, so it lets go of the frames that it has
-        passed through: they have a view of the connection's buffer."""
+        """Call `callback` when the read should be retried.
+
+        Callers keep this error to cancel the wait, so it drops its traceback, whose frames hold a
+        view of the connection's buffer.
+        """
         self.__traceback__ = None
         if self.awaits_turn:
             self._callback = callback
@@ -110,7 +117,7 @@ class RemoteWouldBlock(WouldBlock):
             self._wait = self._reader.wait(self.wanted, self.held, callback)
 
     def cancel(self) -> None:
-        """The callback is not needed any more. The pieces are still requested."""
+        """Cancel the wait's callback. The requests to the object store continue."""
         if self._wait is not None:
             self._reader.cancel(self._wait)
         elif self._callback is not None:
@@ -118,7 +125,7 @@ class RemoteWouldBlock(WouldBlock):
 
 
 class RemoteReader:
-    """One per broker."""
+    """Fetches and caches pieces of remote segments, for all partitions of a broker."""
 
     def __init__(
         self,
@@ -131,8 +138,8 @@ class RemoteReader:
         self.limits = limits or RemoteLimits()
         self.counters = RemoteCounters()
         self.damage: dict[str, Damage] = {}
-        """The first in each partition's folder, until that piece is read. Its reporter removes
-        what the logs no longer name."""
+        """This has the first bad piece in each partition's folder, until that piece is read intact.
+        `Tiering` removes those of segments that the logs no longer list."""
         self.running = 0
         self._reactor = reactor
         self._budget = budget
@@ -140,9 +147,9 @@ class RemoteReader:
         self.streams = RemoteStreams(reactor, lambda: self.limits.cache_bytes, self._cache.give_up)
         self._queue: OrderedDict[CachedPiece, None] = OrderedDict()
         self._failed: dict[CachedPiece, int] = {}
-        """With the times from which they may be requested again."""
+        """This maps each failed piece to the time from which it may be requested again."""
         self._failures: OrderedDict[tuple[RemoteSegment, int], int] = OrderedDict()
-        """In a row, of the pieces that have failed last."""
+        """This counts the consecutive failures of the pieces that have failed most recently."""
         self._waits = Waits(
             reactor,
             budget,
@@ -157,18 +164,20 @@ class RemoteReader:
 
     @property
     def size_bytes(self) -> int:
-        """The memory in use."""
+        """The bytes of cached pieces, including those that are being fetched."""
         return self._cache.size
 
     @property
     def last_error(self) -> str:
-        """Why the store has failed the last request, if that was lately."""
+        """The error of the last request to the object store; empty if it succeeded, or is long
+        ago."""
         return self._error if self._reactor.now_us() < self._error_us + ERROR_US else ""
 
     # --- reading
 
     def index(self, segment: RemoteSegment, used: list[CachedPiece]) -> RemoteIndex:
-        """The segment's index. `used` collects the pieces of one operation."""
+        """Return the segment's index, or raise RemoteWouldBlock. `used` collects the pieces that
+        one operation reads."""
         piece = self._cache.pieces.get((segment, INDEX))
         if piece is None or piece.index is None:
             raise RemoteWouldBlock(self, [(segment, INDEX)], used)
@@ -178,7 +187,8 @@ class RemoteReader:
     def read(
         self, segment: RemoteSegment, length: int, position: int, used: list[CachedPiece]
     ) -> bytes:
-        """Checked bytes of the batches; fewer only at their end."""
+        """Return verified bytes of a segment's batches, fewer than `length` only at their end.
+        Raises RemoteWouldBlock if a chunk is not cached."""
         index, end = self.index(segment, used), min(position + length, segment.size)
         views: list[memoryview] = []
         missing: list[tuple[RemoteSegment, int]] = []
@@ -211,7 +221,8 @@ class RemoteReader:
             used.append(piece)
 
     def take_turns(self, segment: RemoteSegment, blocked: RemoteWouldBlock) -> None:
-        """A consumer's read is blocked. It only makes requests in its partition's turn."""
+        """Register a consumer's blocked read. Unless its partition may make requests now (see
+        `streams`), the read is made to wait for the partition's turn."""
         is_overdue = self.streams.missed(segment)
         self._waits.sweep_later()
         if self.streams.is_inside(segment.prefix):
@@ -226,8 +237,8 @@ class RemoteReader:
                 self._cache.use(piece, self._reactor.now_us(), to_end=True)
 
     def reads_on(self, segments: Iterable[RemoteSegment], read: RemoteRead) -> None:
-        """A consumer has read in the first of `segments`. The longer it has read in sequence, the
-        more of what follows is requested."""
+        """Read ahead of a consumer that has just read in the first of `segments`. The longer it has
+        read in sequence, the more is requested."""
         now_us, limits, used = self._reactor.now_us(), self.limits, read.used
         first = used[0].segment
         share = self.streams.served(first, read.size, is_last=read.is_last)
@@ -254,7 +265,8 @@ class RemoteReader:
                 self._request(self._cache.add(piece))
 
     def refusal(self, text: str) -> WouldBlock:
-        """The error for an operation that cannot read now, and should be tried again."""
+        """Return a WouldBlock whose wait fails with `text` after a pause, so that the client
+        retries."""
         return WouldBlock(lambda callback, urgent: self._waits.fail_later(callback, text))
 
     # --- waiting
@@ -321,7 +333,8 @@ class RemoteReader:
     # --- the requests
 
     def _start(self) -> None:
-        """A piece for which nobody waits any more does not evict what is still to be read."""
+        """Begin queued requests, as far as the limits allow. A piece for which nobody waits any
+        more does not evict data that is still to be read."""
         while self._queue and self.running < self.limits.requests:
             piece = next(iter(self._queue))
             keep_bytes = self.limits.cache_bytes - piece.memory_bytes

@@ -20,17 +20,20 @@ from partitions.storage.states.transactions import AbortedTransaction
 from raftlog.types import Buffer
 
 RESTORED_EPOCH = 0
-"""The leader epoch of restored batches, which no term has. Those of their former cluster may be
-above the current term, and consumers ignore metadata with a lower epoch than they have seen."""
+"""Consumers get restored batches with this leader epoch, which no Raft term has. The epochs of
+their former cluster may be above the current term, and consumers ignore metadata with a lower epoch
+than they have seen."""
 
 
 class RemoteFile(BatchFile):
-    """A remote segment, for one attempt of one operation. Its reads raise WouldBlock."""
+    """Presents a remote segment as a file, for one attempt of one operation. Its reads raise
+    WouldBlock if the data is not cached."""
 
     __slots__ = ("read_to", "segment", "used", "_reader")
 
     has_gaps = True
-    """It may be from a compacted file. Its offsets are covered by the checksums in its index."""
+    """A remote segment may come from a compacted file. The checksums in its index cover its
+    offsets."""
 
     def __init__(self, files: FileCache, reader: RemoteReader, segment: RemoteSegment) -> None:
         super().__init__(files, segment.data_key, segment.base)
@@ -40,12 +43,12 @@ class RemoteFile(BatchFile):
         self.max_timestamp = segment.max_timestamp
         self.used: list[CachedPiece] = []
         self.read_to = 0
-        """The position at which the last read has ended."""
+        """The last read has ended at this byte position."""
         self._reader = reader
 
     @property
     def index(self) -> RemoteIndex:
-        """The index object."""
+        """The segment's decoded index. Raises WouldBlock if it is not cached."""
         return self._reader.index(self.segment, self.used)
 
     @property
@@ -62,12 +65,13 @@ class RemoteFile(BatchFile):
         return data
 
     def corrupt(self, position: int, text: str) -> Exception:
-        """Not CorruptLog: this replica is as good as any other."""
+        """Return a retriable error instead of CorruptLog: all replicas share the damaged object, so
+        this one must not go offline."""
         return self._reader.refusal(f"the object {self.log_path} at byte {position}: {text}")
 
 
 class RemotePart:
-    """The offsets `low` to `high` - 1 of a log, which are in no local file."""
+    """Reads the offsets `low` to `high` - 1 of a log, which are only in the object store."""
 
     __slots__ = ("_files", "_high", "_low", "_reader", "_tier")
 
@@ -97,7 +101,8 @@ class RemotePart:
     def read_batches(
         self, offset: int, max_bytes: int, end_offset: int, at_least_one: bool
     ) -> tuple[Buffer | None, int]:
-        """(batches of the segment that has `offset`, its end). None if it has no more batches."""
+        """Return batches from the remote segment that has `offset`, and that segment's end offset.
+        The batches are None if the segment has none from `offset` on."""
         file = self._file(self._check_named(offset))
         try:
             epochs = file.index.epochs
@@ -115,18 +120,21 @@ class RemotePart:
         return found, file.end_offset
 
     def aborted_transactions(self, offset: int, batches: Buffer) -> list[AbortedTransaction]:
-        """Of batches that were just read. An index has all that have records in its segment."""
+        """Return the aborted transactions with records in `batches`, which were just read at
+        `offset`. One index is enough: it lists all that have records in its segment."""
         end = end_of(batches)
         return list(self._file(self._check_named(end - 1)).index.aborted(offset, end))
 
     def files_since(self, offset: int, timestamp_ms: int) -> Iterator[BatchFile]:
-        """The files that may have a record from `offset` on, of that time or a later one."""
+        """Return the remote segments that may have a record from `offset` on, at or after
+        `timestamp_ms`."""
         self._check_named(self._high - 1)
         return map(self._file, self._segments(max(offset, self._low), timestamp_ms))
 
     def latest_files(self) -> list[BatchFile]:
-        """The files among which the first record with the largest timestamp is. The time of the
-        first one may be that of a deleted record."""
+        """Return the one or two remote segments that may have the first record with the largest
+        timestamp. The oldest segment's timestamp may be that of a deleted record, so it alone
+        cannot decide."""
         self._check_named(self._high - 1)
         first = self._check_named(self._low)
         latest = self._tier.segments.latest(first.end, self._high)

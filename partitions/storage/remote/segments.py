@@ -24,13 +24,15 @@ PAGE_BYTES_MAX = 32 * 1024
 _MAGIC = b"QRems\x00\x00\x01"
 _FRAME = Struct("<8sI")
 _HEAD = Struct("<HQqq")
-"""Bytes of the prefix; the sum of the sizes, the largest `max_timestamp` and `latest_ms`."""
+"""A page's head has the length of the prefix, the sum of its segments' sizes, and their largest
+`max_timestamp` and `latest_ms`."""
 _ROW = Struct("<QQIQIqqII")
 _KEY = re.compile(r"(.+)/(\d{20})-(\d{20})-(\d{1,10})-(\d{1,20})\.([a-z]+)", re.ASCII)
 
 
 class ObjectName(NamedTuple):
-    """What a key says. The term keeps leaders apart, the serial the uploads of one term."""
+    """The parts of the key of a remote segment's object. The term keeps the uploads of different
+    leaders apart, and the serial those within one term."""
 
     prefix: str
     base: int
@@ -41,13 +43,13 @@ class ObjectName(NamedTuple):
 
     @property
     def key(self) -> str:
-        """The key."""
+        """The object's key: `<prefix>/<base>-<end>-<term>-<serial>.<suffix>`."""
         name = f"{self.base:020d}-{self.end:020d}-{self.term}-{self.serial}"
         return f"{self.prefix}/{name}.{self.suffix}"
 
 
 def parse_key(key: str) -> ObjectName | None:
-    """None unless it is the key of a segment's object."""
+    """Split the key of a remote segment's object into its parts; return None for any other key."""
     found = _KEY.fullmatch(key)
     if found is None:
         return None
@@ -56,44 +58,47 @@ def parse_key(key: str) -> ObjectName | None:
 
 
 class RemoteSegment(NamedTuple):
-    """The batches of offsets `base` to `end` - 1 in one object, and their index in another."""
+    """Describes an uploaded segment: the batches of offsets `base` to `end` - 1 in one object, and
+    their index in another."""
 
     prefix: str
-    """The partition's folder in the store."""
+    """This is the partition's folder in the object store."""
     base: int
     end: int
     term: int
-    """Of the leader that uploaded it."""
+    """This is the Raft term of the leader that uploaded the segment."""
     serial: int
     size: int
     max_timestamp: int
     latest_ms: int
-    """The time from which its age counts."""
+    """Retention counts the segment's age from this time."""
     index_size: int
     index_crc: int
-    """Ties the index to this description, as the index's checksums tie the batches."""
+    """This checksum ties the index to this description, as the index's checksums tie the
+    batches."""
 
     def _key(self, suffix: str) -> str:
         return ObjectName(self.prefix, self.base, self.end, self.term, self.serial, suffix).key
 
     @property
     def data_key(self) -> str:
-        """The key of the batches."""
+        """The key of the object that has the segment's batches."""
         return self._key("log")
 
     @property
     def index_key(self) -> str:
-        """The key of the index."""
+        """The key of the object that has the segment's index."""
         return self._key("index")
 
     @property
     def stem(self) -> str:
-        """Their keys without the suffix."""
+        """The common beginning of the keys of the segment's objects, without a suffix."""
         return self._key("")[:-1]
 
 
 class RemoteIndexPage:
-    """One page, whose checksum was verified. Raises ValueError."""
+    """One encoded page of a list of remote segments, whose rows are decoded on demand. The
+    constructor raises ValueError if the page is damaged."""
 
     __slots__ = (
         "base",
@@ -126,16 +131,16 @@ class RemoteIndexPage:
         self.base, self.end = self.row(0).base, self.row(self.count - 1).end
 
     def row(self, number: int) -> RemoteSegment:
-        """Segment `number` of this page."""
+        """Decode the segment in row `number` of this page."""
         fields = _ROW.unpack_from(self.data, self._rows_at + number * _ROW.size)
         return RemoteSegment(self.prefix, *fields)
 
     def rows(self, first: int = 0) -> Iterator[RemoteSegment]:
-        """The segments from number `first` on."""
+        """Decode the page's segments from row `first` on."""
         return map(self.row, range(first, self.count))
 
     def number_at(self, offset: int) -> int:
-        """The number of the first segment that ends after `offset`."""
+        """Return the row of the first segment that ends after `offset`."""
         return bisect_right(range(self.count), offset, key=lambda number: self.row(number).end)
 
 
@@ -147,7 +152,8 @@ def _check(segments: Sequence[RemoteSegment]) -> None:
 
 
 def encode_page(segments: Sequence[RemoteSegment]) -> bytes:
-    """Up to PAGE_ROWS segments that follow each other. Raises ValueError for others."""
+    """Encode 1 to PAGE_ROWS consecutive segments of one folder. Raises ValueError for any
+    others."""
     _check(segments)
     prefix = segments[0].prefix.encode("ascii")
     head = _HEAD.pack(
@@ -161,15 +167,16 @@ def encode_page(segments: Sequence[RemoteSegment]) -> bytes:
 
 
 def decode_page(data: bytes) -> tuple[RemoteSegment, ...]:
-    """The inverse of `encode_page`. Raises ValueError."""
+    """Decode all segments of a page that `encode_page` wrote. Raises ValueError if it is
+    damaged."""
     segments = tuple(RemoteIndexPage(data).rows())
     _check(segments)
     return segments
 
 
 class RemoteList:
-    """Segments without gaps between them, oldest first. It never changes, so any thread may use it;
-    changed lists share all their pages but one."""
+    """An immutable list of a partition's remote segments, oldest first and without gaps. Any thread
+    may use it. A changed list shares all unchanged pages with the original."""
 
     __slots__ = ("pages", "size_bytes", "_count")
 
@@ -197,7 +204,7 @@ class RemoteList:
 
     @property
     def start(self) -> int:
-        """The first offset; 0 if the list is empty."""
+        """The base offset of the oldest segment; 0 if the list is empty."""
         return self.pages[0].base if self.pages else 0
 
     @property
@@ -206,17 +213,18 @@ class RemoteList:
         return self.pages[-1].end if self.pages else 0
 
     def _find(self, offset: int) -> tuple[int, int]:
-        """(page, row) of the first segment that ends after `offset`."""
+        """Return the page and row of the first segment that ends after `offset`."""
         at = bisect_right(self.pages, offset, key=lambda page: page.end)
         return at, self.pages[at].number_at(offset) if at < len(self.pages) else 0
 
     def number_at(self, offset: int) -> int:
-        """The number of the first segment that ends after `offset`."""
+        """Return the position in the list of the first segment that ends after `offset`."""
         at, row = self._find(offset)
         return sum([page.count for page in self.pages[:at]]) + row
 
     def since(self, offset: int, timestamp_ms: int | None = None) -> Iterator[RemoteSegment]:
-        """The segments that end after `offset`, and have a record of that time or a later one."""
+        """Yield the segments that end after `offset`; with `timestamp_ms`, only those that have a
+        record of that time or a later one."""
         first, row = self._find(offset)
         for at in range(first, len(self.pages)):
             page = self.pages[at]
@@ -226,18 +234,18 @@ class RemoteList:
                         yield segment
 
     def at(self, offset: int) -> RemoteSegment | None:
-        """The segment that has `offset`."""
+        """Return the segment that contains `offset`, or None."""
         return next(self.since(offset), None) if offset >= self.start else None
 
     def names(self, key: str) -> bool:
-        """Is this one of the segments' objects?"""
+        """Return whether `key` is the data object or the index object of a segment in this list."""
         name = parse_key(key)
         segment = None if name is None else self.at(name.base)
         return segment is not None and key in (segment.data_key, segment.index_key)
 
     def latest(self, low: int, high: int) -> RemoteSegment | None:
-        """Of the segments that begin at offsets `low` to `high` - 1, the first with the largest
-        timestamp."""
+        """Return the first segment with the largest timestamp among those that begin at offsets
+        `low` to `high` - 1, or None."""
         most = -1
         for page in self.pages:
             if low <= page.base and page.end <= high:
@@ -248,7 +256,8 @@ class RemoteList:
         return found if found is not None and found.base < high else None
 
     def extended(self, segments: Sequence[RemoteSegment]) -> RemoteList:
-        """With these at the end. Raises ValueError unless they continue the list."""
+        """Return a new list with `segments` appended. Raises ValueError unless they continue this
+        one."""
         pages, rows = list(self.pages), list(segments)
         if rows and pages and pages[-1].count < PAGE_ROWS and pages[-1].prefix == rows[0].prefix:
             rows[:0] = pages.pop().rows()
@@ -257,7 +266,7 @@ class RemoteList:
         return RemoteList(pages)
 
     def trimmed(self, offset: int) -> RemoteList:
-        """Without the segments that end at or before `offset`."""
+        """Return the list without the segments that end at or before `offset`."""
         at, row = self._find(offset)
         if not at and not row:
             return self

@@ -22,68 +22,73 @@ from raftlog.errors import ReadDone
 from raftlog.seams import Reactor
 
 STREAM_BYTES: Final = 4 * CHUNK_BYTES
-"""The cache's space for one partition, unless its segments are smaller."""
+"""Each partition that is being read reserves this much of the cache, or less for small segments."""
 TURN_BYTES: Final = 16 * CHUNK_BYTES
 PATIENCE_US: Final = 500_000
-"""After this time without a newcomer, one that keeps asking is let in."""
+"""If no partition was admitted for this time, one that keeps fetching is admitted anyway."""
 WAIT_US_MAX: Final = 2_000_000
-"""All are let in for which a Fetch without other records has waited so long."""
+"""A partition is always admitted once a Fetch without other records has waited this long for it."""
 ABSENT_US: Final = 1_000_000
-"""A consumer that has not asked for this time is busy, or gone."""
+"""A consumer that has not fetched for this time counts as absent: it is busy, or has left."""
 UNUSED_US: Final = 30_000_000
-"""A partition that is not read for this time loses its space to one that keeps asking."""
+"""A partition that is not read for this time loses its share of the cache to a waiting one."""
 IDLE_US: Final = 330_000_000
-"""Longer than consumers may take between two polls by default. Then a partition's turn ends."""
+"""A partition that is not read for this time is forgotten. It is longer than consumers may take
+between two polls by default."""
 STARVED_MAX: Final = 20_000
-"""Partitions of which it is remembered that their last attempt has got no records."""
+"""For at most this many partitions it is remembered that their last read got no records."""
 
 
 class Stream:
-    """The reads of one partition."""
+    """Tracks one partition's reads from the object store, and its place in the cache."""
 
     __slots__ = ("asked_us", "cost", "may_return", "read_bytes", "since_us", "waits")
 
     def __init__(self, now_us: int) -> None:
         self.cost = 0
         self.asked_us = self.since_us = now_us
-        """Its last read or attempt, and the first one since it was absent."""
+        """These are the times of the partition's last attempt to read, and of the first attempt
+        since its consumer was last absent."""
         self.may_return = False
-        """It was evicted while idle, so its next read skips the queue."""
+        """The stream was evicted while it was idle, so its next read skips the queue."""
         self.read_bytes = 0
-        """In this turn."""
+        """This counts the bytes that were read in the partition's current turn."""
         self.waits: dict[ReadDone, int] = {}
-        """With the times at which they began."""
+        """This maps the callback of each waiting read to the time at which it began to wait."""
 
 
 class RemoteStreams:
-    """One per broker. Partitions are known by their folders."""
+    """Decides which of a broker's partitions may request data from the object store now. Partitions
+    are identified by their folders."""
 
     def __init__(
         self, reactor: Reactor, capacity: Callable[[], int], left: Callable[[str], None]
     ) -> None:
-        """`capacity` is the size of the cache. `left` is called when a turn has ended."""
+        """`capacity` returns the size of the cache. `left` is called with the folder of a partition
+        whose turn has ended."""
         self._reactor = reactor
         self._capacity = capacity
         self._left = left
         self._known: OrderedDict[str, Stream] = OrderedDict()
-        """The one that was asked for longest ago is first."""
+        """This has all tracked partitions, the least recently read first."""
         self._inside: dict[str, Stream] = {}
         self._line: dict[str, Stream] = {}
         self._starved: OrderedDict[str, None] = OrderedDict()
         self._cost = 0
-        """Of those inside."""
+        """This is the cache space that the admitted partitions reserve together."""
         self._entered_us = 0
 
     def __bool__(self) -> bool:
         return bool(self._known)
 
     def is_inside(self, folder: str) -> bool:
-        """May its pieces be requested?"""
+        """Return whether the partition with this folder is admitted, and so may make requests."""
         return folder in self._inside
 
     def missed(self, segment: RemoteSegment) -> bool:
-        """A read needs a piece that is not cached. True if its consumer has come back after a long
-        time, and got nothing the last time either."""
+        """Register a read that needs an uncached piece, and queue its partition if that is not
+        admitted. Return True if the consumer has come back after a long time, and got nothing the
+        last time either."""
         folder, now_us = segment.prefix, self._reactor.now_us()
         known = self._known.get(folder)
         is_overdue = folder in self._starved and (known is None or self._is_absent(known, now_us))
@@ -99,7 +104,8 @@ class RemoteStreams:
         return is_overdue
 
     def served(self, segment: RemoteSegment, size: int, *, is_last: bool) -> int:
-        """A read has got `size` bytes. Returns how many may be requested ahead."""
+        """Register a read that has returned `size` bytes. Return how many bytes may be read
+        ahead."""
         folder, stream = segment.prefix, self._asked(segment)
         self._starved.pop(folder, None)
         stream.read_bytes += size
@@ -116,19 +122,20 @@ class RemoteStreams:
         return min(share, TURN_BYTES - stream.read_bytes) if self._line else share
 
     def wait(self, folder: str, callback: ReadDone) -> None:
-        """Call back when the partition is inside."""
+        """Call `callback` once the partition with this folder is no longer queued."""
         if folder in self._line:
             self._line[folder].waits[callback] = self._reactor.now_us()
         else:
             self._reactor.call_soon(partial(callback, None))
 
     def cancel(self, folder: str, callback: ReadDone) -> None:
-        """The partition keeps its place in the line."""
+        """Cancel a waiting callback. The partition keeps its place in the queue."""
         if folder in self._line:
             self._line[folder].waits.pop(callback, None)
 
     def sweep(self) -> None:
-        """To be called several times a second, while there are streams."""
+        """Forget idle partitions, and admit those that have waited too long. Call this several
+        times a second while there are streams."""
         now_us = self._reactor.now_us()
         while self._known and next(iter(self._known.values())).asked_us < now_us - IDLE_US:
             folder = next(iter(self._known))

@@ -12,21 +12,24 @@ from partitions.storage.remote.segments import NO_SEGMENTS, RemoteList, RemoteSe
 
 
 class Uploaded(NamedTuple):
-    """An entry: these segments are in the store."""
+    """A log entry that adds segments, which the leader has uploaded, to the list of remote
+    segments."""
 
     log_start: int
-    """The leader's. Only what is below it may be missing before the segments."""
+    """This is the leader's log start offset. Only records below it may be missing before
+    `segments`."""
     segments: tuple[RemoteSegment, ...]
 
 
 class LocalTrim(NamedTuple):
-    """An entry: replicas need no copy of the records below this offset."""
+    """A log entry that lets replicas delete their local copies of the records below an offset."""
 
     local_start: int
 
 
 class DropRemote(NamedTuple):
-    """An entry: the log has no remote segments any more, and starts at this offset or later."""
+    """A log entry that turns tiering off: the log forgets all remote segments, and starts at this
+    offset or later."""
 
     drop_remote_below: int
 
@@ -35,36 +38,43 @@ TierControl = Uploaded | LocalTrim | DropRemote
 
 
 class Tier(NamedTuple):
-    """The remote tier of one log."""
+    """What the committed entries of one log say about its segments in the object store."""
 
     segments: RemoteList = NO_SEGMENTS
-    """Those that end after the log's start."""
+    """These are the remote segments that end after the log start offset."""
     end: int = 0
-    """The offset after the last one that was named."""
+    """This is the offset after the last segment that an `Uploaded` entry has added; 0 for none."""
     local_start: int = 0
-    """At most `end`: local files below it are removed."""
+    """Local files below this offset are deleted. It is never above `end`."""
     restored_end: int = 0
-    """The offset at which a restored log was created. Records below it are another cluster's."""
+    """A restored log was created at this offset; records below it come from the restore's
+    source."""
     index: int = 0  # type: ignore[assignment]  # takes the name of tuple.index
-    """Of the last entry that was applied."""
+    """This is the Raft index of the last entry about tiered storage that was applied."""
 
     @property
     def reach(self) -> int:
-        """No offset from this one on is remote."""
+        """The offset from which on no record is in the object store, or due to be restored
+        there."""
         return max(self.end, self.restored_end)
 
     def trimmed(self, log_start: int) -> Tier:
-        """After the log's start has moved."""
+        """Return the state without the segments that end at or below `log_start`."""
         segments = self.segments.trimmed(log_start)
         return self if segments is self.segments else self._replace(segments=segments)
 
     def with_local_start(self, offset: int) -> Tier:
-        """What is not in the store stays local, whatever was asked."""
+        """Return the state with `local_start` raised to `offset`, but never beyond the uploaded
+        records."""
         return self._replace(local_start=max(self.local_start, min(offset, self.end)))
 
     def with_uploaded(self, uploaded: Uploaded) -> Tier:
-        """Unchanged unless the segments continue the list, or begin a new one at the log's start.
-        That depends on entries only: a replica with a full disk may have a later start."""
+        """Return the state with the uploaded segments added. They are ignored unless they continue
+        the list, or begin a new list at the log start in the entry.
+
+        The replica's own log start must not decide that: with a full disk it may be later than that
+        of the others, and all replicas must reach the same state.
+        """
         base, end = uploaded.segments[0].base, uploaded.segments[-1].end
         if base == self.end:
             return self._replace(segments=self.segments.extended(uploaded.segments), end=end)

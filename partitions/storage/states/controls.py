@@ -23,17 +23,18 @@ _CLOCK = Struct(">BBqQ")
 _VERSION = 1
 _TRIM_KIND, _CLOCK_KIND, _UPLOADED_KIND, _LOCAL_TRIM_KIND, _DROP_KIND, _STATE_KIND = range(1, 7)
 CLOCK_SAMPLES_MAX = 64
-"""Clock entries that are remembered until they expire."""
+"""A log remembers at most this many unexpired samples of the leader's clock."""
 
 
 class Trim(NamedTuple):
-    """The log starts at this offset."""
+    """A control entry that raises the log start offset to `log_start`."""
 
     log_start: int
 
 
 class LeaderClock(NamedTuple):
-    """The leader's time, and what has expired by it."""
+    """A control entry with the leader's time, which also tells all replicas which producers
+    expire."""
 
     time_ms: int
     expired_below: int
@@ -51,22 +52,23 @@ Control = Trim | LeaderClock | StateControl | TierControl
 
 
 def encode_state_control(control: StateControl) -> bytes:
-    """The payload of a `StateControl`."""
+    """Encode a `StateControl` as the payload of a CONTROL entry."""
     return bytes((_VERSION, _STATE_KIND, control.kind)) + control.data
 
 
 def encode_trim(log_start_offset: int) -> bytes:
-    """The payload of a trim."""
+    """Encode the payload of a CONTROL entry that raises the log start offset."""
     return _TRIM.pack(_VERSION, _TRIM_KIND, log_start_offset)
 
 
 def encode_clock(clock: LeaderClock) -> bytes:
-    """The payload of a clock entry."""
+    """Encode the leader's time as the payload of a CONTROL entry."""
     return _CLOCK.pack(_VERSION, _CLOCK_KIND, *clock)
 
 
 def encode_tiering(control: TierControl) -> bytes:
-    """The payload of an entry about the remote tier. Raises ValueError as `encode_page` does."""
+    """Encode a change of tiered storage as the payload of a CONTROL entry. Raises ValueError as
+    `encode_page` does."""
     if isinstance(control, Uploaded):
         head = _TRIM.pack(_VERSION, _UPLOADED_KIND, control.log_start)
         return head + encode_page(control.segments)
@@ -75,12 +77,13 @@ def encode_tiering(control: TierControl) -> bytes:
 
 
 def is_tiering(payload: Buffer) -> bool:
-    """Is this valid payload about the remote tier?"""
+    """Return whether the valid payload of a CONTROL entry is about tiered storage."""
     return _UPLOADED_KIND <= payload[1] <= _DROP_KIND
 
 
 def decode_control(payload: Buffer) -> Control:
-    """Raises CorruptLog for anything that the functions above did not write."""
+    """Decode the payload of a CONTROL entry. Raises CorruptLog if it is invalid, or of an unknown
+    kind."""
     head = (len(payload), *payload[:2])
     if head == (_TRIM.size, _VERSION, _TRIM_KIND):
         return Trim(_TRIM.unpack(payload)[2])
@@ -102,9 +105,13 @@ def decode_control(payload: Buffer) -> Control:
 
 
 def spent_controls(controls: Sequence[tuple[int, int, Buffer]]) -> set[int]:
-    """Of committed entries (index, offset, payload), the indices of those that need not be applied
-    again, because the others have the same effect. Those about the remote tier are needed
-    until a manifest has theirs."""
+    """Return the indices of the committed CONTROL entries that a restart need not apply, because
+    others have the same effect. `controls` are (index, offset, payload).
+
+    Still needed are the highest trim, the clock entry that expires the most, the unexpired clock
+    samples, and the last `StateControl` of each kind. Entries about tiered storage are never
+    returned: they are needed until a manifest has their effect.
+    """
     controls = [each for each in controls if not is_tiering(each[2])]
     states = {payload[2]: index for index, _, payload in controls if payload[1] == _STATE_KIND}
     found = [
@@ -133,7 +140,7 @@ class PendingControls:
     def __init__(self, entries: Iterable[Entry] = ()) -> None:
         self._pending: deque[tuple[Entry, Control]] = deque()
         self.first_index = 0
-        """The index of the oldest one; 0 if there is none."""
+        """This is the Raft index of the oldest uncommitted CONTROL entry; 0 if there is none."""
         for entry in entries:
             self.appended(entry)
 
@@ -141,29 +148,31 @@ class PendingControls:
         return len(self._pending)
 
     def has_kind_of(self, payload: bytes) -> bool:
-        """Does an entry of the same kind wait?"""
+        """Return whether an uncommitted CONTROL entry has the same kind as `payload`."""
         return any(entry.payload[1] == payload[1] for entry, _ in self._pending)
 
     def before_tiering(self, index: int) -> int:
-        """`index`, or less: no entry about the remote tier waits up to the result."""
+        """Return `index`, lowered if need be to just before the first pending entry about tiered
+        storage."""
         for entry, _ in self._pending:
             if is_tiering(entry.payload):
                 return min(index, entry.index - 1)
         return index
 
     def appended(self, entry: Entry) -> None:
-        """A CONTROL entry was written."""
+        """Hold a CONTROL entry that the log has written, until it is committed."""
         self._pending.append((entry, decode_control(entry.payload)))
         self._find_first()
 
     def truncated(self, index: int) -> None:
-        """Entries from `index` on are removed."""
+        """Forget the pending entries from `index` on, which the log has truncated."""
         while self._pending and self._pending[-1][0].index >= index:
             self._pending.pop()
         self._find_first()
 
     def due(self, index: int) -> tuple[Entry, Control] | None:
-        """The next one up to entry `index`, which is committed; it is forgotten."""
+        """Remove and return the oldest pending entry if it is at or below the commit index
+        `index`."""
         if self._pending and self._pending[0][0].index <= index:
             found = self._pending.popleft()
             self._find_first()

@@ -12,22 +12,22 @@ from typing import Final
 
 DELAY_ID_BITS: Final = 56
 DELAY_ID_PREFIX: Final = 0x7D
-"""The first byte of these producer ids. The controller counts from 0."""
+"""The producer ids of delay topics begin with this byte. Clients' ids count up from 0."""
 _SEQUENCE_BITS: Final = 31
 
 
 def delay_producer_id(topic_id: bytes) -> int:
-    """The producer id of a delay topic. A partition only gets records from one of its
-    partitions."""
+    """Derive the producer id with which a delay topic delivers. One id is enough, because a target
+    partition gets records from only one partition of that topic."""
     folded = int.from_bytes(topic_id) % ((1 << DELAY_ID_BITS) - 5)
     return DELAY_ID_PREFIX << DELAY_ID_BITS | folded
 
 
 def epoch_and_sequence(step: int) -> tuple[int, int]:
-    """The fields of the batch of a step."""
+    """Split the number of a delay topic's delivery into its batch's producer epoch and sequence."""
     return divmod(step, 1 << _SEQUENCE_BITS)
 
 
 def step_of(epoch: int, sequence: int) -> int:
-    """The number in these fields."""
+    """Combine a batch's producer epoch and sequence into the number of a delay topic's delivery."""
     return epoch << _SEQUENCE_BITS | sequence

@@ -15,7 +15,8 @@ from typing import NamedTuple
 from partitions.storage.states.controls import CLOCK_SAMPLES_MAX, LeaderClock
 
 SAMPLES_PER_EXPIRATION = 8
-"""A producer is forgotten late by this part of its expiration."""
+"""The leader's clock is sampled this often in `producer.id.expiration.ms`. So a producer may be
+forgotten up to an eighth of that time late."""
 
 
 class ClockSample(NamedTuple):
@@ -26,16 +27,17 @@ class ClockSample(NamedTuple):
 
 
 class ProducerExpiry:
-    """The committed samples of one log that have not expired yet."""
+    """Keeps a log's committed samples of the leader's clock, until they expire."""
 
     __slots__ = ("samples",)
 
     def __init__(self, samples: Iterable[ClockSample] = ()) -> None:
         self.samples = list(samples)
-        """In the order of their offsets."""
+        """The samples are in the order of their offsets."""
 
     def wanted(self, now_ms: int, end_offset: int, expiration_ms: int) -> LeaderClock | None:
-        """The entry that the leader of a log with producers should propose now."""
+        """Return the clock entry that the leader of a log with producers should propose now, or
+        None."""
         expired = [
             sample.offset for sample in self.samples if now_ms - sample.time_ms >= expiration_ms
         ]
@@ -46,7 +48,8 @@ class ProducerExpiry:
         return LeaderClock(now_ms, 0) if is_due and end_offset > last.offset else None
 
     def committed(self, clock: LeaderClock, offset: int) -> None:
-        """An entry at `offset` is committed. After a restart, that is repeated."""
+        """Apply a committed clock entry at `offset`. Applying it again after a restart does no
+        harm."""
         samples = [sample for sample in self.samples if sample.offset > clock.expired_below]
         if offset > (samples[-1].offset if samples else clock.expired_below):
             samples.append(ClockSample(offset, clock.time_ms))

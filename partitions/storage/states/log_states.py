@@ -22,18 +22,20 @@ from raftlog.types import Buffer, Entry, EntryKind
 
 
 class StatesSnapshot(NamedTuple):
-    """What the batches below `offset` have left: the rest follows from later ones."""
+    """The producers and transactions of a log as of `offset`. Later states follow from this and the
+    batches from that offset on."""
 
     offset: int
     producers: dict[int, ProducerState]
     transactions: dict[int, int]
-    """`LogTransactions.open`."""
+    """This maps the producer id of each open transaction to its first offset."""
     samples: tuple[ClockSample, ...] = ()
-    """`ProducerExpiry.samples`."""
+    """These are the unexpired samples of the leader's clock, by which producers expire."""
 
 
 class LogStates:
-    """Called for everything that happens to the log."""
+    """Passes each append, truncation and commit of a log to the state machines that depend on
+    it."""
 
     __slots__ = (
         "controls",
@@ -49,10 +51,11 @@ class LogStates:
         self.expiry = ProducerExpiry()
         self.controls = PendingControls()
         self.state_controls: dict[int, bytes] = {}
-        """The latest committed control entry of each kind."""
+        """This has the data of the latest committed `StateControl` of each kind."""
 
     def batch_appended(self, header: BatchHeader, batch: Buffer) -> AbortedTransaction | None:
-        """The log wrote a batch. Returns the transaction that it aborts."""
+        """Apply a batch that the log has written. If it is an abort marker, return its
+        transaction."""
         if not header.attributes & (CONTROL | TRANSACTIONAL):
             self.producers.appended(header, header.base_offset, 0)
             return None
@@ -67,27 +70,29 @@ class LogStates:
         return AbortedTransaction(header.producer_id, first, header.base_offset, oldest)
 
     def other_appended(self, entry: Entry) -> None:
-        """The log wrote an entry without offsets."""
+        """Apply an entry without offsets that the log has written."""
         if entry.kind is EntryKind.CONTROL:
             self.controls.appended(entry)
 
     def term_began(self) -> None:
-        """The next entry has another term: what this replica proposed before was never written."""
+        """Forget the batches that this replica proposed but never wrote, since a new term has
+        begun."""
         self.producers.forget_unwritten()
 
     def can_revert(self, offset: int) -> bool:
-        """What `truncated` would return."""
+        """Return whether a truncation to `offset` can be undone in memory, without reading the
+        log."""
         return self.producers.can_revert(offset) and self.transactions.can_revert(offset)
 
     def truncated(self, index: int, offset: int) -> bool:
-        """Entries from `index` on are removed, and the log ends at `offset`. False: that is too far
-        back, so the state there must be restored."""
+        """Undo the entries from `index` on; the log now ends at `offset`. Return False if that is
+        too far back: the caller must then `restore` the states as of `offset`."""
         self.controls.truncated(index)
         return self.producers.truncate(offset) and self.transactions.truncated(offset)
 
     def committed(self, index: int, offset: int) -> list[tuple[int, Trim | TierControl]]:
-        """Entries up to `index`, below `offset`, will never be truncated. Returns those among them
-        that the log has to carry out, with their indices."""
+        """Apply the commit of the entries up to `index`, which end at `offset`. Return the trims
+        and changes of tiered storage among them, with their indices, for the log to carry out."""
         self.producers.settled(offset)
         self.transactions.committed(offset)
         changes: list[tuple[int, Trim | TierControl]] = []
@@ -106,12 +111,14 @@ class LogStates:
         return changes
 
     def snapshot(self, offset: int) -> StatesSnapshot:
-        """The states of a log that ends at `offset`."""
+        """Return the states of the log, which must end at `offset`. The result may share
+        dictionaries with the live states; see `copy`."""
         samples = tuple(self.expiry.samples)
         return StatesSnapshot(offset, self.producers.written(), self.transactions.open, samples)
 
     def copy(self, offset: int) -> StatesSnapshot:
-        """The same, unaffected by later changes."""
+        """Return the states of the log, which must end at `offset`, as a copy that later entries do
+        not change."""
         saved = self.snapshot(offset)
         return saved._replace(
             producers=dict(saved.producers), transactions=dict(saved.transactions)

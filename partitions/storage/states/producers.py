@@ -29,37 +29,38 @@ from raftlog.only_reads import only_reads
 from raftlog.thresholds import threshold
 
 BATCHES_KEPT = 5
-"""Kafka clients have at most five requests in flight (KIP-98)."""
+"""Each producer's last five batches are kept, since Kafka's clients have at most five requests in
+flight (KIP-98)."""
 UNDO_MAX = threshold(256, tiny=(2,))
-"""Batches that a truncation can revert without reading the log again."""
+"""A truncation can undo this many batches in memory, without reading the log again."""
 _SEQUENCE_MASK = 0x7FFF_FFFF
 
 
 class KeptBatch(NamedTuple):
-    """One of a producer's last batches."""
+    """One of a producer's last five batches, kept so that a retry gets the original response."""
 
     base_sequence: int
     last_sequence: int
     base_offset: int
     end_offset: int
     timestamp: int
-    """The batch's maximum timestamp, ms."""
+    """This is the batch's largest timestamp, in milliseconds."""
 
 
 class ProducerState(NamedTuple):
-    """A producer's last batches, oldest first."""
+    """What a partition knows of one producer: its epoch, and its last batches, oldest first."""
 
     epoch: int
     batches: tuple[KeptBatch, ...]
     timestamp: int
-    """Timestamp of the last batch, ms."""
+    """This is the timestamp of the producer's last batch, in milliseconds."""
     offset: int
-    """Base offset of the last batch, markers included."""
+    """This is the base offset of the producer's last batch or transaction marker."""
     coordinator_epoch: int = 0
-    """Leader epoch of the coordinator that wrote the producer's last marker."""
+    """This is the leader epoch of the coordinator that wrote the producer's last marker."""
     in_transaction: bool = False
-    """Has the producer an open transaction? Unlike `LogTransactions`, this includes batches that
-    are proposed, but not written yet."""
+    """This is true if the producer has an open transaction. Unlike `LogTransactions`, it includes
+    batches that are proposed, but not written yet."""
 
 
 class TransactionEnd(NamedTuple):
@@ -68,19 +69,20 @@ class TransactionEnd(NamedTuple):
     producer_id: int
     producer_epoch: int
     coordinator_epoch: int
-    """Leader epoch of the coordinator's partition of `__transaction_state`."""
+    """This is the leader epoch of the coordinator's partition of `__transaction_state`."""
     commits: bool
     epoch_is_new: bool = False
-    """Is `producer_epoch` higher than that of the transaction's records (KIP-890)? Then the marker
-    cannot end a later transaction."""
+    """This is true if `producer_epoch` is higher than that of the transaction's records (KIP-890).
+    The marker then cannot end a later transaction."""
 
 
 class BatchAccepted(NamedTuple):
-    """The batch is the next one of its producer."""
+    """The result of `ProducerTable.check` for a batch that may be appended."""
 
 
 class Duplicate(NamedTuple):
-    """The batch was appended before; answer as then, once `end_offset` is committed."""
+    """The result of `ProducerTable.check` for a retry. The producer gets the original offset and
+    timestamp, but only once `end_offset` is committed."""
 
     base_offset: int
     timestamp: int
@@ -94,12 +96,11 @@ class _Undo(NamedTuple):
     base: int
     end: int
     was: tuple[tuple[int, ProducerState | None], ...]
-    """States before the batch of every producer that it changed or dropped."""
+    """These are the earlier states of all producers that the batch changed or evicted."""
 
 
 class ProducerTable:
-    """The producers of one partition. Offsets are Kafka's; `end` is the end offset of the last
-    batch."""
+    """Tracks the idempotent producers of one partition, and can undo its latest batches."""
 
     __slots__ = (
         "_ahead",
@@ -114,9 +115,10 @@ class ProducerTable:
         self._states: dict[int, ProducerState] = {}
         self._undo: list[_Undo] = []
         self._lost = 0
-        """End offset up to which batches can no longer be reverted."""
+        """Batches below this offset can no longer be undone."""
         self._ahead: list[tuple[int, int, int, int]] = []
-        """(base, producer, epoch, sequence) of batches that are proposed but not written yet."""
+        """These are the (offset, producer, epoch, sequence) of batches that are proposed but not
+        written."""
 
     @only_reads
     def __len__(self) -> int:
@@ -124,17 +126,18 @@ class ProducerTable:
 
     @only_reads
     def state(self, producer_id: int) -> ProducerState | None:
-        """The state of a producer, or None."""
+        """Return the state of a producer, or None if it is unknown or has expired."""
         return self._states.get(producer_id)
 
     @only_reads
     def states(self) -> Iterable[tuple[int, ProducerState]]:
-        """(producer id, state) of all known producers."""
+        """Return the id and state of each known producer."""
         return self._states.items()
 
     @only_reads
     def delivered(self, producer_id: int) -> int:
-        """The last step of the delay topic with this producer id; 0 if there is none."""
+        """Return the number of the last delivery by the delay topic with this producer id; 0 if
+        none."""
         state = self._states.get(producer_id)
         if state is None or not state.batches:
             return 0
@@ -142,16 +145,27 @@ class ProducerTable:
 
     @only_reads
     def may_expire(self) -> bool:
-        """Is there any producer but delay topics?"""
+        """Return whether any producer can expire, which those of delay topics never do."""
         return any(not _is_delay_topic(producer) for producer in self._states)
 
     # --- before the append
 
     @only_reads
     def check(self, header: BatchHeader) -> BatchAccepted | Duplicate:
-        """May this batch be appended? Those of coordinators have no sequence.
+        """Decide whether a batch may be appended, or repeats an earlier one. The first match
+        counts:
 
-        Raises InvalidProducerEpoch, OutOfOrderSequence.
+        | Batch                                         | Result                |
+        |-----------------------------------------------|-----------------------|
+        | has a producer id of delay topics             | KafkaError            |
+        | of an unknown producer                        | accepted              |
+        | has an older epoch                            | InvalidProducerEpoch  |
+        | not transactional, inside an open transaction | KafkaError            |
+        | has no sequence (from a coordinator)          | accepted              |
+        | first of its epoch                            | must have sequence 0  |
+        | has the next sequence                         | accepted              |
+        | has the sequences of one of the last five     | Duplicate             |
+        | anything else                                 | OutOfOrderSequence    |
         """
         if header.producer_id >> DELAY_ID_BITS == DELAY_ID_PREFIX:
             raise _reserved(header.producer_id)
@@ -181,7 +195,8 @@ class ProducerTable:
 
     @only_reads
     def check_end(self, end: TransactionEnd) -> bool:
-        """May the end of a transaction be appended? False: it was appended before.
+        """Return whether a transaction's marker should be appended; False if it was appended
+        before.
 
         Raises InvalidProducerEpoch or TRANSACTION_COORDINATOR_FENCED for a marker that was delayed
         and does not belong to the producer's present transaction.
@@ -207,7 +222,8 @@ class ProducerTable:
     # --- the append
 
     def append(self, header: BatchHeader, base: int, coordinator_epoch: int = 0) -> None:
-        """A leader proposes the batch at offset `base`; ignored without a producer id."""
+        """Add a batch that the leader proposes at offset `base`, before the log writes it. A batch
+        without a producer id is ignored."""
         if header.producer_id >= 0:
             self._ahead.append(
                 (base, header.producer_id, header.producer_epoch, header.base_sequence)
@@ -215,8 +231,8 @@ class ProducerTable:
             self._note(header, base, coordinator_epoch)
 
     def appended(self, header: BatchHeader, base: int, coordinator_epoch: int = 0) -> None:
-        """The log wrote the batch at offset `base`; called for every data entry, in order. A
-        transaction's marker has a `coordinator_epoch`."""
+        """Add or confirm a batch that the log has written at offset `base`. Call this for every
+        data entry, in order. Only a transaction's marker has a `coordinator_epoch`."""
         if self._ahead and self._confirmed(header, base):
             return
         if header.producer_id >= 0:
@@ -252,8 +268,9 @@ class ProducerTable:
             self._lost = self._undo.pop(0).end
 
     def _drop_silent(self) -> list[tuple[int, ProducerState]]:
-        """The table is full: drop the least recently active quarter, by offset; those with an open
-        transaction last, but for delay topics."""
+        """Evict the least recently active quarter of a full table, and return those producers.
+        Producers with an open transaction go only after the others, and delay topics last of
+        all."""
         order = sorted(
             self._states.items(),
             key=lambda item: (_is_delay_topic(item[0]), item[1].in_transaction, item[1].offset),
@@ -275,7 +292,7 @@ class ProducerTable:
     # --- truncation
 
     def can_revert(self, offset: int) -> bool:
-        """Are the batches from `offset` on recent enough for `truncate`?"""
+        """Return whether `truncate` can still undo the batches from `offset` on."""
         return offset >= self._lost
 
     def truncate(self, offset: int) -> bool:
@@ -292,7 +309,7 @@ class ProducerTable:
         return True
 
     def settled(self, offset: int) -> None:
-        """Batches below `offset` are committed: they will never be reverted."""
+        """Free the undo records of the batches below `offset`, which are committed."""
         undo = self._undo
         while undo and undo[0].end <= offset:
             self._lost = undo.pop(0).end
@@ -300,7 +317,8 @@ class ProducerTable:
     # --- for snapshots
 
     def written(self) -> dict[int, ProducerState]:
-        """The states of the written log, without proposed batches."""
+        """Return the producers' states without the batches that are only proposed. The result may
+        be the table's own dictionary."""
         if not self._ahead:
             return self._states
         states = dict(self._states)
@@ -361,7 +379,8 @@ def _fenced(producer_id: int, epoch: int, state: ProducerState) -> InvalidProduc
 
 
 def _repeated(header: BatchHeader, state: ProducerState) -> Duplicate:
-    """A batch that is not the next one: one of the last five, or wrong."""
+    """Return the original of a batch whose sequence is not the next. Raises OutOfOrderSequence
+    unless it is one of the producer's last five."""
     base, last = header.base_sequence, header.last_sequence
     for kept in state.batches:
         if kept.base_sequence == base and kept.last_sequence == last:

@@ -22,9 +22,9 @@ class AbortedTransaction(NamedTuple):
 
     producer_id: int
     first_offset: int
-    """Its first record."""
+    """This is the offset of the transaction's first record."""
     last_offset: int
-    """Its marker."""
+    """This is the offset of the transaction's abort marker."""
     oldest_offset: int
     """No transaction that ends later began before this offset."""
 
@@ -39,7 +39,7 @@ class _Event(NamedTuple):
 
 
 class LogTransactions:
-    """The open transactions of one log: at its end, and in its committed part."""
+    """Tracks the open transactions of one log, both at its end and at its high watermark."""
 
     __slots__ = (
         "open",
@@ -50,17 +50,20 @@ class LogTransactions:
 
     def __init__(self) -> None:
         self.open: dict[int, int] = {}
-        """First offset by producer id, at the log's end."""
+        """This maps the producer id of each transaction that is open at the log's end to its first
+        offset."""
         self._undecided: OrderedDict[int, int] = OrderedDict()
-        """The same for the committed part, in the order of the offsets."""
+        """This has the first offset of each transaction that is open at the high watermark, by
+        producer id, lowest first."""
         self._events: list[_Event] = []
-        """Those that are not committed yet."""
+        """These beginnings and ends of transactions are not committed yet."""
         self._restored = 0
-        """The log's end when the state was restored. Until that is committed, it is unknown which
+        """The state was restored as of this offset. Until that is committed, it is unknown which
         transactions before it are decided."""
 
     def appended(self, header: BatchHeader, marker: EndTxnMarker | None) -> int | None:
-        """A batch was written. Returns the first offset of the transaction that it ends."""
+        """Apply a written batch. If it is a marker that ends a transaction, return the first offset
+        of that transaction."""
         if not header.transactional or (header.control and marker is None):
             return None
         producer, offset = header.producer_id, header.base_offset
@@ -75,11 +78,12 @@ class LogTransactions:
         return first
 
     def can_revert(self, offset: int) -> bool:
-        """Were the batches from `offset` on written since the state was restored?"""
+        """Return whether `truncated` can undo the batches from `offset` on."""
         return offset >= self._restored
 
     def truncated(self, offset: int) -> bool:
-        """Batches from `offset` on are removed. False: restore the state at `offset`."""
+        """Undo the batches from `offset` on. Return False if they precede the last `restore`: the
+        caller must then restore the state as of `offset`."""
         if not self.can_revert(offset):
             return False
         while self._events and self._events[-1].offset >= offset:
@@ -91,7 +95,7 @@ class LogTransactions:
         return True
 
     def committed(self, offset: int) -> None:
-        """Everything below `offset` is committed."""
+        """Apply the beginnings and ends of transactions below `offset`, the new high watermark."""
         count = 0
         for event in self._events:
             if event.offset >= offset:
@@ -104,13 +108,14 @@ class LogTransactions:
         del self._events[:count]
 
     def stable_offset(self, high_watermark: int) -> int:
-        """The last stable offset; 0 if it is unknown."""
+        """Return the last stable offset, or 0 while it is unknown after a restart or a snapshot."""
         if high_watermark < self._restored:
             return 0
         return next(iter(self._undecided.values()), high_watermark)
 
     def oldest(self, offset: int) -> int:
-        """No transaction that ends from `offset` on, the log's end, began before this offset."""
+        """Return a lower bound for the first offset of any transaction that ends at or after
+        `offset`, the log's end."""
         if self._events:
             offset = self._events[0].offset
         return next(iter(self._undecided.values()), offset)
@@ -125,7 +130,8 @@ class LogTransactions:
 
 
 def marker_of(header: BatchHeader, batch: Buffer) -> EndTxnMarker | None:
-    """The transaction's marker in a control batch of the log."""
+    """Return the commit or abort marker in a batch, or None if it has none. Raises CorruptLog for
+    an unreadable control batch."""
     if not header.control:
         return None
     try:
@@ -136,5 +142,5 @@ def marker_of(header: BatchHeader, batch: Buffer) -> EndTxnMarker | None:
 
 
 def is_abort(marker: EndTxnMarker | None) -> bool:
-    """Does the marker abort the transaction?"""
+    """Return whether `marker` aborts its transaction; False for None."""
     return marker is not None and marker.type is ControlType.ABORT

@@ -1,4 +1,4 @@
-"""The decoded tables of all logs of a broker, within a limit."""
+"""Caches the decoded indexes and sidecar pages of all logs of a broker, within a limit of bytes."""
 
 from __future__ import annotations
 
@@ -10,18 +10,20 @@ CACHE_BYTES = 16 * 1024 * 1024
 
 
 class Table(Protocol):
-    """A decoded part of a file."""
+    """Anything that `TableCache` can hold: a decoded page of a sidecar, or a compacted file's
+    index."""
 
     @property
     def memory_bytes(self) -> int:
-        """An estimate."""
+        """An estimate of the memory that the decoded table takes."""
 
 
 T = TypeVar("T", bound=Table)
 
 
 class TableCache:
-    """The most recently used tables. The last one is kept whatever its size."""
+    """Keeps the most recently used tables within `limit_bytes`. The newest is kept whatever its
+    size."""
 
     def __init__(
         self, *, limit_bytes: int = CACHE_BYTES, has_catalogs: Callable[[], bool] = lambda: False
@@ -31,15 +33,17 @@ class TableCache:
         self.hits = 0
         self.misses = 0
         self.rebuilt = 0
-        """Damaged indexes that were rebuilt."""
+        """This counts the damaged indexes that were rebuilt."""
         self.has_catalogs = has_catalogs
-        """Does the feature level allow logs to write their catalog?"""
+        """This returns whether the cluster's feature level allows logs to write `log.catalog`."""
         self.on_damage: Callable[[str, object], None] = lambda path, owner: None
-        """Called with the path of an index that should be rebuilt, and the object that reads it."""
+        """This is called with the path of an index that should be rebuilt, and the object that
+        reads it."""
         self._tables: OrderedDict[Hashable, Table] = OrderedDict()
 
     def get(self, key: Hashable, load: Callable[[], T]) -> T:
-        """The table with this key, which no table with another content ever has."""
+        """Return the cached table for `key`, or `load` it. Entries are never invalidated, so a
+        table whose content changes needs a new key."""
         found = self._tables.get(key)
         if found is not None:
             self.hits += 1

@@ -37,21 +37,22 @@ from raftlog.thresholds import threshold
 
 CATALOG_NAME = "log.catalog"
 UNDESCRIBED_BYTES = threshold(32 * 1024, tiny=(100,))
-"""Bytes of the active segment's sidecar after which it gets another row."""
+"""The active segment gets a new row whenever its sidecar has grown by this many bytes."""
 ROWS_MAX = threshold(64, tiny=(3,))
-"""Rows of sealed segments in one sync job: each keeps a file open."""
+"""One sync job writes rows for at most this many sealed segments, since each keeps a file open."""
 SLACK_BYTES = threshold(16 * 1024, tiny=(0,))
-"""The file is written anew when it is by this larger than twice its useful rows."""
+"""The catalog is rewritten when it exceeds twice the size of its useful rows by this many bytes."""
 _MAGIC = b"QCatl\x00\x00\x01"
 _FRAME = Struct("<8sII")
 _HEAD = Struct("<QQIq?I")
-"""Base offset, birth, the first batch's timestamp, whether times are saved, bytes of pages."""
+"""A row's head has the segment's base offset, the log's identity, the first batch's timestamp,
+whether true timestamps are saved, and the length of the pages."""
 _NO_SPACE = (errno.ENOSPC, errno.EDQUOT, errno.EMFILE, errno.ENFILE)
 Birth = tuple[int, int]
 
 
 class CatalogRow(NamedTuple):
-    """A segment, as of the end of its last page."""
+    """The summary of one segment's sidecar, up to the end of its last page."""
 
     start: Start
     pages: bytes
@@ -63,12 +64,12 @@ class CatalogRow(NamedTuple):
 
     @property
     def is_final(self) -> bool:
-        """Is the sidecar complete, unless the log is truncated?"""
+        """Whether the sidecar gets no further records, unless the log is truncated."""
         return self.seal is not None and self.times_saved
 
 
 def encode_row(row: CatalogRow) -> bytes:
-    """A row, framed."""
+    """Encode a catalog row, preceded by magic bytes, its CRC and its length."""
     start, salt = row.start, sidecar.salt_of(row.start.base)
     records: list[Record] = [start, *row.terms, *row.kept, *([row.seal] if row.seal else [])]
     head = _HEAD.pack(
@@ -79,7 +80,7 @@ def encode_row(row: CatalogRow) -> bytes:
 
 
 def decode_row(frame: bytes) -> CatalogRow:
-    """A row that `frames` has found."""
+    """Decode a catalog row whose checksum `frames` has verified."""
     base, _, _, first_timestamp, times_saved, size = _HEAD.unpack_from(frame, _FRAME.size)
     at = _FRAME.size + _HEAD.size
     start, *records = [each for _, each in sidecar.decode(frame, sidecar.salt_of(base), at + size)]
@@ -96,7 +97,7 @@ def decode_row(frame: bytes) -> CatalogRow:
 
 
 def frames(data: bytes) -> Iterator[tuple[int, bytes]]:
-    """(position, frame) of the intact rows."""
+    """Yield the position and bytes of each intact row of a catalog file, and skip damaged bytes."""
     at = data.find(_MAGIC)
     while 0 <= at <= len(data) - _FRAME.size - _HEAD.size:
         _, crc, length = _FRAME.unpack_from(data, at)
@@ -108,7 +109,7 @@ def frames(data: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 class _Change(NamedTuple):
-    """The work of one sync job."""
+    """The changes that one sync job makes to the catalog. Rows from `stale_from` on are removed."""
 
     rows: list[bytes]
     first_base: int
@@ -122,31 +123,35 @@ class Catalog:
 
     def __init__(self, files: FileCache, directory: str, birth: Birth) -> None:
         self.waiting: deque[Segment] | None = None
-        """Sealed segments that may need a row."""
+        """These sealed segments may need a new row."""
         self._files = files
         self._path = directory
         self._birth = birth
         self._newest = -1
-        """No row has a larger base offset."""
+        """No valid row has a larger base offset than this."""
         self._stale_from: int | None = None
         self._limit = SLACK_BYTES
-        """The size at which the file is written anew; belongs to the jobs."""
+        """The file is rewritten when it exceeds this size. After `load`, only sync jobs use this
+        field."""
 
     def load(self, first_base: int) -> dict[int, CatalogRow]:
-        """At a start: the rows from this base offset on, by base offset."""
+        """Read the catalog when the log is opened. Return its rows from `first_base` on, by base
+        offset."""
         found = self._current(first_base, None)
         self._newest = max(found, default=-1)
         self._limit += 2 * sum(map(len, found.values()))
         return {base: decode_row(frame) for base, frame in found.items()}
 
     def describe_later(self, segment: Segment) -> None:
-        """A sealed segment has records that no row describes."""
+        """Queue a sealed segment for a new row, because its sidecar has records that no row
+        describes."""
         if self.waiting is None:
             self.waiting = deque()
         self.waiting.append(segment)
 
     def truncated(self, segments: Sequence[Segment], base: int) -> None:
-        """The rows from this base offset on are false. `segments` are those of the log now."""
+        """Invalidate the rows from offset `base` on, which the next sync job removes. Those of the
+        log's remaining `segments` that lose a row get a new one."""
         if self.waiting:
             self.waiting = deque(each for each in self.waiting if each.base < base)
         if base <= self._newest:
@@ -158,14 +163,15 @@ class Catalog:
                     self.describe_later(segment)
 
     def dropped(self, first_base: int) -> None:
-        """The log begins with the segment at this base offset."""
+        """Stop waiting to describe the segments below `first_base`, which the log has dropped."""
         if self.waiting:
             self.waiting = deque(each for each in self.waiting if each.base >= first_base)
 
     def job(
         self, segments: Sequence[Segment], runs: TermRuns, touch: Callable[[str], object]
     ) -> Callable[[], None] | None:
-        """A part of a sync job, to run when that has synced the files given to `touch`."""
+        """Return a function that updates the catalog, or None if nothing is due. The sync job must
+        call it only after it has synced the files that were passed to `touch`."""
         rows = []
         for segment in self._due(segments[-1]):
             if segment.described < segment.side_size and not segment.tables.is_resident:
@@ -190,7 +196,8 @@ class Catalog:
     # --- the file
 
     def _current(self, low: int, high: int | None) -> dict[int, bytes]:
-        """The last rows of the base offsets `low` to `high` - 1."""
+        """Read the latest row of each segment of this log with a base offset from `low` to `high` -
+        1."""
         file = self._open(CATALOG_NAME, create=False)
         try:
             data = file.pread(file.size(), 0)
@@ -206,7 +213,8 @@ class Catalog:
         return found
 
     def _write(self, change: _Change) -> None:
-        """Without space, the next start is slower. No other error is caught."""
+        """Remove the stale rows, and then append the new ones. A lack of space or of file
+        descriptors only makes the next start slower; no other error is caught."""
         fs, path = self._files.fs, f"{self._path}/{CATALOG_NAME}"
         try:
             if change.stale_from is not None and fs.exists(path):
@@ -219,6 +227,7 @@ class Catalog:
         except OSError as error:
             if error.errno not in _NO_SPACE:
                 raise
+            # Missing rows do no harm, but stale ones must not survive this job.
             if change.stale_from is not None and fs.exists(path):
                 fs.unlink(path)
                 fs.sync_directory(self._path)
@@ -233,7 +242,7 @@ class Catalog:
         self._limit = 2 * size + SLACK_BYTES
 
     def _append(self, name: str, rows: list[bytes]) -> int:
-        """Returns the file's new size."""
+        """Append rows to the file `name`, sync it, and return its new size."""
         file = self._open(name, create=True)
         try:
             if rows:

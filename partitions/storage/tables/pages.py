@@ -19,39 +19,41 @@ CHECKSUM_MASK = 0xFFFF_FFFF
 NONE_BELOW = 2**63 - 1
 _OBJECT_BYTES = 300
 _MAY_BE_FRAME = re.compile(rb"(?s)(?=.{7}[\x00-\x08][\x01-\x08])")
-"""The last byte of a record's length, and its kind."""
+"""This finds where a record may begin, by the last byte of its length and by its kind."""
 
 
 class SidecarPage(NamedTuple):
-    """Whole records of a sidecar, from the end of the page before."""
+    """Summarizes a range of whole records in a sidecar, from the end of the page before to byte
+    `end`."""
 
     end: int
     checksum: int
-    """The sum of `checksum_of` its records."""
+    """This is the sum of `checksum_of` over the page's records."""
     limit: int
-    """Records about entries from this index on were truncated."""
+    """The page's records about entries from this index on were truncated, and do not count."""
     point_index: int
     point_offset: int
     point_position: int
-    """Of its first point; 0 if it has none."""
+    """This is the segment position of the page's first index point; 0 if it has no point."""
     point_max_before: int
     first_zero: int
-    """The index of its first entry without offsets; 0 if it has none."""
+    """This is the index of the page's first entry without offsets; 0 if it has none."""
     last_zero: int
     aborted_from: int
-    """None of its aborted transactions begins before this offset..."""
+    """None of the page's aborted transactions begins before this offset."""
     aborted_to: int
-    """...or ends after this one."""
+    """None of the page's aborted transactions ends after this offset."""
     oldest_offset: int
     """No transaction that ends after this page began before this offset."""
 
     @property
     def point(self) -> IndexPoint:
-        """The first point."""
+        """The first point of the sparse index in this page."""
         return IndexPoint._make(self[3:7])
 
     def cut(self, first: int, first_index: int) -> SidecarPage:
-        """Without the entries from `first` on; `first_index` is the segment's."""
+        """Return the summary without the entries from `first` on. `first_index` is the segment's
+        first."""
         has_point = first_index + self.point_index < first
         return self._replace(
             limit=first,
@@ -62,7 +64,8 @@ class SidecarPage(NamedTuple):
         )
 
     def joined(self, later: SidecarPage) -> SidecarPage:
-        """One page for this one and the next. That has the TRUNCATE records for this one."""
+        """Merge this page with the next one, `later`, which has any TRUNCATE records that concern
+        it."""
         return SidecarPage(
             later.end,
             (self.checksum + later.checksum) & CHECKSUM_MASK,
@@ -77,24 +80,25 @@ class SidecarPage(NamedTuple):
 
 
 class PageContents:
-    """The tables in some consecutive records of a sidecar."""
+    """The index points, entries without offsets, and aborted transactions that were decoded from
+    consecutive records of a sidecar."""
 
     __slots__ = ("aborted", "first_index", "has_gaps", "points", "zeros")
 
     def __init__(self, first_index: int) -> None:
         self.first_index = first_index
-        """Of the segment."""
+        """This is the Raft index of the segment's first entry."""
         self.points = SparseIndex()
         self.zeros: dict[int, ZeroEntry] = {}
-        """By index, in order."""
+        """These are the entries without offsets, by Raft index and in order."""
         self.aborted: list[Aborted] = []
-        """In the order of their markers."""
+        """These are the aborted transactions, in the order of their markers."""
         self.has_gaps = False
-        """Were damaged bytes skipped?"""
+        """This is true if damaged bytes were skipped while the page was decoded."""
 
     @property
     def memory_bytes(self) -> int:
-        """An estimate."""
+        """An estimate of the memory that the decoded page takes in the cache."""
         objects = 3 + len(self.zeros) + len(self.aborted)
         return len(self.points) * POINT_BYTES + objects * _OBJECT_BYTES
 
@@ -120,7 +124,8 @@ class PageContents:
         return before != (len(self.points), len(self.zeros), len(self.aborted))
 
     def page(self, end: int, checksum: int, points: int) -> SidecarPage:
-        """The page that has all this, but only the first `points` points."""
+        """Summarize these contents as a page that ends at byte `end`. Only the first `points` index
+        points count, since later ones are not written yet."""
         last_point = self.first_index + self.points.point(points - 1).index if points else -1
         last_zero = next(reversed(self.zeros), -1)
         last_aborted = self.aborted[-1].index if self.aborted else -1
@@ -138,8 +143,8 @@ class PageContents:
         )
 
     def find_aborted(self, low: int, high: int) -> Generator[AbortedTransaction, None, bool]:
-        """The aborted transactions with records at offsets `low` to `high` - 1. Returns True if no
-        transaction that ends later has any."""
+        """Yield the aborted transactions with records at offsets `low` to `high` - 1. The generator
+        returns True if later pages need not be searched."""
         at = bisect_left(self.aborted, low, key=lambda each: each.transaction.last_offset)
         for _, transaction in islice(self.aborted, at, None):
             if transaction.first_offset < high:
@@ -150,15 +155,17 @@ class PageContents:
 
 
 def checksum_of(record: Record, frames: bytes, position: int = 0) -> int:
-    """The CRC of a record at `position`; 0 for points, which follow from the segment. So a sum of
-    these tells whether damaged bytes had any other record."""
+    """Return the CRC of the record that is encoded at `position` of `frames`; 0 for index points,
+    which can be rebuilt from the segment. So a sum of these tells whether damage hit any other
+    record."""
     if isinstance(record, Points):
         return 0
     return int.from_bytes(frames[position : position + 4], "little")
 
 
 def salvage(data: bytes, salt: int, position: int) -> Iterator[tuple[int, int, Record | None]]:
-    """(start, end, record) of all of `data` from `position` on; None for damaged bytes."""
+    """Yield (start, end, record) for all of `data` from `position` on. For a range of damaged
+    bytes, the record is None."""
     while position < len(data):
         for end, record in sidecar.decode(data, salt, position):
             yield position, end, record
@@ -173,7 +180,8 @@ def salvage(data: bytes, salt: int, position: int) -> Iterator[tuple[int, int, R
 def decode_page(
     data: bytes, salt: int, first_index: int, position: int
 ) -> tuple[PageContents, int]:
-    """The intact records of `data` from `position` on, and their checksum."""
+    """Decode the intact records of `data` from `position` on, and return them with their
+    checksum."""
     contents, checksum = PageContents(first_index), 0
     for start, _, record in salvage(data, salt, position):
         if record is None:

@@ -29,22 +29,27 @@ from raftlog.only_reads import only_reads
 
 
 class Repair(Protocol):
-    """The repair of one file."""
+    """Rebuilds the damaged index of one file: `find` on a thread, then `apply` on the event
+    loop."""
 
     def find(self) -> None:
-        """On a thread. Raises CorruptLog if more than the index is damaged, and OSError."""
+        """Compute the new index from the batches, on a thread. Raises CorruptLog if more than the
+        index is damaged, and OSError."""
 
     @property
     def is_current(self) -> bool:
-        """False if the file was truncated or removed since: the result of `find` means nothing."""
+        """Whether the result of `find` still applies: not if the file was truncated or removed
+        since."""
 
     def apply(self) -> None:
-        """On the loop, after `find`; durable with the log's next sync job."""
+        """Overwrite the damaged bytes with what `find` has computed. Call this on the event loop;
+        the log's next sync job makes it durable."""
 
 
 @only_reads
 def repair_of(log: PartitionLog, owner: object) -> Repair | None:
-    """The repair for a call of `TableCache.on_damage`; None if the log does not have the file."""
+    """Return the repair for the `owner` that `TableCache.on_damage` has reported, or None if the
+    log does not have that file."""
     if isinstance(owner, CompactedFile):
         return _CompactedRepair(log, owner)
     for file in log.batch_files():
@@ -97,15 +102,15 @@ class _SidecarRepair:
         self._log = log
         self._segment = segment
         self._patches: list[tuple[int, bytes]] = []
-        """(position, bytes)."""
+        """Each patch is a position in the sidecar, and the bytes to write there."""
         tables = segment.tables
         self._version = tables.version
         self._checksum = tables.checksum
         self._ends = {*tables.page_ends, segment.described}
-        """Reads begin at these positions, so records must too."""
+        """Reads of pages begin at these positions, so a new record must not span one."""
         self._side_size, self._size = segment.side_size, segment.size
         self._limit = segment.last_index + 1 - segment.first_index
-        """The relative index from which points are not in the sidecar yet."""
+        """The points from this relative index on are not in the sidecar yet."""
         if tables.unsaved_points:
             self._limit = tables.fresh.points.point(tables.points_saved).index
 
@@ -151,7 +156,8 @@ class _SidecarRepair:
                 self._patches.append((low, b"".join(copy.frames(records))))
 
     def _limit_before(self, later: Sequence[Record | None], first_index: int) -> int:
-        """Points in front of these records must be below this relative index."""
+        """Return the relative index below which points must stay if they precede the records
+        `later`."""
         limits = [each.first - first_index for each in later if isinstance(each, Truncate)]
         points = SparseIndex()
         points.extend(next((r.columns for r in later if isinstance(r, Points) and r.columns), b""))
@@ -160,7 +166,8 @@ class _SidecarRepair:
     def _boundaries(
         self, copy: Segment, zeros: Container[int], last: IndexPoint, limit: int
     ) -> list[IndexPoint]:
-        """The batches after the one at `last`, below relative index `limit`."""
+        """Return an index point for each batch after the one at `last`, below relative index
+        `limit`."""
         found: list[IndexPoint] = []
         index, latest = last.index, last.max_before
         if index >= limit:
@@ -178,8 +185,8 @@ class _SidecarRepair:
 
 
 def _fill(size: int, choice: Sequence[IndexPoint]) -> list[Points]:
-    """Records of `size` bytes in all, with points that are evenly chosen. They may repeat, and
-    records may be empty."""
+    """Return POINTS records that take exactly `size` bytes, with points chosen evenly from
+    `choice`. Points may repeat, and records may be empty."""
     records = next(
         count
         for count in range(1, POINT_BYTES + 1)

@@ -29,14 +29,17 @@ from raftlog.thresholds import threshold
 from raftlog.types import EntryKind
 
 FRESH_BYTES = threshold(16 * 1024, tiny=(200,))
-"""Bytes of the sidecar after which their records leave memory."""
+"""When the sidecar has grown by this many bytes, its new records become a page and leave memory."""
 PAGE_BYTES = threshold(128 * 1024, tiny=(500,))
-"""They join the last page, up to this size."""
+"""New records are merged into the last page while that stays within this size."""
 _INDEX, _OFFSET, _POSITION, _MAX_BEFORE = range(4)
 
 
 class SegmentTables:
-    """Points are relative to the segment; other indices and offsets are the log's."""
+    """Looks up one segment's index points, entries without offsets, and aborted transactions.
+
+    Points are relative to the segment; all other indices and offsets are the log's.
+    """
 
     __slots__ = (
         "files",
@@ -59,27 +62,29 @@ class SegmentTables:
         self.path = path
         self.salt = salt
         self.pages = b""
-        """Packed, oldest first."""
+        """These are the summaries of the sidecar's pages, packed with PAGE, oldest first."""
         self.paged_end = 0
         self.fresh = PageContents(first_index)
-        """The records after the pages, and the points that are not written yet."""
+        """This has the records after the last page, and the index points that are not written
+        yet."""
         self.points_saved = 0
-        """Number of fresh points in the sidecar."""
+        """This many of the points in `fresh` are already in the sidecar."""
         self.kept: list[ZeroEntry] = []
-        """The CONFIG entries, and the CONTROL entries that a start must apply."""
+        """These entries always stay in memory: the CONFIG entries, and the CONTROL entries that a
+        restart must apply."""
         self.has_aborted = False
-        """False if there is no aborted transaction."""
+        """This is false only if the segment has no marker of an aborted transaction."""
         self.is_resident = False
-        """See `keep_in_memory`."""
+        """This is true if all records stay in memory, without pages; see `keep_in_memory`."""
         self.version = 0
-        """Rises with every truncation and repair."""
+        """This rises with every truncation and repair, which makes the cached pages obsolete."""
         self._checksum = 0
-        """Of the records after the pages."""
+        """This is the checksum of the records after the last page."""
         self._last_zero = 0
-        """No page has an entry without offsets after this one."""
+        """No page has an entry without offsets after this Raft index."""
 
     def restore(self, pages: bytes, kept: list[ZeroEntry]) -> None:
-        """Begin with what the catalog has."""
+        """Initialize the tables from a row of the catalog, instead of reading the sidecar."""
         self.pages, self.kept = pages, kept
         rows = list(PAGE.iter_unpack(pages))
         columns = dict(zip(SidecarPage._fields, zip(*rows, strict=True), strict=True))
@@ -90,7 +95,7 @@ class SegmentTables:
     # --- changes
 
     def add(self, record: ZeroEntry | Aborted) -> None:
-        """A record that is in the sidecar, or is written next."""
+        """Add a record that is in the sidecar, or that the caller writes there next."""
         self.fresh.take(record)
         if isinstance(record, Aborted):
             self.has_aborted = True
@@ -103,22 +108,26 @@ class SegmentTables:
         return len(self.fresh.points) - self.points_saved
 
     def take_points(self) -> sidecar.Points:
-        """Those points, to be written next."""
+        """Return the unsaved index points as a record, which the caller must write to the sidecar
+        next."""
         record = sidecar.Points(self.fresh.points.encode(self.points_saved))
         self.points_saved = len(self.fresh.points)
         return record
 
     def written(self, record: Record, frames: bytes, position: int = 0) -> None:
-        """The sidecar has one more record, encoded at `position` of `frames`."""
+        """Add a record of the sidecar, which is encoded at `position` of `frames`, to the
+        checksum."""
         self._checksum = (self._checksum + checksum_of(record, frames, position)) & CHECKSUM_MASK
 
     def grown(self, end: int) -> None:
-        """The sidecar ends at byte `end`, and has everything but unsaved points."""
+        """Close a page if enough records have accumulated. The sidecar must end at byte `end`, and
+        have everything but the unsaved points."""
         if end - self.paged_end >= FRESH_BYTES:
             self.close_page(end)
 
     def close_page(self, end: int) -> None:
-        """The same, and its records leave memory."""
+        """Turn the records up to byte `end` into a page, and free their memory. The sidecar must
+        end there, and have everything but the unsaved points."""
         if self.is_resident or end == self.paged_end:
             return
         fresh, count = self.fresh, len(self.pages) // PAGE.size
@@ -149,7 +158,8 @@ class SegmentTables:
         return True
 
     def committed(self, index: int) -> None:
-        """Entries up to `index` are committed: some CONTROL entries make others needless."""
+        """Forget the CONTROL entries up to the commit index `index` that others among them
+        supersede."""
         controls = [
             (zero.index, zero.base, zero.payload)
             for zero in self.kept
@@ -160,7 +170,7 @@ class SegmentTables:
             self.kept = [zero for zero in self.kept if zero.index not in spent]
 
     def tier_saved(self, index: int) -> None:
-        """The manifest has the effect of the entries about the remote tier up to `index`."""
+        """Forget the entries about tiered storage up to `index`, whose effect the manifest has."""
         self.kept = [
             zero
             for zero in self.kept
@@ -186,23 +196,23 @@ class SegmentTables:
     # --- look-ups
 
     def floor_index(self, index: int) -> IndexPoint:
-        """The last point at or before relative raft index `index`."""
+        """Return the last index point at or before a Raft index that is relative to the segment."""
         return self._floor(_INDEX, index)
 
     def floor_offset(self, offset: int) -> IndexPoint:
-        """The last point at or before relative offset `offset`."""
+        """Return the last index point at or before an offset that is relative to the segment."""
         return self._floor(_OFFSET, offset)
 
     def floor_position(self, position: int) -> IndexPoint:
-        """The last point at or before byte `position`."""
+        """Return the last index point at or before byte `position` of the segment."""
         return self._floor(_POSITION, position)
 
     def block_of_time(self, timestamp_ms: int) -> IndexPoint:
-        """The point from which to search for the first batch at or after `timestamp_ms`."""
+        """Return the point from which to search for the first batch at or after `timestamp_ms`."""
         return self._floor(_MAX_BEFORE, timestamp_ms - 1)
 
     def last_point(self) -> IndexPoint:
-        """The last point."""
+        """Return the segment's last index point, or its start if it has none."""
         return self._floor(_POSITION, NONE_BELOW)
 
     def _floor(self, field: int, bound: int) -> IndexPoint:
@@ -217,21 +227,24 @@ class SegmentTables:
         return START
 
     def position_at_or_after_index(self, index: int) -> int | None:
-        """Byte position of a point at or after relative raft index `index`. Reads nothing."""
+        """Return the byte position of some point at or after a relative Raft index, or None. This
+        reads nothing, so it may not be the nearest point."""
         for page in self._pages():
             if page.point_position and page.point_index >= index:
                 return page.point_position
         return self.fresh.points.position_at_or_after_index(index)
 
     def zeros(self, index: int) -> Iterator[ZeroEntry | None]:
-        """For each index from `index` on: its entry if that has no offsets, or None."""
+        """Yield, without end, an item for each Raft index from `index` on: the entry if it has no
+        offsets, and None otherwise."""
         while True:
             zeros, until = self._zeros_at(index)
             yield from map(zeros.get, range(index, until))
             index = until
 
     def _zeros_at(self, index: int) -> tuple[Mapping[int, ZeroEntry], int]:
-        """(a table that is complete from `index` on, the index from which it is not)."""
+        """Return a table of entries without offsets that is complete from `index` on, and the index
+        at which it stops being complete."""
         if index > self._last_zero:
             return self.fresh.zeros, NONE_BELOW
         until = self._last_zero + 1
@@ -243,7 +256,8 @@ class SegmentTables:
         return {}, until
 
     def find_aborted(self, low: int, high: int) -> Generator[AbortedTransaction, None, bool]:
-        """See `PageContents.find_aborted`."""
+        """Yield the aborted transactions with records at offsets `low` to `high` - 1. The generator
+        returns True if later segments need not be searched."""
         for number, page in enumerate(self._pages()):
             if page.aborted_to >= low and page.aborted_from < high:
                 yield from self._load(number, page).find_aborted(low, high)
@@ -255,17 +269,17 @@ class SegmentTables:
 
     @property
     def checksum(self) -> int:
-        """The sum of `checksum_of` all records."""
+        """The sum of `checksum_of` over all records of the sidecar."""
         return (sum(page.checksum for page in self._pages()) + self._checksum) & CHECKSUM_MASK
 
     @property
     def page_ends(self) -> list[int]:
-        """Byte positions in the sidecar."""
+        """The byte positions in the sidecar at which its pages end."""
         return [page.end for page in self._pages()]
 
     def verify(self, position: int, size: int) -> int:
-        """Read the page at byte `position` of the sidecar, which has `size` bytes; or the records
-        after the pages. Returns where that ends."""
+        """Read and verify the page at byte `position` of the sidecar, which has `size` bytes, or
+        else the records after the last page. Return where the verified bytes end."""
         for number, page in enumerate(self._pages()):
             if page.end > position:
                 self._read(self._begin(number), page.end, page.checksum, page.limit)
