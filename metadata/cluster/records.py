@@ -256,7 +256,6 @@ class OperationKind(IntEnum):
     REFILL = 3
     """The broker's lost and damaged replicas are copied again (`broker re-replicate`). The member's
     name is released: clients get it as the kind of the operation."""
-    """The broker's lost and damaged replicas are to be made anew."""
     REPLICAS = 4
     """The partition must end up on these brokers, for example after a damaged replica was deleted.
     The operation also marks a move as automatic."""

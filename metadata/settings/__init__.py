@@ -1,22 +1,32 @@
-"""Every setting of quorate, in one typed table.
+"""Defines every setting of quorate in one typed table, and parses and validates their values.
 
 A `ConfigDef` gives a setting's name, type, default, scope, whether it can change while brokers run,
-and its documentation. The table feeds everything that handles settings: the broker's file,
-environment and flags (`loading`), topics' and brokers' dynamic configurations (the controller
-checks them here), DescribeConfigs (`effective`), and `docs/reference/configuration.md`.
+and its documentation. The broker's startup, the controller's checks of dynamic settings,
+DescribeConfigs and `docs/reference/configuration.md` all use this table.
 
 Rules:
+
 - A name is Kafka's wherever Kafka has the setting; so is the default, and where it differs
   `kafka_note` says so. quorate's own settings have `kafka=False`.
 - `CONFIGS` holds only settings that the broker reads. Kafka's others are plain data, loaded on
-  first use: `ignored` has those that are accepted without effect, `unsupported` those of features
-  that are not implemented yet; only their defaults are accepted.
-- A value that would behave differently than in Kafka is refused, with the reason.
+  first use.
+- A value that would behave differently than in Kafka is refused with the reason, or accepted with a
+  warning (`Lenient`).
 - A setting with a unit has it at the end of its name (`.ms`, `.bytes`).
-- A topic's setting has a broker's setting as its default; the two are one ConfigDef.
-- Pure: the caller reads the file and the environment, and hands over text.
+- A topic's setting and the broker's setting that is its default are one ConfigDef.
+- The caller reads the settings file and the environment, and passes them in as text.
 
-Start reading at `definition`, then `table`. `kinds` has the kinds and states of topics.
+Start reading at `definition`, then `table`. The other modules are:
+
+- the definitions, by subject: `brokers`, `consensus`, `delays`, `groups`, `replication`, `schemas`,
+  `security`, `stored_data`, `tiering`, `topics` and `transactions`;
+- Kafka's settings that nothing reads: `ignored` (no effect), `unsupported` (missing features), and
+  `rows`, which turns both into definitions;
+- reading a broker's settings: `loading`, `environment`, `addresses`, `errors`, `workers`, and
+  `kafka`, which translates a Kafka broker's;
+- rules that involve several settings: `consistency` and `authentication`;
+- `effective`, which finds the value in force, and `kinds` and `internal_topics`, which classify
+  topics.
 """
 
 from __future__ import annotations

@@ -33,7 +33,8 @@ _PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 
 
 def _map_of_protocols(text: str) -> tuple[str, ...]:
-    """Listener names that are not in use may have any protocol: `consistency` checks the others."""
+    """Parse `listener.security.protocol.map`. Whether a listener in use can have its protocol is
+    checked later, in `consistency`."""
     pairs = []
     for pair in text.split(","):
         name, colon, protocol = pair.strip().partition(":")
@@ -54,7 +55,8 @@ def _bootstrap(text: str) -> tuple[str, ...]:
 
 
 def _queued_bytes(text: str) -> int:
-    """Below 1, as by Kafka's default, there is no limit there. Here there is the default limit."""
+    """Parse `queued.max.request.bytes`. A value below 1, such as Kafka's default, means no limit in
+    Kafka, and the default limit here."""
     value = Whole(-INT64 - 1, INT64).parse(text)
     return value if value > 0 else _QUEUED_BYTES
 

@@ -17,11 +17,11 @@ from raftlog.addresses import is_loopback
 
 TLS_PROTOCOLS = ("SSL", "SASL_SSL")
 ADMIN = "ADMIN"
-"""The name of `admin.listener` among the listeners' protocols and TLS settings."""
+"""Security protocols and TLS settings refer to `admin.listener` by this listener name."""
 ETCD = "ETCD"
-"""The same of `store.etcd.listener`."""
+"""Security protocols and TLS settings refer to `store.etcd.listener` by this listener name."""
 STORE = "STORE"
-"""The same of `store.listener`."""
+"""Security protocols and TLS settings refer to `store.listener` by this listener name."""
 DEAD_LETTERS = "errors.deadletterqueue.topic.name"
 DEAD_LETTER_PREFIX = f"{DEAD_LETTERS}.prefix"
 HEARTBEATS, SESSIONS = ".heartbeat.interval.ms", ".session.timeout.ms"
@@ -30,7 +30,11 @@ HEARTBEATS, SESSIONS = ".heartbeat.interval.ms", ".session.timeout.ms"
 def inconsistencies(
     values: Mapping[str, ConfigValue], may_stay_open: Callable[[str], bool]
 ) -> list[str]:
-    """One sentence for each rule that the settings break. `may_stay_open`: see `load_settings`."""
+    """Return a message for each rule that a broker's settings break together.
+
+    `may_stay_open(directory)` says whether that data directory may run with an unprotected peer
+    port.
+    """
     return [
         *_addresses(values),
         *_http_security(values),
@@ -41,7 +45,7 @@ def inconsistencies(
 
 
 def topic_inconsistency(configs: Mapping[str, str]) -> str:
-    """A sentence if the settings of a topic contradict each other, or an empty text."""
+    """Return a message if a topic's settings contradict each other, or else an empty string."""
     low, high = (configs.get(name) for name in ("min.compaction.lag.ms", "max.compaction.lag.ms"))
     if low is None or high is None or int(low) <= int(high):
         return ""
@@ -49,8 +53,8 @@ def topic_inconsistency(configs: Mapping[str, str]) -> str:
 
 
 def group_inconsistency(own: Mapping[str, str], layers: BrokerLayers) -> str:
-    """A sentence if the settings of a group are outside of the brokers' limits or contradict each
-    other, or an empty text."""
+    """Return a message if a group's settings exceed the brokers' limits or contradict each other,
+    or else an empty string."""
     for definition in OF_ONE_GROUP:
         name = definition.name
         if name in own and group_value(name, own, layers) != definition.parse(own[name]):
@@ -99,7 +103,8 @@ def _addresses(values: Mapping[str, Any]) -> Iterator[str]:
 def _certificates(
     values: Mapping[str, Any], listener: str, protocol: str, *, verifies: bool = False
 ) -> Iterator[str]:
-    """What a listener with TLS lacks. `verifies`: it always requires certificates."""
+    """Yield a message for each TLS setting that the listener lacks or cannot use. `verifies` means
+    that it always requires certificates from the other side."""
 
     def given(name: str) -> Any:
         return listener_value(values, listener, name)
@@ -158,12 +163,13 @@ def _etcd_beside_secret(values: Mapping[str, Any], tls: bool) -> Iterator[str]:
 
 
 def protects_peers(values: Mapping[str, Any]) -> bool:
-    """Whether brokers have to prove who they are."""
+    """Return whether brokers must authenticate to each other, with TLS or with `peer.secret`."""
     return values["security.inter.broker.protocol"] == "SSL" or bool(values["peer.secret"])
 
 
 def leaves_peers_open(values: Mapping[str, Any]) -> bool:
-    """Whether anybody can join as a broker, although `unsafe.open.peers` does not ask for that."""
+    """Return whether anybody on the network could join as a broker, although `unsafe.open.peers`
+    does not allow that."""
     host, _ = parse_address(values["peer.listener"])
     return not (is_loopback(host) or protects_peers(values) or values["unsafe.open.peers"])
 

@@ -1,4 +1,4 @@
-"""What a setting is: its definition, and the rules that turn text into values."""
+"""Defines `ConfigDef`, which describes one setting, and the parsers that turn text into values."""
 
 from __future__ import annotations
 
@@ -27,7 +27,8 @@ ConfigValue = (
 
 VALUE_CHARACTERS_MAX = 32_768
 STORED_BYTES_MAX = 32_767
-"""Of a new dynamic value, as in Kafka: DescribeConfigs has no space for a longer string."""
+"""A new dynamic value has at most this many bytes, as in Kafka: DescribeConfigs cannot return a
+longer string."""
 _DECIMAL = re.compile(r"[+-]?([0-9]{1,20}(\.[0-9]{0,20})?|\.[0-9]{1,20})([eE][+-]?[0-9]{1,3})?")
 _INT = re.compile(r"[+-]?[0-9]{1,20}")
 BY_DURATION = "by_duration:"
@@ -51,7 +52,7 @@ _NUMBERS = (ConfigType.INT, ConfigType.SHORT, ConfigType.LONG, ConfigType.DOUBLE
 
 
 class Scope(Enum):
-    """Who has the setting."""
+    """Says whether a setting belongs to brokers, topics or groups."""
 
     BROKER = "broker"
     TOPIC = "topic"
@@ -65,15 +66,16 @@ class SettingParser(Protocol):
 
     @property
     def allowed(self) -> str:
-        """The allowed values, in words that complete "... is not"."""
+        """Describe the allowed values, in words that complete the message "... is not"."""
 
     def parse(self, text: str) -> ConfigValue:
-        """The value; ValueError, with a reason or empty, when the text is not allowed."""
+        """Return the parsed value. Raises ValueError, optionally with a reason, if it is not
+        allowed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Whole:
-    """A whole number, both bounds included."""
+    """Parses a whole number from `low` to `high`, both included."""
 
     low: int
     high: int
@@ -90,7 +92,7 @@ class Whole:
 
 @dataclass(frozen=True, slots=True)
 class Decimal:
-    """A number with a fraction."""
+    """Parses a decimal number from `low` to `high`. A bound that is None does not apply."""
 
     low: int | None
     high: int | None
@@ -112,7 +114,7 @@ class Decimal:
 
 @dataclass(frozen=True, slots=True)
 class Boolean:
-    """true or false, in any case."""
+    """Parses `true` or `false`, ignoring case."""
 
     @property
     def allowed(self) -> str:
@@ -127,8 +129,8 @@ class Boolean:
 
 @dataclass(frozen=True, slots=True)
 class OneOfWords:
-    """One of a set of words. `refused` has Kafka's other words, each with the reason for its
-    refusal."""
+    """Accepts exactly one of `words`. `refused` lists the other words that Kafka accepts, each with
+    the reason why quorate does not."""
 
     words: tuple[str, ...]
     refused: tuple[tuple[str, str], ...] = ()
@@ -148,7 +150,8 @@ class OneOfWords:
 
 @dataclass(frozen=True, slots=True)
 class SomeOf:
-    """Some of a set of words, or none, in any order. The value has them in the table's order."""
+    """Accepts any subset of `words`, separated by commas. The result has them in the order of
+    `words`."""
 
     words: tuple[str, ...]
 
@@ -165,7 +168,8 @@ class SomeOf:
 
 @dataclass(frozen=True, slots=True)
 class Never:
-    """A boolean of Kafka's that is only false here, with the reason."""
+    """Parses a boolean setting of Kafka's that can only be false here. `true` is refused with
+    `reason`."""
 
     reason: str
 
@@ -181,9 +185,12 @@ class Never:
 
 @dataclass(frozen=True, slots=True)
 class Lenient:
-    """Takes what Kafka takes, although only the values of `own` have their whole effect. A number
-    beyond these counts as the nearest of them, and any other value as `instead`. Releases below
-    feature level 8 only accept the values of `own`."""
+    """Accepts every value that Kafka does (`kafkas`), although only those of `own` have full
+    effect.
+
+    A number outside the range of `own` counts as the nearest one inside, and any other value as
+    `instead`. Releases below feature level 8 only accept the values of `own`.
+    """
 
     own: SettingParser
     kafkas: SettingParser
@@ -202,7 +209,7 @@ class Lenient:
         return self.own.parse(self.instead)
 
     def is_own(self, text: str) -> bool:
-        """Does the value have its whole effect?"""
+        """Return whether the value takes effect as it is, without being clamped or replaced."""
         try:
             self.own.parse(text)
         except ValueError:
@@ -225,7 +232,7 @@ class Pattern:
 
 @dataclass(frozen=True, slots=True)
 class Parsed:
-    """Text with a parser of its own, whose ValueError carries the reason."""
+    """Parses text with a custom function, whose ValueError gives the reason for a refusal."""
 
     parser: Callable[[str], ConfigValue]
     allowed: str
@@ -246,38 +253,46 @@ class ConfigDef:
     """The definition of one setting."""
 
     name: str
-    """The topic's name for it when the scope includes topics, otherwise the broker's."""
+    """This is the topic-level name if topics have the setting, and otherwise the broker's or
+    group's."""
     type: ConfigType
     default: str | None
-    """As text; None: not set. `required` settings have no default."""
+    """The default is given as text. None means unset, as for all `required` settings."""
     scope: Scope
     rule: SettingParser
     documentation: str
     dynamic: bool = False
-    """Can change while brokers run (a topic's always can)."""
+    """True if the setting can change while brokers run, as every topic's setting can."""
     required: bool = False
-    """The operator must give it: there is no sensible default."""
+    """True if the operator must give the setting, because there is no sensible default."""
     synonym: str | None = None
-    """The broker's name for a topic's setting, if it is different."""
+    """This is the name of the broker's setting that supplies the default, if the name differs."""
     bounds: tuple[str, str] = ("", "")
-    """Of a group's setting: the brokers' settings with its smallest and its largest value."""
+    """For a group's setting, this names the brokers' settings that give its minimum and its
+    maximum."""
     aliases: tuple[Alias, ...] = ()
     """Further names that are accepted in the broker's file, as Kafka accepts them."""
     kafka: bool = True
-    """The name is Kafka's."""
+    """True if Apache Kafka has a setting of this name."""
     kafka_note: str = ""
-    """Where the default or what is allowed differs from Kafka, and why."""
+    """This explains how the default or the allowed values differ from Kafka's."""
     effect: bool = True
-    """The broker reads it. False: without effect, or not implemented yet."""
+    """False if the broker does not read the setting: it has no effect, or is not implemented."""
     hides_refused: bool = False
-    """A refused value may hold a secret, as a URL with a password does: it is not repeated."""
+    """True if errors must not quote a refused value, because it may hold a secret, such as a
+    password in a URL."""
     copied: bool = True
-    """Restores and mirrors give it to a copy. They do not if it records a topic's own past."""
+    """False if restores and mirrors leave the setting out, because it records the topic's own
+    past."""
     side_effects: bool = False
-    """It makes a cluster reach out, or move or remove something. Copies get it only on request."""
+    """True if the setting makes a cluster contact other systems, or move or delete something.
+    Restores and mirrors only copy such a setting on request."""
     read_only: bool = False
-    """Our own code sets it on a topic. DescribeConfigs does not count it among the topic's own
-    settings, which other tools copy and compare. A request that replaces all of those keeps it."""
+    """True if quorate itself sets this on a topic.
+
+    DescribeConfigs then does not list it among the topic's overrides, which other tools copy and
+    compare. A request that replaces all overrides keeps it.
+    """
 
     @property
     def broker_name(self) -> str:
@@ -286,7 +301,8 @@ class ConfigDef:
 
     @property
     def unit(self) -> str:
-        """What a number counts, if the name ends with it: "ms", "bytes", or ""."""
+        """Return "ms" or "bytes" if the setting's name ends with that unit, or else an empty
+        string."""
         last = self.name.rpartition(".")[2]
         return last if last in ("ms", "bytes") else ""
 
@@ -296,9 +312,10 @@ class ConfigDef:
         return unit_of(self.name) if self.type in _NUMBERS else None
 
     def plain(self, text: str, name: str = "") -> str:
-        """What a person typed, as Kafka takes it: `7d` is 604800000 for `retention.ms`.
+        """Convert a value with a unit to the plain form that Kafka takes: `7d` becomes 604800000
+        for `retention.ms`.
 
-        Only input passes through here. Kafka's API and the metadata log have no units.
+        This is only for what people type. Kafka's API and the metadata log have no units.
         """
         try:
             if self.measure is not None and text.strip():
@@ -311,7 +328,7 @@ class ConfigDef:
         return text
 
     def parse(self, text: str, name: str = "") -> ConfigValue:
-        """The value of `text`; InvalidConfig says the setting, the value and what is allowed.
+        """Parse a value. Raises InvalidConfig, naming the setting, the value and what is allowed.
 
         `name` is the name that the caller uses for the setting, if not `self.name`.
         """
@@ -327,7 +344,7 @@ class ConfigDef:
             raise self._refusal(text, name, error) from error
 
     def lesser_effect(self, text: str, name: str = "") -> str:
-        """A sentence if an allowed `text` does less here than in Kafka, or else an empty text."""
+        """Return a warning if an accepted value has less effect here than in Kafka, or else ""."""
         rule, name = self.rule, name or self.name
         if not isinstance(rule, Lenient) or rule.is_own(text.strip()):
             return ""
@@ -344,8 +361,11 @@ class ConfigDef:
         return InvalidConfig(name, f"{name} = {shown} is not {self.rule.allowed}{reason}")
 
     def normal(self, text: str, name: str = "") -> str:
-        """`text` as it is stored: checked like `parse`, and stripped. Padding could make a number
-        thousands of characters long, and earlier releases cannot read a number like `.5`."""
+        """Validate a value like `parse`, and return the text to store.
+
+        The text is stripped, since padding could make a number thousands of characters long.
+        Decimals are normalized, since earlier releases cannot read a number like `.5`.
+        """
         self.parse(text, name)
         if (size := len(text.strip().encode(errors="replace"))) > STORED_BYTES_MAX:
             name = name or self.name
@@ -354,7 +374,8 @@ class ConfigDef:
         return self.shown(text) if self.type is ConfigType.DOUBLE else text.strip()
 
     def shown(self, text: str) -> str:
-        """An allowed `text` as Kafka describes it: tools compare such texts."""
+        """Format a valid value exactly as Kafka's DescribeConfigs does, because tools compare the
+        texts."""
         text = text.strip()
         if self.type in (ConfigType.INT, ConfigType.SHORT, ConfigType.LONG):
             return str(int(text))
@@ -365,5 +386,5 @@ class ConfigDef:
         return text.lower() if self.type is ConfigType.BOOLEAN else text
 
     def default_value(self) -> ConfigValue:
-        """The default, parsed."""
+        """Return the parsed default, or None if the setting has none."""
         return None if self.default is None else self.parse(self.default)

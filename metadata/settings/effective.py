@@ -50,15 +50,17 @@ class BrokerLayers(NamedTuple):
     """A broker's settings as text, by the broker's names, highest precedence first."""
 
     dynamic: Mapping[str, str] = _EMPTY
-    """Of this node (ConfigResource BROKER, its id)."""
+    """These dynamic settings apply to this broker only."""
     dynamic_default: Mapping[str, str] = _EMPTY
-    """Of all nodes (ConfigResource BROKER, "")."""
+    """These dynamic settings apply to all brokers of the cluster."""
     static: Mapping[str, str] = _EMPTY
-    """`BrokerSettings.static`: file, environment and flags."""
+    """These settings come from the broker's file, environment and flags
+    (`BrokerSettings.static`)."""
 
 
 class Synonym(NamedTuple):
-    """One place where a value for the setting is given."""
+    """A value for a setting at one level of precedence, as DescribeConfigs lists it in
+    `synonyms`."""
 
     name: str
     text: str | None
@@ -77,17 +79,17 @@ class ConfigEntry:
     source: ConfigSource
     read_only: bool
     synonyms: tuple[Synonym, ...]
-    """All places that give a value, the one in force first."""
+    """This lists the setting's value at every level that gives one, the effective one first."""
 
 
 class TopicEntries:
-    """Topics' settings on top of one broker's layers. Entries of defaults are built once and
-    shared."""
+    """Describes topics' settings with one broker's defaults. The entries for defaults are built
+    once, and shared by all topics."""
 
     __slots__ = ("_defaults", "_layers")
 
     def __init__(self, layers: BrokerLayers) -> None:
-        """`layers` of the broker that answers."""
+        """`layers` has the settings of the broker that serves the request."""
         self._layers = layers
         self._defaults = {
             name: _entry(name, d, _broker_synonyms(d, layers), read_only=False)
@@ -95,7 +97,8 @@ class TopicEntries:
         }
 
     def made_of(self, layers: BrokerLayers) -> bool:
-        """Whether these are the same mapping objects: an image keeps those that did not change."""
+        """Return whether this object was built from these very layers. Comparing identities is
+        enough, because a new image reuses the mappings that did not change."""
         return all(one is other for one, other in zip(self._layers, layers, strict=True))
 
     def of(self, overrides: Mapping[str, str]) -> dict[str, ConfigEntry]:
@@ -113,7 +116,8 @@ def topic_entries(overrides: Mapping[str, str], layers: BrokerLayers) -> dict[st
 
 
 def broker_entries(layers: BrokerLayers) -> dict[str, ConfigEntry]:
-    """Every setting of a broker, by the broker's name for it; those of single listeners if set."""
+    """Describe every setting of a broker, by name. Per-listener settings are included if they are
+    set."""
     of_listeners = {
         name: broker_definition(name) for name in layers.static if name.startswith(LISTENER_PREFIX)
     }
@@ -124,7 +128,7 @@ def broker_entries(layers: BrokerLayers) -> dict[str, ConfigEntry]:
 
 
 def cluster_entries(settings: Mapping[str, str]) -> dict[str, ConfigEntry]:
-    """Only what is set for all brokers (ConfigResource BROKER, ""): other values may differ between
+    """Describe only the settings that are set for all brokers. Other values may differ between
     brokers."""
     entries = broker_entries(BrokerLayers(dynamic_default=settings))
     return {
@@ -151,8 +155,8 @@ def _default_of(d: ConfigDef) -> Synonym:
 
 
 def group_value(name: str, own: Mapping[str, str], layers: BrokerLayers) -> ConfigValue:
-    """The value in force of a group's setting. If the broker's limits have changed since, the
-    nearest one that they allow."""
+    """Return the effective value of a group's setting. A number is clamped to the brokers' limits,
+    which may have changed since it was set."""
     definition = every_group_config()[name]
     value = _in_force(definition, own, layers)
     if type(value) is not int:
@@ -175,13 +179,13 @@ def broker_value(name: str, layers: BrokerLayers) -> ConfigValue:
 
 @dataclass(frozen=True, slots=True)
 class TopicConfig:
-    """A topic's settings in force, typed, for code that acts on them. Units as in the names."""
+    """A topic's effective settings as typed fields. Each has the unit that its name gives."""
 
     kind: TopicKind
     state: TopicState
     """The kind and the state are derived. Each of the other fields is a setting."""
     cleanup_policy: str
-    """"compact", "delete", "compact,delete", or empty."""
+    """The policy is "compact", "delete", "compact,delete", or empty."""
     compaction_requested_ms: int
     compression_gzip_level: int
     compression_lz4_level: int
@@ -197,15 +201,16 @@ class TopicConfig:
     delay_target_topic: str
     delete_retention_ms: int
     errors_deadletterqueue_group_enable: bool
-    """May share groups write dead letters here?"""
+    """True if share groups may write dead letters to this topic."""
     follower_replication_throttled_replicas: frozenset[str]
-    """Like "0:3", partition and broker; or "*". Empty: all."""
+    """Each item is "PARTITION:BROKER", such as "0:3", or "*". An empty set means all replicas."""
     import_source: str
     index_interval_bytes: int
     leader_replication_throttled_replicas: frozenset[str]
     local_retention_bytes: int
     local_retention_ms: int
-    """-2: as the retention of the whole log; see `local_bytes` and `local_ms`."""
+    """-2 means the same as the retention of the whole log. `local_bytes` and `local_ms` resolve
+    that."""
     max_compaction_lag_ms: int
     max_message_bytes: int
     message_timestamp_after_max_ms: int
@@ -222,9 +227,9 @@ class TopicConfig:
     remote_log_restore_offsets: str
     remote_storage_enable: bool
     retention_bytes: int
-    """-1: no limit."""
+    """-1 means that a partition's size is not limited."""
     retention_ms: int
-    """-1: no limit."""
+    """-1 means that the age of records is not limited."""
     segment_bytes: int
     segment_ms: int
     unclean_leader_election_enable: bool
@@ -241,13 +246,15 @@ class TopicConfig:
 
     @property
     def local_bytes(self) -> int:
-        """The size of a tiered partition on a disk; -1: no limit."""
+        """Return how many bytes of a tiered partition stay on a broker's disk, or -1 for no
+        limit."""
         local = self.local_retention_bytes
         return self.retention_bytes if local == AS_RETENTION else local
 
     @property
     def local_ms(self) -> int:
-        """The age of a tiered partition's records on a disk; -1: no limit."""
+        """Return how long a tiered partition's records stay on a broker's disk, or -1 for no
+        limit."""
         local = self.local_retention_ms
         return self.retention_ms if local == AS_RETENTION else local
 
@@ -258,8 +265,11 @@ _ATTRIBUTES = {name.replace(".", "_"): name for name in TOPIC_CONFIGS}
 def topic_config(
     overrides: Mapping[str, str], layers: BrokerLayers, topic: str = ""
 ) -> TopicConfig:
-    """The settings in force for a topic whose own configuration is `overrides`. Its name tells
-    whether it is internal. Thousands of partitions share one object."""
+    """Return the effective settings of a topic whose own settings are `overrides`.
+
+    `topic` is only needed to recognize an internal topic. Results are cached, so thousands of
+    partitions share one object.
+    """
     texts = [frozenset(given.items()) for given in (overrides, *layers)]
     return _topic_config(topic if is_internal(topic) else "", *texts)
 

@@ -1,4 +1,4 @@
-"""Names of variables in a broker's environment, and those that only look like settings."""
+"""Maps settings to environment variables, and recognizes variables that only look like settings."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def kafka_variables(environment: Mapping[str, str]) -> dict[str, str]:
 
 
 def unused_variables(environment: Mapping[str, str]) -> str:
-    """A sentence on the `KAFKA_*` variables, or an empty text if there are none."""
+    """Return a warning that names the ignored `KAFKA_*` variables, or "" if there are none."""
     names = list(kafka_variables(environment))
     if not names:
         return ""
@@ -48,6 +48,7 @@ def variable_part(name: str) -> str:
 
 
 def setting_name(part: str) -> str:
-    """The reverse of `variable_part`."""
+    """Convert a variable's name without its prefix to a setting's name, reversing
+    `variable_part`."""
     name = part.lower().replace("_", ".").replace("...", "-").replace("..", "_")
     return name.replace(".scram.sha.", ".scram-sha-")

@@ -8,19 +8,20 @@ change settings that delete no records; everything that would change their conte
 from __future__ import annotations
 
 CONSUMER_OFFSETS = "__consumer_offsets"
-"""Consumer groups and their committed offsets."""
+"""This topic stores the consumer groups and their committed offsets."""
 
 TRANSACTION_STATE = "__transaction_state"
-"""Transactional ids and their transactions."""
+"""This topic stores the transactional ids and their transactions."""
 
 SHARE_GROUP_STATE = "__share_group_state"
-"""Which records the share groups have acknowledged."""
+"""This topic stores which records the share groups have acknowledged."""
 
 INTERNAL_TOPICS = frozenset({CONSUMER_OFFSETS, TRANSACTION_STATE, SHARE_GROUP_STATE})
 """Kafka's names of internal topics."""
 
 COMPACTED_TOPICS = INTERNAL_TOPICS
-"""Their `cleanup.policy` is always `compact`, also if an earlier release has created them."""
+"""The `cleanup.policy` of these topics is always `compact`, even if an earlier release created
+them."""
 
 
 def is_internal(topic: str) -> bool:

@@ -1,12 +1,15 @@
-"""The kinds of topics, and the states that they can be in.
+"""Defines the kinds of topics and their states, as two tables of what each allows.
 
-A topic has one kind, and each of its partitions is in one state. Something is allowed if both rows
-allow it. Code reads the columns, and does not look at the settings that select a row:
+A topic has one kind, and each of its partitions is in one state. An action is allowed if both the
+kind's row and the state's row allow it. Other code reads the rows' fields, and does not look at the
+settings that select a row:
 
-    who may append or trim  partitions.replicas.admission
-    what retention does     PartitionReplica.kept_from
-    what may be combined    metadata.cluster.decisions.kinds
-    what a copy makes of it partitions.copy.cluster.describing
+| Question | Decided in |
+|---|---|
+| who may append or trim | `partitions.replicas.admission` |
+| what retention deletes | `PartitionReplica.kept_from` |
+| which settings may be combined | `metadata.cluster.decisions.kinds` |
+| how a topic is restored or mirrored | `partitions.copy.cluster.describing` |
 """
 
 from __future__ import annotations
@@ -24,18 +27,19 @@ from metadata.settings.topics import IMPORT_SOURCE
 
 
 class PartitionWriter(Enum):
-    """The ways into a partition."""
+    """The kinds of writers that can append to a partition."""
 
     PRODUCER = auto()
     """A client produces records."""
     DELIVERY = auto()
-    """A broker passes records on: a delay topic those that are due, a share group dead letters."""
+    """A broker delivers a delay topic's due records, or a share group's dead letters."""
     COPIER = auto()
     """A restore or a mirror imports batches at their own offsets."""
     COORDINATOR = auto()
     """A coordinator stores its state."""
     MARKER = auto()
-    """A transaction ends. That is never refused, so no row lists it."""
+    """A transaction marker is written. That is never refused, so no kind or state lists this
+    writer."""
 
 
 class Retention(Enum):
@@ -47,31 +51,33 @@ class Retention(Enum):
 
 
 class CopyPolicy(Enum):
-    """What a restore or a mirror makes of a topic."""
+    """Says whether restores and mirrors copy a kind of topic."""
 
     SAME_KIND = auto()
-    """The copy is filled first, so the kind must allow FILLING and the COPIER."""
+    """The copy has the same kind. It is filled first, so the kind must allow FILLING and the
+    COPIER."""
     LEFT_OUT = auto()
-    """This is only for a kind that a topic's name selects."""
+    """Topics of this kind are not copied. This only works for a kind that a topic's name
+    selects."""
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class TopicRules:
-    """The columns that kinds and states have in common."""
+    """The rules that both a kind of topic and a state of a topic have."""
 
     name: str
-    """It completes the sentence "The topic is ..."."""
+    """The name completes the sentence "The topic is ..." in error messages."""
     setting: str = ""
-    """This setting of a topic selects the row, unless it is empty or false."""
+    """A topic has this kind or state if this setting of its own is neither empty nor false."""
     writers: tuple[PartitionWriter, ...]
     error: str = "POLICY_VIOLATION"
-    """Other writers get Kafka's error of this name."""
+    """A writer that is not in `writers` gets the Kafka error of this name."""
     advice: str = ""
-    """It ends the error's message."""
+    """This advice ends the message that a refused writer gets."""
     retention: Retention = Retention.ANY_RECORD
 
     def is_selected_by(self, own: Mapping[str, str]) -> bool:
-        """Do a topic's own settings select this row?"""
+        """Return whether a topic's own settings give it this kind or state."""
         return self.setting in own and bool(TOPIC_CONFIGS[self.setting].parse(own[self.setting]))
 
 
@@ -82,23 +88,25 @@ class TopicState(TopicRules):
     participle: str = ""
     """For a state with a setting, it completes the sentence "The topic cannot be ..."."""
     writes_markers: bool = True
-    """If not, the end of a transaction is acknowledged without a marker."""
+    """If this is false, the end of a transaction is acknowledged without writing a marker."""
 
 
 @dataclass(frozen=True, slots=True, eq=False, kw_only=True)
 class TopicKind(TopicRules):
-    """What a topic is for."""
+    """A kind of topic, such as ordinary, delay or internal, with what it allows."""
 
     begins_as: tuple[TopicState, ...] = ()
-    """It can be created in these states, besides OPEN."""
+    """A topic of this kind can be created in these states, besides OPEN."""
     can_be_compacted: bool = True
     can_be_tiered: bool = True
     can_be_trimmed: bool = True
-    """If not, DeleteRecords gets the `error`. Retention and copiers do not ask this column."""
+    """If this is false, DeleteRecords fails with `error`. Retention and copiers are not
+    affected."""
     fixed_settings: tuple[str, ...] = ()
-    """Clients cannot change these."""
+    """Clients cannot change these settings of a topic of this kind."""
     stays_because: str = ""
-    """If there is a reason, the kind's setting cannot be removed."""
+    """If this is not empty, the setting that selects the kind cannot be removed, for this
+    reason."""
     copy: CopyPolicy
 
 
@@ -129,14 +137,16 @@ RESTORING: Final = TopicState(
     writers=_ALL_BUT_COPIERS,
     retention=Retention.NOTHING,
 )
-"""The setting stays for good. A partition is OPEN as soon as its log names all old segments."""
+"""The setting that selects RESTORING is never removed. A partition becomes OPEN as soon as its log
+refers to all the restored segments."""
 CLOSING: Final = TopicState(
     name="becoming a delay topic",
     writers=(),
     error="NOT_ENOUGH_REPLICAS",
     advice="send the batch again",
 )
-"""A leader has said that its partition is empty, and keeps it so for a moment."""
+"""While a topic becomes a delay topic, a leader that has confirmed that its partition is empty
+keeps it empty for a moment."""
 OPENING: Final = TopicState(
     name="a delay topic that this node has not opened yet",
     writers=(),
@@ -144,7 +154,8 @@ OPENING: Final = TopicState(
     advice="it takes no records until its metadata is up to date",
     retention=Retention.NOTHING,
 )
-"""A batch without the delay topic's stamp would be due at the wrong time."""
+"""Until a broker's metadata is current, a delay topic refuses writes: a batch without the delay
+topic's stamp would be due at the wrong time."""
 STATES: Final = (OPEN, FILLING, RESTORING, CLOSING, OPENING)
 
 ORDINARY: Final = TopicKind(
@@ -175,7 +186,7 @@ INTERNAL: Final = TopicKind(
     fixed_settings=("cleanup.policy", "message.timestamp.type", "retention.bytes", "retention.ms"),
     copy=CopyPolicy.LEFT_OUT,
 )
-"""The topic's name selects it."""
+"""A topic is internal because of its name, and not because of a setting."""
 KINDS: Final = (ORDINARY, DELAY_TOPIC, INTERNAL)
 
 

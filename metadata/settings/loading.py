@@ -34,7 +34,7 @@ from raftlog.errors import Misconfigured
 ENVIRONMENT_PREFIX = "QUORATE_"
 _PROBLEMS_SHOWN = 20
 _PROBLEMS_MAX = 100
-"""Then the search ends: each suggestion of a name takes milliseconds."""
+"""Checking stops after this many problems, since suggesting a name takes milliseconds for each."""
 
 
 class InvalidSettings(Misconfigured):
@@ -55,9 +55,9 @@ class SettingOrigin(NamedTuple):
     """Where a setting was written."""
 
     location: str
-    """The file's name, "environment" or "flag"."""
+    """This is the settings file's name, "environment" or "flag"."""
     key: str
-    """The key as it was written there."""
+    """This is the setting's name or variable, as the operator wrote it."""
 
     def __str__(self) -> str:
         return f"{self.location}: {self.key}"
@@ -74,13 +74,14 @@ class BrokerSettings:
     TypeError: both are bugs of the caller."""
 
     static: Mapping[str, str]
-    """The given values, as text by the broker's names: the static layer of `effective`."""
+    """These are the values that the operator gave, as text by name. They are
+    `BrokerLayers.static`."""
     origins: Mapping[str, SettingOrigin]
-    """Where each of `static` was written."""
+    """This says for each setting in `static` where it was written."""
     values: Mapping[str, ConfigValue]
     """The value at start-up of every setting that the broker reads."""
     warnings: tuple[str, ...] = ()
-    """Sentences on what the file or the environment has and the broker does not do."""
+    """These warnings name what the file or the environment requests, and the broker does not do."""
     count_in_file: int = 0
     """The number of settings that are written in the file."""
 
@@ -139,26 +140,28 @@ class BrokerSettings:
 
     @property
     def admin_listener(self) -> Endpoint | None:
-        """The listener for operators' HTTP requests; None: disabled."""
+        """Return the address of the HTTP endpoints for metrics and probes, or None if they are
+        off."""
         return self._optional_address("admin.listener")
 
     @property
     def store_listener(self) -> Endpoint | None:
-        """The listener for clients of the embedded store; None: disabled."""
+        """Return the address for clients of the embedded key-value store, or None if it is off."""
         return self._optional_address("store.listener")
 
     @property
     def store_etcd_listener(self) -> Endpoint | None:
-        """The listener for etcd's API to the embedded store; None: disabled."""
+        """Return the address of the key-value store's etcd API, or None if it is off."""
         return self._optional_address("store.etcd.listener")
 
     @property
     def bootstrap(self) -> tuple[str, ...]:
-        """Peer listeners of an existing cluster."""
+        """Return the peer addresses through which this broker can join an existing cluster."""
         return tuple(map(str, _items(self.values["controller.quorum.bootstrap.servers"])))
 
     def of_listener(self, listener: str, name: str, mechanism: str = "") -> ConfigValue:
-        """A setting's value for one listener, and one mechanism of authenticating."""
+        """Return a setting's value for a listener and a SASL mechanism. The most specific name
+        wins."""
         value: ConfigValue = listener_value(self.values, listener, name, mechanism)
         return value
 
@@ -228,8 +231,8 @@ def load_settings(
 
 
 def _fit_largest_request(values: dict[str, Any], given: Mapping[str, _Given]) -> list[str]:
-    """The largest requests get half of the memory for requests: see `request_budget`. Returns a
-    warning if that is more than the operator has allowed."""
+    """Raise the memory for requests to twice the largest request, since such requests get only half
+    of it (see `request_budget`). Return a warning if that exceeds what the operator has set."""
     queued, request = "queued.max.request.bytes", "socket.request.max.bytes"
     if values[queued] >= 2 * values[request]:
         return []
@@ -252,7 +255,8 @@ _BY_VARIABLE = _by_variable((*BROKER_CONFIGS, *ALIASES))
 
 
 def _parsed(text: str, location: str) -> SettingsFile:
-    """The file's content. If it cannot be parsed, that is the only problem reported."""
+    """Parse the settings file. A syntax error raises InvalidSettings at once, as the only
+    problem."""
     if len(text) > SETTINGS.bytes_max:
         raise InvalidSettings((f"{location}: larger than {SETTINGS.bytes_max} characters",))
     try:
@@ -314,7 +318,7 @@ def _from_environment(
 
 
 def _own_part(variable: str) -> str:
-    """The name without the common prefix, which would make any two variables look similar."""
+    """Strip the prefix QUORATE_, which would make any two variables look similar in suggestions."""
     return variable.removeprefix(ENVIRONMENT_PREFIX)
 
 
@@ -324,8 +328,8 @@ def _from_flags(flags: Mapping[str, str]) -> Iterator[tuple[str, _Given]]:
 
 
 def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[str, _Given]:
-    """One layer by the broker's own names: aliases translated, duplicates and unknown names
-    refused."""
+    """Key one source's settings by their canonical names. Duplicate and unknown names are added to
+    `problems`."""
     found: dict[str, _Given] = {}
     for written, item in layer:
         if len(problems) > _PROBLEMS_MAX:
@@ -345,7 +349,7 @@ def _resolve(layer: Iterator[tuple[str, _Given]], problems: list[str]) -> dict[s
 
 
 def _with_home(name: str, text: str) -> str:
-    """A path with `~` expanded, unless data is in a directory that is really named so."""
+    """Expand `~` in a setting that is a path, unless a path with that literal name exists."""
     is_path = name == "log.dirs" or name.endswith(".location")
     if is_path and text.startswith("~") and not os.path.exists(text):
         return os.path.expanduser(text)
@@ -390,8 +394,8 @@ def _parse(given: Mapping[str, _Given], problems: list[str]) -> dict[str, Config
 def _parse_other(
     name: str, item: _Given, values: dict[str, ConfigValue], problems: list[str]
 ) -> None:
-    """Values for single listeners are kept. Those of settings without effect are not, but invalid
-    ones are still reported."""
+    """Validate a setting that is not in BROKER_CONFIGS. A per-listener value is kept in `values`,
+    and one without effect is dropped."""
     try:
         value = broker_definition(name).parse(item.text, name)
     except InvalidConfig as error:

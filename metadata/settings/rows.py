@@ -1,4 +1,4 @@
-"""A row of plain data about one of Kafka's settings, and the definition it becomes."""
+"""Turns the compact rows that list Kafka's unused settings into full definitions."""
 
 from __future__ import annotations
 
@@ -29,26 +29,29 @@ class UnreadSetting(NamedTuple):
     """A setting of Kafka's that quorate does not read."""
 
     name: str
-    """The topic's name for it, if topics have it."""
+    """This is the topic-level name if topics have the setting, and otherwise the broker's or
+    group's."""
     type: ConfigType
     default: str | None
     low: int | None = None
-    """The smallest number allowed; None: the type's minimum."""
+    """This is the smallest number allowed. None means the minimum of the type."""
     high: int | None = None
     words: tuple[str, ...] = ()
-    """The only texts allowed. For a setting that is not available: further ones beside the
+    """Only these texts are allowed, if any are listed. An unavailable setting also allows its
     default."""
     broker: str | None = None
     """The broker's name for a setting that both topics and brokers have."""
     scope: Scope = Scope.BROKER
-    """The scope, when `broker` is not given."""
+    """This scope applies unless `broker` is given, which makes it a setting of topics and
+    brokers."""
     dynamic: bool = False
     side_effects: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class OnlyDefault:
-    """Only Kafka's default, in any notation, with the reason why other values are refused."""
+    """Accepts only Kafka's default, ignoring case and spaces. Other values are refused, with
+    `missing` as the reason."""
 
     accepted: tuple[str, ...]
     missing: str

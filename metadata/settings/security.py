@@ -62,7 +62,8 @@ def _words(text: str) -> tuple[str, ...]:
 
 
 def _principals(text: str) -> tuple[str, ...]:
-    """Kafka separates them with semicolons, because names of certificates contain commas."""
+    """Parse a list of principals. As in Kafka, semicolons separate them, because the names in
+    certificates contain commas."""
     given = tuple([part.strip() for part in text.split(";") if part.strip()])
     for principal in given:
         if ":" not in principal:
@@ -473,13 +474,14 @@ def protocols_of(values: Mapping[str, Any]) -> dict[str, str]:
 
 
 def listener_name(listener: str, name: str, mechanism: str = "") -> str:
-    """The name of a listener's own setting."""
+    """Return the name under which a setting applies to one listener, and optionally one SASL
+    mechanism."""
     own = f"{mechanism.lower()}.{name}" if mechanism else name
     return f"{LISTENER_PREFIX}{listener.lower()}.{own}"
 
 
 def listener_value(values: Mapping[str, Any], listener: str, name: str, mechanism: str = "") -> Any:
-    """A setting's value for one listener, and one mechanism of authenticating."""
+    """Return a setting's value for a listener and a SASL mechanism. The most specific name wins."""
     for key in (listener_name(listener, name, mechanism), listener_name(listener, name)):
         if key in values:
             return values[key]

@@ -1,4 +1,5 @@
-"""Settings for data that is on the disk already: its indexes, and the scrub."""
+"""Settings for data already on disk: the cache of indexes, and the scrub, which looks for
+damage."""
 
 from __future__ import annotations
 

@@ -26,7 +26,8 @@ from metadata.settings.topics import TOPICS
 
 CONTAINED_EXCEPTIONS = "contained.exceptions"
 HEALTH_WARNINGS = "health.warnings"
-"""These are no settings. Releases without DescribeHealth ask for them, and answer in lines."""
+"""These two names are not settings. Releases without DescribeHealth request them through
+DescribeConfigs, and get lines of text."""
 
 CONFIGS: tuple[ConfigDef, ...] = tuple(
     sorted(
@@ -56,7 +57,7 @@ _NAME_CHARACTERS_MAX = 128
 
 @cache
 def inert_configs() -> tuple[ConfigDef, ...]:
-    """Kafka's other settings, by name: without effect, or not available."""
+    """Return Kafka's settings that have no effect or are not available here, sorted by name."""
     from metadata.settings.ignored import NO_EFFECT
     from metadata.settings.rows import harmless, unavailable, without_effect
     from metadata.settings.unsupported import HARMLESS, UNAVAILABLE
@@ -69,14 +70,14 @@ def inert_configs() -> tuple[ConfigDef, ...]:
 
 @cache
 def every_topic_config() -> Mapping[str, ConfigDef]:
-    """`TOPIC_CONFIGS` and the settings without effect."""
+    """Return all settings of topics by name, including those without effect."""
     inert = {d.name: d for d in inert_configs() if d.scope is not Scope.BROKER}
     return MappingProxyType(dict(sorted({**inert, **TOPIC_CONFIGS}.items())))
 
 
 @cache
 def every_broker_config() -> Mapping[str, ConfigDef]:
-    """`BROKER_CONFIGS` and the settings without effect."""
+    """Return all settings of brokers by name, including those without effect."""
     inert = {d.broker_name: d for d in inert_configs() if d.scope is not Scope.TOPIC}
     return MappingProxyType(dict(sorted({**inert, **BROKER_CONFIGS}.items())))
 
@@ -93,7 +94,7 @@ def every_group_config() -> Mapping[str, ConfigDef]:
 
 
 def group_definition(name: str) -> ConfigDef:
-    """The group's setting called `name`; InvalidConfig if there is none."""
+    """Return the definition of a group's setting. Raises InvalidConfig if the name is unknown."""
     definition = every_group_config().get(name)
     if definition is None:
         raise _stranger(name, "a group", every_group_config())
@@ -101,7 +102,8 @@ def group_definition(name: str) -> ConfigDef:
 
 
 def topic_definition(name: str) -> ConfigDef:
-    """The topic's setting called `name`; InvalidConfig with a suggestion when there is none."""
+    """Return the definition of a topic's setting. Raises InvalidConfig, with a suggestion, if the
+    name is unknown."""
     definition = TOPIC_CONFIGS.get(name) or every_topic_config().get(name)
     if definition is not None:
         return definition
@@ -114,7 +116,8 @@ def topic_definition(name: str) -> ConfigDef:
 
 
 def broker_definition(name: str) -> ConfigDef:
-    """The broker's setting called `name`; InvalidConfig with a suggestion when there is none."""
+    """Return the definition of a broker's setting. Raises InvalidConfig, with a suggestion, if the
+    name is unknown."""
     definition = BROKER_CONFIGS.get(name)
     if definition is not None:
         return definition
@@ -147,9 +150,9 @@ def _check_family(name: str) -> None:
 
 
 def suggestion(name: str, known: Iterable[str], before: str = "") -> str:
-    """ " Did you mean X?" for the nearest known name, or nothing when none is near.
+    """Return " Did you mean X?" for the most similar known name, or "" if none is similar.
 
-    `before` is put before the name that is shown.
+    `before` is a prefix for the suggested name.
     """
     near = get_close_matches(name[:_NAME_CHARACTERS_MAX], list(known), n=1, cutoff=0.6)
     return f" Did you mean {before}{near[0]}?" if near else ""

@@ -153,4 +153,4 @@ FAMILIES: Mapping[str, str] = {
     "rlmm.config.": "tiered storage has no plug-ins here: remote.log.storage.url names the store",
     "rsm.config.": "tiered storage has no plug-ins here: remote.log.storage.url names the store",
 }
-"""Prefixes of names whose rest is chosen by the user."""
+"""Settings whose names begin with these prefixes are refused, each for the given reason."""

@@ -56,7 +56,7 @@ def worker_settings(values: Mapping[str, Any], number: int) -> dict[str, str]:
 
 
 def worker_problems(values: Mapping[str, Any]) -> Iterator[str]:
-    """One sentence for each reason why these workers cannot run on one machine."""
+    """Yield a message for each reason why the configured workers cannot run on one machine."""
     workers = values["broker.workers"]
     if workers == 1:
         return
@@ -69,7 +69,8 @@ def worker_problems(values: Mapping[str, Any]) -> Iterator[str]:
 
 
 def id_problems(workers: int, node: int, voters: Iterable[int]) -> Iterator[str]:
-    """The same, of the ids alone. `voters`: initial voters of the metadata quorum."""
+    """Yield a message for each conflict of the workers' node ids. `voters` has the ids of the
+    metadata quorum's initial voters."""
     if workers > 1 and node >= ID_DISTANCE:
         yield (
             f"node.id = {node} must be less than {ID_DISTANCE} with broker.workers = {workers}: "
@@ -128,5 +129,6 @@ def _endpoints(values: Mapping[str, Any], number: int) -> dict[str, tuple[Endpoi
 
 
 def _moved(endpoint: Endpoint, number: int) -> Endpoint:
-    """Port 0 stays: it picks a free port."""
+    """Raise the endpoint's port by the worker's number. Port 0 stays, because it picks a free
+    port."""
     return endpoint._replace(port=endpoint.port + number) if endpoint.port else endpoint

@@ -11,10 +11,11 @@ import re
 from typing import Final
 
 MATCH_S: Final = 0.05
-"""Time limit of one search: some patterns need ages for some names."""
+"""One search may take this many seconds, since some patterns backtrack for very long on some
+names."""
 
 Replacement = list[str | int]
-"""Texts, and numbers of groups."""
+"""A parsed replacement is a list of literal texts and numbers of capturing groups."""
 
 _BREAKS: Final = r"\n\r\x85\u2028\u2029"
 _POSIX: Final = {
@@ -32,7 +33,7 @@ _POSIX: Final = {
     "Upper": ("A-Z", r"\p{Uppercase}"),
     "XDigit": ("0-9A-Fa-f", r"\p{Nd}\p{Hex_Digit}"),
 }
-"""The members of each class, without and with the flag U."""
+"""This gives the members of each POSIX class: first without Java's flag U, then with it."""
 _ESCAPED_CLASSES: Final = {
     "d": _POSIX["Digit"],
     "h": (r"\p{Zs}\t\u180e",) * 2,
@@ -52,7 +53,7 @@ _CASES: Final = {
     **dict.fromkeys((r"\p{Ll}", r"\p{Lu}", r"\p{Lt}"), r"\p{LC}"),
     **dict.fromkeys((r"\p{Lowercase}", r"\p{Uppercase}"), r"\p{Cased}"),
 }
-"""What the flag i makes of classes."""
+"""This maps a character class to its equivalent under the case-insensitive flag."""
 _CONTROLS: Final = dict(zip("aefnrt", "\a\x1b\f\n\r\t", strict=True))
 
 _QUOTED: Final = re.compile(r"\\Q(.*?)(?:\\E|\Z)|\\.", re.DOTALL)
@@ -72,10 +73,11 @@ _REFERENCE: Final = re.compile(r"\\(.)|\$\{(\w+)\}|\$([0-9]{1,9})|(.)", re.DOTAL
 
 
 class JavaPattern:
-    """Like `java.util.regex.Pattern`. Matching raises TimeoutError after MATCH_S."""
+    """A compiled Java regular expression, like `java.util.regex.Pattern`. Matching raises
+    TimeoutError after MATCH_S seconds."""
 
     def __init__(self, text: str) -> None:
-        """Raises ValueError."""
+        """Compile the pattern. Raises ValueError if it is invalid, or has no translation."""
         import regex  # unlike re, it has a time limit; few brokers need it
 
         try:
@@ -84,12 +86,15 @@ class JavaPattern:
             raise ValueError(getattr(error, "msg", "it is nested too deep")) from error
 
     def matches(self, text: str) -> bool:
-        """Does all of `text` match?"""
+        """Return whether the pattern matches the whole text."""
         return self._compiled.fullmatch(text, timeout=MATCH_S) is not None
 
     def replacement(self, text: str, *, strict: bool) -> Replacement:
-        """Read `$1`, `${name}` and `\\x`. The number of a group that does not exist is text, unless
-        `strict`. Raises ValueError."""
+        """Parse a Java replacement string with `$1`, `${name}` and backslash escapes.
+
+        Raises ValueError for a group that the pattern lacks. Unless `strict`, an unknown group
+        number is kept as literal text instead.
+        """
         parts: Replacement = []
         for found in _REFERENCE.finditer(text):
             escaped, name, digits, other = found.groups("")
@@ -107,7 +112,7 @@ class JavaPattern:
         return parts
 
     def replace(self, text: str, replacement: Replacement, *, every: bool) -> str:
-        """Replace the first match, or every one."""
+        """Replace the first match in the text, or all matches if `every` is true."""
         parts, end, start = [], 0, 0
         while start <= len(text) and (found := self._compiled.search(text, start, timeout=MATCH_S)):
             parts.append(text[end : found.start()])
@@ -129,7 +134,7 @@ class _Translator:
         self._at = 0
         self._flags = frozenset[str]()
         self._outer: list[frozenset[str]] = []
-        """The flags after the end of each open group."""
+        """This stack has the flags to restore at the end of each open group."""
 
     def translate(self) -> str:
         parts = []
@@ -188,7 +193,7 @@ class _Translator:
         return "(?:" if end == ":" else ""
 
     def _anchor(self, text: str) -> str:
-        """The dot, or a place that depends on line breaks."""
+        """Translate `.`, `^`, `$` or an end-of-text anchor, with Java's rules for line breaks."""
         breaks = r"\n" if "d" in self._flags else _BREAKS
         pair, outside = ("", "") if "d" in self._flags else (r"\r\n|", r"(?!(?<=\r)\n)")
         if text == ".":
@@ -243,7 +248,8 @@ class _Translator:
         return chr(int(found["hex"][1:].strip("{}"), 16)) if found["hex"] else found[0]
 
     def _range(self, low: str, high: str) -> str:
-        """Members of a class: these characters, in both cases if the flags say so."""
+        """Return the members of a character class for the range from `low` to `high`, in both cases
+        if the pattern is case-insensitive."""
         members = rf"\U{ord(low):08x}-\U{ord(high):08x}"
         if "i" in self._flags:
             last = min(ord(high), 0xFFFF if "u" in self._flags else 0x7F)

@@ -45,16 +45,16 @@ class _Rule(NamedTuple):
 
 
 class NameRules:
-    """The rules in their order."""
+    """Maps Kerberos principals to user names, by the first of its rules that matches."""
 
     def __init__(self, texts: Sequence[str]) -> None:
-        """ValueError if one is not understood."""
+        """Parse the rules. Raises ValueError if one is invalid."""
         self._rules = [None if text == "DEFAULT" else _parse(text) for text in texts]
-        """None: DEFAULT."""
+        """In this list, None stands for the rule DEFAULT."""
 
     def user(self, principal: str, own_realm: str) -> str | None:
-        """The user's name; None if no rule fits, or if one leaves a realm or host in the name.
-        TimeoutError: a pattern takes too long."""
+        """Return the principal's user name, or None if no rule matches or the result still has a
+        realm or host. Raises TimeoutError if a pattern takes too long."""
         found = _PRINCIPAL.fullmatch(principal)
         if found is None:
             return None

@@ -1,4 +1,4 @@
-"""Rules for the settings of listeners whose clients log in."""
+"""Checks that each SASL mechanism of a listener has the settings that it needs."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ SASL_PROTOCOLS: Final = ("SASL_PLAINTEXT", "SASL_SSL")
 
 
 def authentication_problems(values: Mapping[str, Any], listener: str) -> Iterator[str]:
-    """One sentence for each mechanism of `listener` that cannot work."""
+    """Yield a message for each missing or invalid setting of the listener's SASL mechanisms."""
     mechanisms = listener_value(values, listener, "sasl.enabled.mechanisms")
     if not mechanisms:
         yield f"sasl.enabled.mechanisms: clients of {listener} would have no way to authenticate"

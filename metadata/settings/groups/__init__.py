@@ -1,11 +1,14 @@
-"""Settings of groups: a module for each kind, with the settings of brokers and of single groups.
+"""Defines the settings of consumer, share and streams groups, for brokers and for single groups.
 
 A single group's settings begin with its kind, and most of them override a broker's:
-`consumer.session.timeout.ms` takes the place of `group.consumer.session.timeout.ms`. Their values
-are limited by brokers' settings, too: `group.consumer.min.session.timeout.ms` and
-`group.consumer.max.session.timeout.ms`. `overrides` makes such a definition of a broker's one.
+`consumer.session.timeout.ms` takes the place of `group.consumer.session.timeout.ms`. Brokers'
+settings also limit their values: `group.consumer.min.session.timeout.ms` and
+`group.consumer.max.session.timeout.ms`.
 
-To add a kind of groups, write a module with both tables, and add them to `definitions`.
+- `consumer`, `share` and `streams` each have two tables: for brokers, and for a single group.
+- `definitions` joins those tables. Add a new kind of group there.
+- `overrides` derives a group's setting from a broker's.
+- `timeouts` defines the session timeouts and heartbeat intervals that all kinds have.
 """
 
 from __future__ import annotations

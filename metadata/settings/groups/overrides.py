@@ -12,8 +12,8 @@ PREFIX = "group."
 
 
 def overrides(brokers: Iterable[ConfigDef], *names: str) -> Iterator[ConfigDef]:
-    """The definitions of the groups' settings called `names`, from those of brokers. Each one has a
-    broker's setting for its smallest and its largest value."""
+    """Derive the definitions of the named per-group settings from the brokers' settings that they
+    override. Each is limited by the brokers' matching `min` and `max` settings."""
     known = {definition.name: definition for definition in brokers}
     for name in names:
         kind, _, rest = name.partition(".")

@@ -28,7 +28,8 @@ BACKOFF_MS_MAX = 86_400_000
 
 
 def _first_age_ms(text: str) -> float:
-    """How old the first record may be."""
+    """Parse `share.auto.offset.reset` as the maximum age of a new group's first record: 0 for
+    latest, and infinity for earliest."""
     if text.startswith(BY_DURATION):
         return float(iso_duration_ms(text.removeprefix(BY_DURATION)))
     return {"latest": 0.0, "earliest": inf}[OneOfWords(("latest", "earliest")).parse(text)]

@@ -53,7 +53,8 @@ STREAMS_GROUPS: tuple[ConfigDef, ...] = (
 
 
 def _own(name: str, limit: str = "") -> ConfigDef:
-    """A group's setting that has no smallest value."""
+    """Derive a per-group setting that has no minimum. `limit` names the broker's setting with its
+    maximum, if any."""
     (definition,) = [each for each in STREAMS_GROUPS if each.name == PREFIX + name]
     return replace(
         definition,

@@ -9,8 +9,8 @@ from metadata.settings.topics import INT32
 
 
 def timeouts(kind: str, removal: str) -> Iterator[ConfigDef]:
-    """The brokers' settings for groups of this `kind`, each with its smallest and largest value.
-    `removal` describes the session timeout."""
+    """Define the session timeout and the heartbeat interval for this kind of group, each with its
+    `min` and `max` setting. `removal` is the documentation of the session timeout."""
     heartbeats = f"How often members of {kind} groups are told to send heartbeats."
     for name, default, high, documentation in (
         ("session.timeout.ms", "45000", "60000", removal),

@@ -1,9 +1,12 @@
 """Translates the settings of an Apache Kafka broker to those of quorate.
 
-Most names and values are the same. `translation` sorts out the others: what has no effect here is
-ignored and named, and what protects something in Kafka and would not here is refused. `listeners`
-turns the controller's listener into the peer listener. `variables` reads the `KAFKA_*` variables of
-Kafka's container images. Pure: the caller reads files and the environment.
+Most names and values are the same. A setting that has no effect here is ignored with a warning, and
+one that protects something in Kafka but would not here is refused. The caller reads the files and
+the environment.
+
+- `translation` decides what becomes of each setting, and `result` holds the outcome.
+- `listeners` turns the controller's listener into the peer listener.
+- `variables` reads the `KAFKA_*` variables of Kafka's container images.
 """
 
 from __future__ import annotations

@@ -20,7 +20,8 @@ PROTOCOLS, CONTROLLERS = "listener.security.protocol.map", "controller.listener.
 INTER_NAME, INTER_PROTOCOL = "inter.broker.listener.name", "security.inter.broker.protocol"
 BOOTSTRAP: Final = "controller.quorum.bootstrap.servers"
 _PEER_PORTS: Final = range(9192, 9292)
-"""For a broker that has no listener of a controller: the first that it does not use otherwise."""
+"""A broker without a controller listener gets the first of these ports that it does not otherwise
+use as its peer port."""
 _PROTECTED: Final = ("SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _ENCRYPTED: Final = frozenset(["SSL", "SASL_SSL"])
 _TLS: Final = frozenset([definition.name for definition in TLS])
@@ -97,7 +98,7 @@ def _for_clients(
 def _peer_address(
     peer: Endpoint, voter: VoterAddress | None, for_brokers: Endpoint | None, host: str
 ) -> Endpoint:
-    """Where the others reach this broker."""
+    """Return the address at which other brokers reach this broker's peer listener."""
     if voter is not None:
         return peer._replace(host=voter.host, port=voter.port)
     if not peer.wildcard:
@@ -106,7 +107,8 @@ def _peer_address(
 
 
 def _protocols(rest: dict[str, str], names: list[str], overrides: Mapping[str, str]) -> set[str]:
-    """The security protocols of these listeners. Takes the one between brokers out of `rest`."""
+    """Return the protocols other than PLAINTEXT that the named listeners use, and remove
+    `security.inter.broker.protocol` from `rest`."""
     pairs = [pair.upper().partition(":") for pair in rest.get(PROTOCOLS, "").split(",")]
     mapped = {name.strip(): protocol.strip() for name, _, protocol in pairs}
     found = {rest.pop(INTER_PROTOCOL, "").upper(), *[mapped.get(name, name) for name in names]}
@@ -118,7 +120,8 @@ def _protocols(rest: dict[str, str], names: list[str], overrides: Mapping[str, s
 def _move_own_settings(
     rest: dict[str, str], result: Translation, controllers: list[str], inter: str
 ) -> None:
-    """The peer listener gets the certificates of the controller's, or else of the brokers'."""
+    """Give the peer listener the TLS settings of Kafka's controller listener, or else of its
+    inter-broker listener."""
     for listener in (inter, *reversed(controllers)):
         prefix = f"{LISTENER_PREFIX}{listener.lower()}."
         for name in [name for name in rest if name.startswith(prefix)]:
@@ -139,7 +142,12 @@ def _for_peers(
     own: Mapping[str, str],
     result: Translation,
 ) -> None:
-    """`needs`: the protocols with which Kafka protects this traffic. `alone`: the only voter."""
+    """Configure the peer listener with as much protection as Kafka's settings ask for, or refuse
+    them.
+
+    `needs` has the protocols with which Kafka protects this traffic. `alone` means that this broker
+    is the only voter.
+    """
     source = PROTOCOLS if PROTOCOLS in own else INTER_PROTOCOL if needs else LISTENERS
     chosen = "peer.listener" in own or f"{LISTENER_PREFIX}peer.ssl.keystore.location" in own
     has_secret, tls = "peer.secret" in own, bool(needs & _ENCRYPTED)

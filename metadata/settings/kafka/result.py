@@ -1,4 +1,4 @@
-"""What became of each of Kafka's settings."""
+"""Holds the result of translating a Kafka broker's settings: those used, ignored and refused."""
 
 from __future__ import annotations
 
@@ -11,25 +11,28 @@ class Translation:
     """Settings for `load_settings`, and what the operator has to know about the rest."""
 
     settings: dict[str, str] = field(default_factory=dict)
-    """By quorate's names. A malformed value is still in here: loading reports it."""
+    """These are the translated settings, by quorate's names. Malformed values are kept, so that
+    loading reports them."""
     sources: dict[str, str] = field(default_factory=dict)
-    """For each of `settings`, the given name that it comes from."""
+    """This maps each translated setting to the original setting that it comes from."""
     ignored: list[str] = field(default_factory=list)
-    """Given names that have no effect."""
+    """These original settings have no effect in quorate."""
     refused: dict[str, str] = field(default_factory=dict)
-    """Given names that must stop the start, each with the reason."""
+    """These original settings prevent the broker's start. Each is mapped to the reason."""
     notes: list[str] = field(default_factory=list)
-    """Sentences on what works differently than in Kafka."""
+    """These messages tell the operator what works differently than in Kafka."""
 
     def put(self, name: str, text: str, source: str = "") -> None:
-        """Set `name`, because of the given setting `source`."""
+        """Set quorate's setting `name`, and record that it comes from the original setting
+        `source`."""
         self.settings[name], self.sources[name] = text, source or name
 
     def problems(self, spelled: Callable[[str], str] = str) -> list[str]:
-        """One sentence for each refused setting. `spelled` gives a name as the user wrote it."""
+        """Return a message for each refused setting. `spelled` returns a name as the user wrote
+        it."""
         return [f"{spelled(name)}: {reason}" for name, reason in self.refused.items()]
 
     def warnings(self, spelled: Callable[[str], str] = str) -> list[str]:
-        """One sentence with all ignored names, and the notes."""
+        """Return one warning that lists all ignored settings, followed by the notes."""
         names = ", ".join(sorted(map(spelled, self.ignored)))
         return [*([f"without effect in quorate: {names}"] if names else []), *self.notes]

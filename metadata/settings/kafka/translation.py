@@ -26,7 +26,8 @@ _SECURITY: Final = re.compile(
     r"|secur|authori[sz]|authenticat|oauth|kerberos|principal|passw|credential|secret|certific"
     r"|keystore|truststore|encrypt|^config\.providers|^max\.connections\.per\.ip\.overrides"
 )
-"""Names of settings that protect something. It errs on the side of refusing."""
+"""This matches the names of security settings, which are refused if they cannot be honoured. In
+doubt, it matches."""
 _AS_A_CLIENT: Final = re.compile(
     r"(zookeeper|confluent\.(metrics\.reporter|license|telemetry)|producer|consumer|log4j2?)\..*"
     r"|(listener\.name\..+\.)?("
@@ -37,22 +38,23 @@ _AS_A_CLIENT: Final = re.compile(
     r"|ssl\.(keystore|truststore)\.password|ssl\.allow\.(dn|san)\.changes"
     r"|ssl\.secure\.random\.implementation)"
 )
-"""Those among them that only say how Kafka connects to others, what it logs, or how Java reads its
-stores."""
+"""These settings look like security settings, but can be ignored: they only say how Kafka connects
+to others, what it logs, or how Java reads its key stores."""
 _WITHOUT_MEANING: Final = frozenset(
     [("broker.id", "-1"), ("security.protocol", "PLAINTEXT"), ("ssl.client.authentication", "NONE")]
 )
-"""These ask for nothing: any id, and no protection."""
+"""These values request nothing (any broker id, no protection), so they are ignored."""
 _LISTS: Final = ("process.roles", LISTENERS, ADVERTISED, PROTOCOLS, CONTROLLERS, VOTERS)
 _POLICY: Final = "log.cleanup.policy"
-"""Its empty value keeps all records, unlike its default."""
+"""An empty value of this setting is not dropped, because it keeps all records, unlike the
+default."""
 _PREFERRED: Final[tuple[tuple[str, ...], ...]] = (
     ("node.id", "broker.id"),
     ("log.dirs", "log.dir"),
     ("log.retention.ms", "log.retention.minutes", "log.retention.hours"),
     ("log.roll.ms", "log.roll.hours"),
 )
-"""Names of one setting. Kafka takes the first that is given."""
+"""Each tuple has alternative names of one setting. As in Kafka, the first that is given wins."""
 _STORE_TYPES: Final = {"jks": "JKS", "p12": "PKCS12", "pfx": "PKCS12"}
 
 
@@ -121,7 +123,8 @@ def _sort(name: str, text: str, result: Translation) -> None:
 
 
 def _is_a_missing_feature(definition: ConfigDef, text: str) -> bool:
-    """Whether a refused value is right for Kafka, and not a mistake."""
+    """Return whether a refused value is valid in Kafka, and so a missing feature and not a
+    mistake."""
     rule = definition.rule
     if isinstance(rule, OneOfWords):
         return text in dict(rule.refused) or definition.name.endswith(".class")
@@ -129,7 +132,8 @@ def _is_a_missing_feature(definition: ConfigDef, text: str) -> bool:
 
 
 def _complete(result: Translation) -> None:
-    """Add what Kafka needs no setting for."""
+    """Set the type of each key store and trust store from its file's extension, unless it is
+    given."""
     settings = result.settings
     for name, text in list(settings.items()):
         kind = _STORE_TYPES.get(text.rpartition(".")[2].lower())

@@ -18,7 +18,7 @@ from metadata.settings.kafka.result import Translation
 from metadata.settings.kafka.translation import translate
 
 SECRETS: Final = "/etc/kafka/secrets"
-"""Where names of files are relative to."""
+"""The images' variables name key and password files relative to this directory."""
 _CLUSTER_IDS: Final = ("kraft.cluster.id", "cluster.id")
 _CONTROLLER: Final = re.compile(r"(?<![\w-])CONTROLLER://", re.IGNORECASE)
 _JAAS_OPTION: Final = "-Djava.security.auth.login.config="
@@ -32,18 +32,18 @@ _ONLY_SCRAM: Final = re.compile(r'\s*[\w.]+\.ScramLoginModule\s(?:[^";]|"[^"]*+"
 
 
 class Variables(NamedTuple):
-    """What the variables ask for."""
+    """The settings, cluster id and users that the variables of a Kafka image specify."""
 
     translation: Translation
     spellings: Mapping[str, str]
-    """The variable of each name in `translation`."""
+    """This maps each original setting's name in `translation` to the variable that gave it."""
     cluster_id: str
-    """Empty if not given."""
+    """This is the cluster id, or an empty string if no variable gives one."""
     users: Mapping[str, str]
-    """Passwords by user, for a new cluster."""
+    """A new cluster gets these users. The values are their passwords."""
 
     def spelled(self, name: str) -> str:
-        """The variable that gave a name."""
+        """Return the variable that gave the setting, or else the setting's own name."""
         return self.spellings.get(name, name)
 
 
@@ -84,7 +84,8 @@ def read_variables(
 
 
 def _users(given: dict[str, str], refused: dict[str, str]) -> dict[str, str]:
-    """Bitnami's users, who authenticate with PLAIN or SCRAM."""
+    """Return the passwords of the users in Bitnami's variables, and enable PLAIN and SCRAM for
+    them."""
     if "client.users" not in given:
         return {}
     names, passwords = (
@@ -106,7 +107,7 @@ def _quoted(text: str) -> str:
 
 
 def _secret(given: dict[str, str]) -> None:
-    """Bitnami's credentials between brokers become the secret that they share."""
+    """Derive `peer.secret` from Bitnami's controller or inter-broker password."""
     words = [given.pop(f"{side}.password", "") for side in ("controller", "inter.broker")]
     for side in ("controller", "inter.broker"):
         given.pop(f"{side}.user", "")
@@ -116,7 +117,7 @@ def _secret(given: dict[str, str]) -> None:
 
 
 def _files(given: dict[str, str], spellings: dict[str, str], read: Callable[[str], str]) -> None:
-    """Stores and passwords that are given as names of files in SECRETS."""
+    """Resolve the key stores and passwords that are given as names of files in SECRETS."""
     for part in ("key", "keystore", "truststore"):
         for written, meant in (("filename", "location"), ("credentials", "password")):
             source, name = f"ssl.{part}.{written}", f"ssl.{part}.{meant}"
@@ -132,7 +133,7 @@ def _java_options(
     refused: dict[str, str],
     read: Callable[[str], str],
 ) -> None:
-    """The file of JAAS. Other options that concern security cannot be honoured."""
+    """Read the JAAS file that KAFKA_OPTS names, and refuse Java's other security options."""
     options = given.get("opts", "").replace('"', " ").split()
     for option in options:
         if option.startswith(_JAAS_OPTION):

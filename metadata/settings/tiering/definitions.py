@@ -19,7 +19,7 @@ from metadata.settings.tiering.url import plain_endpoint, plain_url
 INT64 = 2**63 - 1
 AS_RETENTION = -2
 UPLOADS_MAX, READS_MAX = 16, 64
-"""Of a broker at the same time."""
+"""A broker runs at most this many uploads to, and reads from, the object store at the same time."""
 ENABLE = "remote.storage.enable"
 RESTORE_FROM = "remote.log.restore.from"
 RESTORE_INTO = "remote.log.restore.into"
@@ -29,16 +29,17 @@ MOVED_FROM = "remote.log.storage.moved.from"
 UPLOAD_AGE = "remote.log.storage.upload.max.age.ms"
 SCRUB_RATE = "remote.log.storage.scrub.bytes.per.second"
 REMOTE_STATE = "remote.log.state"
-"""No setting: DescribeConfigs answers this name with the state of tiered storage."""
+"""This name is not a setting. DescribeConfigs returns the state of tiered storage under it."""
 TOPIC_FOLDER = r"[A-Za-z0-9_=+-][A-Za-z0-9._+-]{0,99}/[0-9a-f]{32}"
-"""The ids of the cluster and of the topic."""
+"""A topic's folder in the object store is named by the cluster's id and the topic's id."""
 _URL = Parsed(plain_url, "a URL like s3://BUCKET/PATH")
 _RANGE = re.compile(r"([0-9]{1,18})-([0-9]{1,18})")
 
 
 @lru_cache(maxsize=16)
 def restored_offsets(text: str) -> tuple[tuple[int, int], ...]:
-    """The value of RESTORE_OFFSETS: start and end by partition. Raises ValueError."""
+    """Parse `remote.log.restore.offsets` into a (start, end) pair for each partition. Raises
+    ValueError."""
     ranges = []
     for each in text.split(",") if text else ():
         found = _RANGE.fullmatch(each)

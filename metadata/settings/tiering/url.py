@@ -50,9 +50,10 @@ class ObjectStoreUrl(NamedTuple):
 
     scheme: str
     bucket: str
-    """Azure calls it a container. Empty for a folder."""
+    """This is the bucket, which Azure calls a container. It is empty for a `file://` URL."""
     path: str
-    """Inside the bucket, without a `/` at either end; or the absolute path of the folder."""
+    """This is the path inside the bucket, without a `/` at either end, or a folder's absolute
+    path."""
 
     def __str__(self) -> str:
         if self.scheme == "file":
@@ -61,7 +62,7 @@ class ObjectStoreUrl(NamedTuple):
 
 
 def parse_url(text: str, names: InputNames = BROKER_INPUTS) -> ObjectStoreUrl:
-    """Raises ValueError with the reason."""
+    """Parse an object store's URL. Raises ValueError with a reason that never quotes the text."""
     scheme, found, rest = text.strip().partition("://")
     scheme = scheme.lower()
     if scheme in ("http", "https"):
@@ -95,12 +96,13 @@ def parse_url(text: str, names: InputNames = BROKER_INPUTS) -> ObjectStoreUrl:
 
 
 def plain_url(text: str) -> str | None:
-    """The URL in its one spelling; None for an empty text."""
+    """Return the canonical spelling of an object store's URL, or None for an empty text."""
     return str(parse_url(text)) if text else None
 
 
 def plain_endpoint(text: str) -> str | None:
-    """The address without a `/` at its end; None for an empty text."""
+    """Validate the address of an object store's server, and return it without a trailing `/`.
+    Return None for an empty text."""
     if "@" in text or "?" in text:
         raise ValueError(f"credentials belong into {BROKER_INPUTS.credentials}")
     if text and not _ENDPOINT.fullmatch(text):
