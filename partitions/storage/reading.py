@@ -100,7 +100,7 @@ def read_file(
         if start == end:
             max_bytes = max(max_bytes, missing)
         wanted = max(wanted, max_bytes, missing)
-    raise segment.corrupt(stop, f"offset {offset} should be before")
+    raise segment.corrupt(stop, f"the batches before this byte lack offset {offset}")
 
 
 def _first_read(segment: BatchFile, position: int, stop: int, max_bytes: int) -> int:
@@ -163,7 +163,7 @@ def _extent(
             epoch, until = epoch_at(epochs, base)
         if term != epoch:
             raise segment.corrupt(
-                file_position.position + at, f"leader epoch {term} where {epoch} was"
+                file_position.position + at, f"the batch has leader epoch {term} instead of {epoch}"
             )
         after = at + length + LENGTH_PREFIX_BYTES
         if start < 0 and base + delta >= offset:

@@ -157,7 +157,7 @@ class BatchFile(ABC):
                     raise self.corrupt(position + at, "this is not a batch")
                 base = header.base_offset
                 if base != expected >= 0 and not (self.has_gaps and base > expected):
-                    text = f"offset {base} where {expected} was due"
+                    text = f"the batch has offset {base} instead of {expected}"
                     raise self.corrupt(position + at, text)
                 expected = header.next_offset
                 yield position + at, header

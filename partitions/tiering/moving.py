@@ -67,7 +67,7 @@ class MoveCheck:
         if not (self._workers and self._has_advanced):
             return ""
         return (
-            f"has still to look for the objects of {self._partitions_left} partition(s) there, "
+            f"has yet to check the objects of {self._partitions_left} partition(s) there, "
             "and goes on: repeat the command"
         )
 

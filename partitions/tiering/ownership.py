@@ -65,7 +65,7 @@ during each listing."""
 OnDone = Callable[[bool], None]
 _UNKNOWN: Final = "the object store has the token of another cluster with the same id"
 _RECOVERED: Final = "it was restored from snapshots, or its metadata was recovered by force"
-_STARTING: Final = "the cluster has just started, and waits whether another one owns its objects"
+_STARTING: Final = "the cluster has just started, and checks that no other one owns its objects"
 _NO_CONTROLLER: Final = "without a controller, it is unknown which cluster owns the objects"
 
 
@@ -258,7 +258,9 @@ class Ownership:
                 return self._compared(stored, began_us, "")
             if after == before:
                 return self._compared(stored, began_us, _UNKNOWN)
-        raise ObjectStoreUnavailable("the object store lists its owner too slowly")
+        raise ObjectStoreUnavailable(
+            "the object store is too slow: the owner token changed during each listing"
+        )
 
     def _compared(self, stored: Stored, began_us: int, refusal: str) -> Stored:
         if self._was_recovered():

@@ -205,7 +205,7 @@ class Scheduler:
         except Exception as error:
             if not boundary_of(self._reactor).contain(f"duty {self._kind}", error):
                 return False
-            text = f"an unexpected {type(error).__name__}, which the broker's log has"
+            text = f"an unexpected {type(error).__name__}; see the broker's log"
         raise ObjectStoreUnavailable(text)
 
     def _ended(self, job: Job, result: bool | ObjectStoreError) -> None:

@@ -258,7 +258,7 @@ class Tiering:
             work = f"{failing[0].name}{more}"
             return f"tiered storage fails for {work}, and local data is kept: {failing[0].problem}"
         if failure := self.ownership.failure:
-            return f"tiered storage fails for the token of its owner: {failure}"
+            return f"tiered storage fails to check or renew its owner token: {failure}"
         if unread := self._manager.remote.last_error:
             return f"the last read from tiered storage has failed: {unread}"
         for first in (damaged := self._with_damage())[:1]:

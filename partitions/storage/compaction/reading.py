@@ -56,7 +56,7 @@ class CompactionReader:
         file = self._fs.open(index_name(source.path))
         try:
             if file.pread(file.size(), 0) != index.encode():
-                raise _corrupt(source, source.size, "the batches before differ from the index")
+                raise _corrupt(source, source.size, "the batches do not match their index")
         finally:
             file.close()
 
@@ -91,7 +91,10 @@ def _check(
     if not plausible(header):
         raise _corrupt(source, position, "this is not a batch")
     if header.base_offset < offset or header.next_offset > source.end:
-        text = f"offsets {header.base_offset} to {header.last_offset}, after offset {offset - 1}"
+        text = (
+            f"the batch has offsets {header.base_offset} to {header.last_offset}, "
+            f"outside of the expected {offset} to {source.end - 1}"
+        )
         raise _corrupt(source, position, text)
     if not crc_matches(batch, header):
         raise _corrupt(source, position, "the batch's CRC does not match its content")

@@ -126,7 +126,7 @@ class _Batches:
             or header.leader_epoch != epoch
             or self.index.size + header.size > self._segment.size
         ):
-            raise self._fault(f"the batch after offset {self.end - 1} is impossible")
+            raise self._fault(f"the batch after offset {self.end - 1} has an invalid header")
         return header
 
     def _end_batch(self, header: BatchHeader) -> None:

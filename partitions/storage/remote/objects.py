@@ -85,7 +85,7 @@ class Packer:
         """Read and check the next part of the upload; parts must be read in order. Raises
         CorruptLog, and OSError, also if the file was removed."""
         if position != self._read_bytes:
-            raise ValueError(f"byte {position} was asked for where {self._read_bytes} was due")
+            raise ValueError(f"byte {position} was requested, but byte {self._read_bytes} is next")
         upload, pieces, end = self._upload, [], position + length
         while position < end:
             pieces.append(self._read_file(position, end - position))
@@ -170,7 +170,9 @@ class Packer:
         if header.base_offset >= self._epoch_end:
             self._epoch, self._epoch_end = epoch_at(self._upload.epochs, header.base_offset)
         if header.leader_epoch != self._epoch:
-            raise self._corrupt(f"leader epoch {header.leader_epoch} where {self._epoch} was")
+            raise self._corrupt(
+                f"the batch has leader epoch {header.leader_epoch} instead of {self._epoch}"
+            )
         if not crc_matches(batch, header):
             raise self._corrupt("the batch's CRC does not match its content")
         if self._position >= self._next_point:

@@ -374,7 +374,7 @@ def _after(
 
 def _fenced(producer_id: int, epoch: int, state: ProducerState) -> InvalidProducerEpoch:
     return InvalidProducerEpoch(
-        f"producer {producer_id} has epoch {state.epoch} here, the request {epoch}"
+        f"producer {producer_id} is fenced: its epoch is {state.epoch}, but the request has {epoch}"
     )
 
 

@@ -316,6 +316,6 @@ class SegmentTables:
 
     def _corrupt(self, begin: int, end: int) -> CorruptLog:
         return CorruptLog(
-            f"{self.path} at bytes {begin} to {end}: records are damaged or missing that do not "
-            "follow from the segment. This replica must not vote"
+            f"{self.path} at bytes {begin} to {end}: records are damaged or missing that cannot "
+            "be rebuilt from the segment. This replica must not vote"
         )
