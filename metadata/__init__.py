@@ -1,23 +1,34 @@
-"""Replicated metadata in a Raft group.
+"""This package has the embedded key-value store, and the metadata of a Kafka cluster.
 
-For other programs: a small, replicated, linearizable key-value store, embedded in their process.
-`docs/embed/store.md` is the guide.
+The store is small, replicated and linearizable, and runs inside the process of the program that
+uses it. Programs import this package as `quorate.store`, and `docs/embed/store.md` is the guide.
 
-    async with metadata.open("data", "10.0.0.1:7001", ["10.0.0.2:7001", "10.0.0.3:7001"]) as store:
+    import quorate.store
+
+    peers = ["10.0.0.2:7001", "10.0.0.3:7001"]
+    async with quorate.store.open("data", "10.0.0.1:7001", peers) as store:
         await store.put("greeting", "hello")
 
-`metadata.blocking` and `metadata.aio` are the same for threads and for asyncio, `metadata.tooz` is
-a driver for OpenStack's tooz. The names of `__all__` are loaded on first use.
+That API runs on trio. The names in `__all__` are loaded on first use. There are other ways to use
+the store:
 
-`store` has the replicated state and the members' logic, `host` runs it on trio; `rpc` sends
-requests between nodes, also between brokers.
+- `blocking` has the same API for threads, and `aio` for asyncio.
+- `tooz` is a driver for OpenStack's tooz, and `syncobj` replaces PySyncObj.
+- `etcd` serves etcd's v3 API.
 
-Only for the broker:
+These modules implement the store, and the broker uses them too:
 
-- `cluster`: the metadata of a Kafka cluster (topics, brokers, settings), and the controller's
+- `store` has the replicated state and the logic of a member. `host` runs both on trio.
+- `rpc` sends requests between nodes, which are members of a store or brokers.
+- `input` parses files and values as people write them.
+
+These are only for the broker:
+
+- `cluster` has the metadata of a Kafka cluster (topics, brokers, settings), and the controller's
   decisions.
-- `quorum`: the metadata quorum in brokers: voters, observers, the controller and its clients.
-- `settings`: the table of all settings, and how files, environment and flags become values.
+- `quorum` runs the metadata quorum in brokers: voters, observers, the controller and its clients.
+- `settings` has the table of all settings, and turns files, environment and flags into values.
+- `former_names` keeps names working that this package once exported.
 """
 
 from __future__ import annotations

@@ -1,11 +1,14 @@
-"""Stores for programs on asyncio.
+"""This module is the key-value store's API for programs that use asyncio.
 
-    async with metadata.aio.open("data", "127.0.0.1:7001", ["127.0.0.1:7002"]) as store:
+    from quorate.store import aio
+
+    async with aio.open("data", "127.0.0.1:7001", ["127.0.0.1:7002"]) as store:
         await store.put("greeting", "hello")
         async with store.lock("cron") as held:
-            ...                                cancelled, and LeaseLost raised, if it is lost
+            ...  # If the lock is lost, this block is cancelled, and LeaseLost is raised.
 
-Names, types and errors are those of `metadata.Store`, which runs on trio in a separate thread.
+Methods, types and errors are those of `quorate.store.Store`, which runs on trio in a separate
+thread.
 """
 
 from __future__ import annotations
@@ -29,7 +32,8 @@ from metadata.store.values import Event, Key
 P = ParamSpec("P")
 T = TypeVar("T")
 CANCEL_AGAIN_S: Final = 1.0
-"""Code in a block may swallow a cancellation, as `asyncio.wait_for` can before Python 3.12."""
+"""A task that has lost its lease is cancelled again at this interval, until it leaves its block.
+Its code may swallow a cancellation, as `asyncio.wait_for` can before Python 3.12."""
 
 
 @async_block
@@ -39,7 +43,7 @@ def open(  # as `metadata.open`
     peers: Sequence[str] = (),
     **options: Unpack[OpenOptions],
 ) -> AbstractAsyncContextManager[Store]:
-    """Be a member of a store while the block runs; see `metadata.open`."""
+    """Run a member of a store during an `async with` block. See `quorate.store.open`."""
     return _opened(lambda: opening.open_store(directory, address, peers, **options))
 
 
@@ -47,7 +51,7 @@ def open(  # as `metadata.open`
 def connect(
     *addresses: str, **options: Unpack[ConnectOptions]
 ) -> AbstractAsyncContextManager[Store]:
-    """Use a store whose members run elsewhere; see `metadata.connect`."""
+    """Connect to a store whose members run in other processes. See `quorate.store.connect`."""
     return _opened(lambda: client.connect(*addresses, **options))
 
 
@@ -89,7 +93,8 @@ def _call(
 
 
 class _Cancellation:
-    """Cancels the current task from the store's thread, but only until it has left its block."""
+    """This lets the store's thread cancel an asyncio task whose lease is lost, but only while the
+    task is still inside the `async with` block that holds the lease."""
 
     def __init__(self) -> None:
         task = asyncio.current_task()
@@ -109,7 +114,8 @@ class _Cancellation:
             self._task.get_loop().call_later(CANCEL_AGAIN_S, self._cancel)
 
     def withdraw(self) -> bool:
-        """The block has ended. Returns whether this has cancelled the task, and nobody else."""
+        """Stop cancelling the task, because it has left its block. Return whether the task was
+        cancelled by this object and by nobody else."""
         self._has_left = True
         for _ in range(self._count):
             self._task.uncancel()
@@ -120,7 +126,8 @@ class _Cancellation:
 async def _inside(
     holding: HeldBlock, withdraw: Callable[[], bool] = lambda: False
 ) -> AsyncIterator[Any]:
-    """Enter and leave a block. As on trio, the program's own exception goes before a loss."""
+    """Enter and leave a block that runs in the store's thread. As on trio, an exception of the
+    program takes precedence over LeaseLost."""
     try:
         yield await asyncio.wrap_future(holding.entered)
     except BaseException as error:
@@ -147,7 +154,7 @@ def _block(
 
 
 class Store:
-    """A replicated key-value store. Created by `open` and `connect`."""
+    """This is a replicated key-value store for asyncio. `open` and `connect` create it."""
 
     def __init__(self, thread: StoreThread) -> None:
         self.thread = thread
@@ -198,21 +205,22 @@ class Store:
     async def watch(
         self, key: Key | None = None, **wanted: Unpack[WatchOptions]
     ) -> AsyncIterator[Events]:
-        """Watch a key or a range, as `metadata.Store.watch` does."""
+        """Watch a key or a range for changes. See `quorate.store.Store.watch`."""
         following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
         async with _inside(following.holding):
             yield Events(following)
 
 
 class Events:
-    """An iterator of changes. Created by `Store.watch`."""
+    """This asynchronous iterator yields the changes that `Store.watch` observes."""
 
     def __init__(self, following: EventReader) -> None:
         self._following = following
 
     @property
     def revision(self) -> int:
-        """The revision up to which all changes were processed: watch `after` it to continue."""
+        """All changes up to this revision were processed. Pass it as `after` to resume the
+        watch."""
         return self._following.revision
 
     def __aiter__(self) -> Events:

@@ -1,12 +1,15 @@
-"""Stores for programs without an event loop: scripts, threads, Flask.
+"""This module is the key-value store's API for programs without an event loop, such as scripts and
+Flask applications.
 
-    store = metadata.blocking.open("data", "127.0.0.1:7001", ["127.0.0.1:7002", "127.0.0.1:7003"])
+    from quorate.store import blocking
+
+    store = blocking.open("data", "127.0.0.1:7001", ["127.0.0.1:7002", "127.0.0.1:7003"])
     store.put("greeting", "hello")
     with store.lock("cron") as held:
-        held.check()                           raises LeaseLost once others may hold it
+        held.check()  # This raises LeaseLost once another process may hold the lock.
 
-Names, types and errors are those of `metadata.Store`, which runs on trio in a separate thread. Any
-thread may call.
+Methods, types and errors are those of `quorate.store.Store`, which runs on trio in a separate
+thread. Any thread may call them.
 """
 
 from __future__ import annotations
@@ -46,9 +49,10 @@ def open(  # as `metadata.open`
     cancel: threading.Event | None = None,
     **options: Unpack[OpenOptions],
 ) -> Store:
-    """Be a member of a store until it is closed; see `metadata.open`.
+    """Run a member of a store until the returned `Store` is closed. See `quorate.store.open`.
 
-    The wait for the other members ends with Closed when another thread sets `cancel`.
+    The first start waits for the other members. If another thread sets `cancel`, that wait raises
+    Closed.
     """
     if cancel is not None and not hasattr(cancel, "is_set"):
         raise wrong_type("cancel", "a threading.Event", cancel)
@@ -56,15 +60,15 @@ def open(  # as `metadata.open`
 
 
 def connect(*addresses: str, **options: Unpack[ConnectOptions]) -> Store:
-    """Use a store whose members run elsewhere; see `metadata.connect`."""
+    """Connect to a store whose members run in other processes. See `quorate.store.connect`."""
     return Store(lambda: client.connect(*addresses, **options))
 
 
 class Held(Generic[T_co]):
-    """The lease, lock or leadership that a block holds, as `it`; its attributes are available here
-    too.
+    """This wraps the lease, lock or leadership that a `with` block holds. The wrapped object is the
+    attribute `it`, whose own attributes are available here too.
 
-    A thread cannot be cancelled: call `check` before critical operations.
+    A thread cannot be cancelled when its lease is lost, so call `check` before critical operations.
     """
 
     it: T_co
@@ -100,9 +104,10 @@ class Held(Generic[T_co]):
 
     @property
     def is_held(self) -> bool:
-        """Whether it is certainly still held.
+        """Return whether the lease, lock or leadership is certainly still held.
 
-        This also checks the clock: after a pause of the process, this thread may run first.
+        This also checks the clock, because after a pause of the process the caller may run before
+        the store's thread has noticed the loss.
         """
         it: Any = self.it
         return not self._lost and bool(it.is_held)
@@ -111,7 +116,7 @@ class Held(Generic[T_co]):
         return int(self.it)
 
     def check(self) -> None:
-        """Raise LeaseLost once others may hold it."""
+        """Raise LeaseLost unless the lease, lock or leadership is certainly still held."""
         if self._failure is not None:
             raise LeaseLost(f"others may hold the lock now: {self._failure}") from self._failure
         it: Any = self.it
@@ -120,7 +125,7 @@ class Held(Generic[T_co]):
             raise LeaseLost("others may hold the lock now")
 
     def lose(self, failure: Exception | None = None) -> None:
-        """Mark it as lost: others may hold it. `failure` is what has ended the store, if any."""
+        """Mark the lease or lock as lost. `failure` is the error that closed the store, if any."""
         self._failure = failure
         self._lost = True
 
@@ -148,7 +153,8 @@ def _call(
 
 @contextmanager
 def _left(holding: HeldBlock) -> Iterator[None]:
-    """Leave the block at the end, and wait for it."""
+    """When the `with` statement ends, leave the block in the store's thread, and wait until that is
+    done."""
     try:
         yield
     except GeneratorExit:  # garbage collected: this may be any thread, also the store's
@@ -178,7 +184,8 @@ def _block(
 
 
 class Store:
-    """A replicated key-value store. Close it, or use it in a `with`."""
+    """This is a replicated key-value store with blocking calls. Call `close` when you are done with
+    it, or use it in a `with` statement."""
 
     def __init__(self, opener: Opener, cancel: threading.Event | None = None) -> None:
         self.thread = thread = StoreThread(opener)
@@ -250,7 +257,7 @@ class Store:
     @block
     @contextmanager
     def view(self, prefix: Key, **options: Unpack[ViewOptions]) -> Iterator[View]:
-        """A local copy of the keys with a prefix; see `metadata.Store.view`."""
+        """Keep a local copy of the keys with a prefix. See `quorate.store.Store.view`."""
         holding = HeldBlock(self.thread, self.thread.store.view(prefix, **options), lambda: None)
         with _left(holding):
             yield holding.entered.result()
@@ -264,11 +271,11 @@ class Store:
         timeout: float | None = None,
         **wanted: Unpack[WatchOptions],
     ) -> Iterator[Events]:
-        """Watch as `metadata.Store.watch` does. Leaving the block raises Closed in pending
-        iterations.
+        """Watch a key or a range for changes. See `quorate.store.Store.watch`.
 
-        An iteration raises TimeoutError after `timeout` seconds without an event. The watch goes
-        on, and loses nothing.
+        An iteration raises TimeoutError after `timeout` seconds without an event; the watch
+        continues, and loses nothing. Leaving the block raises Closed in threads that still wait for
+        an event.
         """
         timeout = wait_s("timeout", timeout)
         following = EventReader(self.thread, self.thread.store.watch(key, **wanted))
@@ -278,7 +285,8 @@ class Store:
 
 
 class Events:
-    """An iterator of changes, for one thread at a time. Created by `Store.watch`."""
+    """This iterator yields the changes that `Store.watch` observes. Only one thread may use it at a
+    time."""
 
     def __init__(self, following: EventReader, timeout: float | None = None) -> None:
         self._following = following
@@ -286,7 +294,8 @@ class Events:
 
     @property
     def revision(self) -> int:
-        """The revision up to which all changes were processed: watch `after` it to continue."""
+        """All changes up to this revision were processed. Pass it as `after` to resume the
+        watch."""
         return self._following.revision
 
     def __iter__(self) -> Events:

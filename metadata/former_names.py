@@ -1,4 +1,5 @@
-"""Names that `metadata` has had, with the modules that have them now. Using one warns."""
+"""This module maps names that `metadata` once exported to the modules that have them now. Using a
+former name still works, and gives a warning."""
 
 from __future__ import annotations
 
@@ -21,7 +22,8 @@ HOMES = {
 
 
 class MetadataMachine:
-    """An image that follows whole entries of the metadata log."""
+    """This deprecated class applies entries of the metadata log to an in-memory image of the
+    cluster's metadata. Use `metadata.cluster.machine.MetadataStateMachine` instead."""
 
     def __init__(self, image: MetadataImage | None = None) -> None:
         from metadata.cluster.image import EMPTY_IMAGE
@@ -31,7 +33,7 @@ class MetadataMachine:
 
     @property
     def image(self) -> MetadataImage:
-        """The state after the last entry."""
+        """Return the cluster's metadata as of the last applied entry."""
         return self._image
 
     def apply(self, entry: Entry) -> ImageDelta:
@@ -48,7 +50,7 @@ class MetadataMachine:
         return delta
 
     def install(self, data: bytes) -> ImageDelta:
-        """Replace the state by a snapshot's; ImageError if that is older."""
+        """Replace the state with a snapshot. Raises ImageError if the snapshot is older."""
         from metadata.cluster.errors import ImageError
         from metadata.cluster.image import difference
         from metadata.cluster.image.snapshot import decode_snapshot
@@ -60,7 +62,7 @@ class MetadataMachine:
         return difference(before, image)
 
     def snapshot(self) -> bytes:
-        """The state as bytes, for `install`."""
+        """Serialize the state into bytes that `install` accepts."""
         from metadata.cluster.image.snapshot import encode_snapshot
 
         return encode_snapshot(self._image)

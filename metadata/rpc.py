@@ -1,12 +1,13 @@
-"""Requests from node to node over the engine's application frames.
+"""This module implements remote calls between nodes, on top of the engine's application frames.
 
-A frame is one channel byte and a CBOR list. Requests are matched to answers by a number; each has a
-deadline, and the number of open ones is bounded. There are no retries here: only the caller knows
-whether they are safe.
+A frame is one byte for its kind (request, reply or notice) and a CBOR list. A number matches each
+reply to its request. Every call has a deadline, and the number of pending calls is bounded. Nothing
+is retried here, because only the caller knows whether a retry is safe.
 
-Handlers and callers get values that their schema has checked. Malformed arguments are answered with
-INVALID_REQUEST, and a malformed answer becomes UNREADABLE: the other node may run another release.
-A handler's unexpected exception goes to the boundary, and its call is answered with UNREACHABLE.
+Handlers and callers only get values that their schema has validated, since the other node may run
+another release. Malformed arguments are answered with INVALID_REQUEST, and a malformed answer
+becomes UNREADABLE. A handler's unexpected exception goes to the process's `Boundary`, and its call
+is answered with UNREACHABLE.
 """
 
 from __future__ import annotations
@@ -30,16 +31,19 @@ REQUEST, REPLY, NOTICE = 1, 2, 3
 OPEN_CALLS_MAX = 10_000
 FRAME_BYTES_MAX = 8 * 1024 * 1024
 ITEMS_MAX = 500_000
-"""Maximum values in one frame: ten thousand topics with all their fields need a third of it."""
+"""A frame may have at most this many CBOR values. Ten thousand topics with all their fields need a
+third of that."""
 DEPTH_MAX = 112
-"""The answer to a transaction of the store with the deepest nesting needs more than 100."""
+"""A frame's CBOR may be nested this deeply. The answer to the key-value store's most deeply nested
+transaction needs more than 100 levels."""
 
 UNSUPPORTED = "UNSUPPORTED_VERSION"
 INVALID_REQUEST = "INVALID_REQUEST"
 UNREACHABLE = "UNREACHABLE"
-"""Error for a missing answer: the operation may or may not have been applied."""
+"""This error means that no answer arrived. The operation may or may not have been applied."""
 UNREADABLE = "UNREADABLE"
-"""Error for a malformed answer: the operation may or may not have been applied."""
+"""This error means that the answer was malformed or too large. The operation may or may not have
+been applied."""
 
 TEXT = Text(FRAME_BYTES_MAX)
 _NUMBER = Int(0)
@@ -49,7 +53,8 @@ _NOTICE = tuple_of(topic=TEXT, body=ANYTHING)
 
 
 class RpcAnswer(NamedTuple):
-    """The result of a call: `error` is None or the name of an error code, `message` a sentence."""
+    """This is the result of a call. On success, `error` is None. Otherwise it is the name of an
+    error code, and `message` explains it."""
 
     value: Any = None
     error: str | None = None
@@ -58,7 +63,8 @@ class RpcAnswer(NamedTuple):
 
 OnAnswer = Callable[[RpcAnswer], None]
 Handler = Callable[[ReplicaId, Any, OnAnswer], None]
-"""Called with sender, arguments and a callback, which it calls once, immediately or later."""
+"""A handler gets the sender, the arguments, and a callback for the answer. It calls that callback
+once, immediately or later."""
 Listener = Callable[[ReplicaId, Any], None]
 Send = Callable[[int, list[Buffer]], None]
 
@@ -72,12 +78,13 @@ class _Call(NamedTuple):
 
 
 class Rpc:
-    """Sends and serves calls; one per node."""
+    """This sends calls to other nodes, and dispatches their calls to handlers."""
 
     def __init__(
         self, reactor: Reactor, me: ReplicaId, send: Send, send_later: Send | None = None
     ) -> None:
-        """`send_later` may keep a frame until the next one to that node."""
+        """Take the functions that send a frame. `send_later` may delay its frame until the next one
+        to the same node."""
         self._reactor = reactor
         self._me = me
         self._send = send
@@ -86,28 +93,32 @@ class Rpc:
         self._open: dict[int, _Call] = {}
         self._next = 1
         self._callers: dict[int, object] = {}
-        """By node, a token for the present connection on which it has called."""
+        """For each calling node, this has a token of its current connection. An answer is only sent
+        if the token is still the one that its request saw."""
         self._handlers: dict[str, tuple[CborSchema, Handler]] = {}
         self._listeners: dict[str, tuple[CborSchema, Listener]] = {}
         self._complained: set[str] = set()
-        """Operations for which a malformed request or answer was logged."""
+        """A malformed request or answer was already logged for each of these operations."""
 
     def __len__(self) -> int:
-        """The number of pending calls."""
+        """Return the number of calls that wait for their answers."""
         return len(self._open)
 
     def serve(
         self, operation: str, arguments: CborSchema, handler: Handler, *, urgent: bool = True
     ) -> None:
-        """Register the handler of an operation, and the schema of its arguments. Unless it is
-        `urgent`, callers only wait for its errors, and other answers are sent later."""
+        """Register the handler of an operation, and the schema of its arguments.
+
+        Pass `urgent=False` if callers only wait for the operation's errors. Successful answers may
+        then be delayed until the next frame to that node.
+        """
         if not urgent:
             self._unhurried.add(operation)
         self._handlers[operation] = (arguments, handler)
 
     def listen(self, topic: str, body: CborSchema, listener: Listener) -> None:
-        """Register the listener to a topic's notices (messages without an answer), and their
-        schema."""
+        """Register a listener for the notices named `topic`, and the schema of their body. A notice
+        is a message that gets no answer."""
         self._listeners[topic] = (body, listener)
 
     def call(
@@ -121,9 +132,12 @@ class Rpc:
         *,
         expires_here: bool = False,
     ) -> None:
-        """Send a call to `node`; `on_answer` is called once, with UNREACHABLE after `timeout_us`.
-        `answer` is the schema of its value. A call to this node cannot be lost, so it has the time
-        limit only with `expires_here`."""
+        """Send a call to `node`. `on_answer` is called once: with the answer, or with UNREACHABLE
+        after `timeout_us`.
+
+        `answer` is the schema of the answer's value. A call to this node itself cannot be lost, so
+        it only times out if `expires_here` is set.
+        """
         if node == self._me.node:
             self._call_here(operation, arguments, on_answer, answer, timeout_us * expires_here)
             return
@@ -146,7 +160,8 @@ class Rpc:
     def _call_here(
         self, operation: str, arguments: Any, on_answer: OnAnswer, kind: CborSchema, timeout_us: int
     ) -> None:
-        """After the answer, an exception may be the caller's own, so it is left to the caller."""
+        """Serve a call that this node makes to itself. An exception that is raised after the answer
+        may come from the caller's own callback, so it is passed on to the caller."""
         is_answered = False
         timer: Timer | None = None
 
@@ -172,7 +187,7 @@ class Rpc:
             timer = self._reactor.call_at(self._reactor.now_us() + timeout_us, lambda: answer(late))
 
     def notify(self, node: int, topic: str, body: Any) -> None:
-        """Send a notice; lost if the node is not connected."""
+        """Send a notice, which gets no answer. It is dropped if the node is not connected."""
         self._send(node, encode_notice(topic, body))
 
     def _expire(self, number: int) -> None:
@@ -182,8 +197,11 @@ class Rpc:
             call.on_answer(RpcAnswer(error=UNREACHABLE, message=message))
 
     def disconnected(self, node: int) -> None:
-        """Fail the pending calls to a node whose connection was closed, and answer none of its own:
-        after a restart, it gives their numbers to other calls."""
+        """Fail the pending calls to a node whose connection was closed.
+
+        That node's own calls get no answers any more, because after a restart it reuses their
+        numbers for other calls.
+        """
         self._callers.pop(node, None)
         for number, call in list(self._open.items()):  # callers may call again at once
             if call.node == node:
@@ -251,7 +269,7 @@ class Rpc:
         handler(sender, checked, on_answer)
 
     def _complain(self, event: str, node: int, operation: str, error: SchemaError) -> None:
-        """Log the first one of each operation."""
+        """Log a malformed request or answer, but only the first one of each operation."""
         if operation not in self._complained:
             self._complained.add(operation)
             log.error(event, node=node, operation=operation, reason=str(error))
@@ -276,7 +294,7 @@ class Rpc:
     def _readable(
         self, node: int, operation: str, kind: CborSchema, answer: RpcAnswer
     ) -> RpcAnswer:
-        """The answer with its checked value, or UNREADABLE."""
+        """Validate the answer's value against its schema; return UNREADABLE if it is malformed."""
         if answer.error is not None:
             return answer
         try:
@@ -288,7 +306,8 @@ class Rpc:
 
 
 def _too_large(body: bytes, *, counts_values: bool = False) -> str:
-    """Why the other node would close the connection for this frame, which all groups share."""
+    """Return why the frame is too large, or "" if it fits. The receiver of an oversized frame would
+    close the connection, which all Raft groups share."""
     advice = "too much for one call between nodes: divide the request"
     if len(body) >= FRAME_BYTES_MAX:
         return f"{len(body)} bytes are {advice}"
@@ -301,19 +320,21 @@ def _too_large(body: bytes, *, counts_values: bool = False) -> str:
 
 
 def encode_notice(topic: str, body: Any) -> list[Buffer]:
-    """The application frame of a notice."""
+    """Encode a notice, a message that gets no answer, as an application frame."""
     return [bytes([NOTICE]), cbor2.dumps([topic, body])]
 
 
 def contain_call(reactor: Reactor, operation: str, error: Exception, on_answer: OnAnswer) -> None:
-    """End a call whose handler has raised `error`. It may have proposed something before."""
+    """Pass a handler's unexpected exception to the process's `Boundary`, and answer the call with
+    UNREACHABLE. The outcome is unknown, because the handler may already have proposed a write."""
     if boundary_of(reactor).contain(f"call {operation}", error):
         text = f"{operation}: an unexpected {type(error).__name__}; it may have taken effect"
         on_answer(RpcAnswer(error=UNREACHABLE, message=text))
 
 
 def _checked(kind: CborSchema, raw: Any, where: str) -> Any:
-    """The value, or a PeerFault: these frames have no answer that could tell the sender."""
+    """Validate a value against its schema. A mismatch raises PeerFault, because there is no answer
+    that could report it to the sender."""
     try:
         return kind.unpack(raw)
     except SchemaError as error:

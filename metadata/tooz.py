@@ -1,15 +1,17 @@
-"""A driver for tooz, OpenStack's library for groups, locks and elections.
+"""This module is a driver for tooz, OpenStack's library for groups, locks and elections.
 
     tooz.coordination.get_coordinator("quorate://10.0.0.1:7001,10.0.0.2:7001", b"me")
 
-The addresses are those of a running store's members; one is enough. `?timeout=10` is the time limit
-of a call in seconds, and also the time after which locks and memberships of a dead process expire;
-`membership_timeout` and `lock_timeout` set these separately. `secret` is that of the members, if
-they have one. `ca_cert`, `cert_cert` and `cert_key` are files for TLS, as in tooz's driver for
-etcd; `user` and `password` are for a store with authentication. No
-heartbeat is needed: the connection keeps its leases alive.
+The URL lists members of a running store; one is enough. It takes these options:
 
-Shared locks are not supported, nor is `get_member_info`, because the store has no timestamps.
+- `timeout` (default 10) limits each call, in seconds. The locks and memberships of a dead process
+  expire after the same time, unless `lock_timeout` or `membership_timeout` is set.
+- `secret` is the members' secret, if they have one.
+- `ca_cert`, `cert_cert` and `cert_key` are files for TLS, as in tooz's driver for etcd.
+- `user` and `password` are for a store with authentication.
+
+No heartbeat is needed, because the connection keeps its leases alive. Shared locks are not
+supported. Neither is `get_member_info`, because the store has no timestamps.
 """
 
 from __future__ import annotations
@@ -37,7 +39,8 @@ from raftlog.errors import Misconfigured
 T = TypeVar("T")
 
 GROUPS: Final = "tooz/groups/"
-"""Prefix of the keys GROUP/ for each group, and GROUP/MEMBER with the members' capabilities."""
+"""Below this prefix, each tooz group has a key GROUP/, and each of its members a key GROUP/MEMBER
+with that member's capabilities."""
 LEADERS: Final = "tooz/leaders/"
 LOCKS: Final = "tooz/locks/"
 TIMEOUT_S: Final = 10
@@ -57,20 +60,21 @@ def translated() -> Iterator[None]:
 
 
 class Block(Generic[T]):
-    """A context manager of the store that is entered in one call and left in another."""
+    """This keeps a `with` block of the store open across calls, as tooz's API requires."""
 
     def __init__(self, block: AbstractContextManager[blocking.Held[T]]) -> None:
         self._block = block
         self.held = block.__enter__()
 
     def leave(self) -> None:
-        """Release it; a lost lease needs no release."""
+        """Release the lease or lock that the block holds. Errors of the store are ignored, since
+        the lease then expires."""
         with suppress(StoreError):
             self._block.__exit__(None, None, None)
 
 
 class Lock(locking.Lock):
-    """`metadata.Store.lock`, which any thread may release."""
+    """This is a tooz lock, built on `quorate.store.Store.lock`. Any thread may release it."""
 
     def __init__(self, name: bytes, store: blocking.Store, ttl: int) -> None:
         super().__init__(name)
@@ -82,7 +86,8 @@ class Lock(locking.Lock):
     def acquire(
         self, blocking: bool | float = True, shared: bool = False, timeout: float | None = None
     ) -> bool:
-        """Acquire the lock: wait for it, with or without a time-out, or only try."""
+        """Acquire the lock, and return whether that succeeded. `blocking` and `timeout` decide how
+        long to wait, as in other tooz drivers."""
         if shared:
             raise tooz.NotImplemented("shared locks are not supported")
         may_wait, wait = utils.convert_blocking(blocking, timeout)
@@ -98,7 +103,7 @@ class Lock(locking.Lock):
         return True
 
     def release(self) -> bool:
-        """Release the lock; False if it was not held (any more)."""
+        """Release the lock. Return False if it was not held, or was already lost."""
         block, self._has = self._has, None
         if block is None:
             return False
@@ -116,17 +121,18 @@ class Lock(locking.Lock):
 
     @property
     def acquired(self) -> bool:
-        """Whether this process holds the lock, without asking the store."""
+        """Return whether this process holds the lock, without a request to the store."""
         return self._has is not None and self._has.held.is_held
 
     @property
     def token(self) -> int | None:
-        """The fencing token, from `acquire` to `release`. Other drivers do not have it."""
+        """Return the fencing token between `acquire` and `release`, and None at other times. Other
+        tooz drivers do not have this property."""
         block = self._has
         return None if block is None else int(block.held.token)
 
     def is_still_owner(self) -> bool:
-        """Whether this process still holds the lock, confirmed by the store."""
+        """Check with the store whether this process still holds the lock."""
         block = self._has
         if block is None or not block.held.is_held:
             return False
@@ -135,7 +141,8 @@ class Lock(locking.Lock):
 
 
 class Driver(coordination.CoordinationDriverCachedRunWatchers):
-    """A coordinator: one connection, and one lease for all its memberships."""
+    """This is a tooz coordinator. It has one connection to the store, and one lease for all its
+    group memberships."""
 
     CHARACTERISTICS = (
         coordination.Characteristics.NON_TIMEOUT_BASED,
@@ -162,7 +169,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         self._lock_ttl = ceil(_seconds(chosen, "lock_timeout", ttl))
         self._store: blocking.Store
         self._worker: ThreadPoolExecutor
-        """Runs operations in order in the background, so that calls return immediately."""
+        """This runs operations in order in the background, so that calls return immediately."""
         self._membership: Block[Any]
         self._leads: dict[bytes, Block[Any]] = {}
 
@@ -197,7 +204,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
     # --- groups
 
     def create_group(self, group_id: bytes) -> CoordinatorResult[None]:
-        """Create a group; GroupAlreadyExist if it exists."""
+        """Create a group. The result raises GroupAlreadyExist if the group exists."""
         group = _group(group_id)
 
         def create() -> None:
@@ -207,7 +214,8 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         return self._later(create)
 
     def delete_group(self, group_id: bytes) -> CoordinatorResult[None]:
-        """Delete a group; GroupNotCreated if it does not exist, GroupNotEmpty if it has members."""
+        """Delete a group. The result raises GroupNotCreated if the group does not exist, and
+        GroupNotEmpty if it has members."""
         group = _group(group_id)
         first_member, end = f"{group}\0".encode(), prefix_end(group.encode())
         empty = Compare(first_member, end, VERSION, EQUAL, 0)
@@ -221,7 +229,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         return self._later(remove)
 
     def get_groups(self) -> CoordinatorResult[list[bytes]]:
-        """Names of all groups."""
+        """List the names of all groups."""
 
         def read() -> list[bytes]:
             keys = [found.key for found in self._store.range(prefix=GROUPS, keys_only=True)]
@@ -234,7 +242,8 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
     def join_group(
         self, group_id: bytes, capabilities: Capabilities | None = None
     ) -> CoordinatorResult[None]:
-        """Join a group; GroupNotCreated, or MemberAlreadyExist if the name is taken."""
+        """Join a group. The result raises GroupNotCreated if the group does not exist, and
+        MemberAlreadyExist if this member's name is taken."""
         group = _group(group_id)
         member = group + _quoted(self._member_id)
 
@@ -252,14 +261,15 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         return self._later(join)
 
     def _lease(self) -> int:
-        """The lease of all memberships, which expire with it if the store is unreachable."""
+        """Return the lease of this coordinator's group memberships, and replace it if it was lost.
+        The memberships expire with the lease if the store is unreachable."""
         if not self._membership.held.is_held:
             self._membership.leave()
             self._membership = Block(self._store.lease(self._membership_ttl))
         return int(self._membership.held)
 
     def leave_group(self, group_id: bytes) -> CoordinatorResult[None]:
-        """Leave a group; MemberNotJoined if this is not a member."""
+        """Leave a group. The result raises MemberNotJoined if this coordinator is not in it."""
 
         def leave() -> None:
             if not self._store.delete(_group(group_id) + _quoted(self._member_id)):
@@ -269,13 +279,13 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         return self._later(leave)
 
     def get_members(self, group_id: bytes) -> CoordinatorResult[set[bytes]]:
-        """Names of a group's members."""
+        """List the names of a group's members."""
         return self._later(lambda: set(self._members(group_id, keys_only=True)))
 
     def get_members_with_capabilities(
         self, group_id: bytes
     ) -> CoordinatorResult[dict[bytes, Capabilities | None]]:
-        """The members' capabilities from `join_group`, by name."""
+        """Read the capabilities that each member of a group has passed to `join_group`."""
 
         def read() -> dict[bytes, Capabilities | None]:
             found = self._members(group_id, keys_only=False)
@@ -292,7 +302,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
     def get_member_capabilities(
         self, group_id: bytes, member_id: bytes
     ) -> CoordinatorResult[Capabilities | None]:
-        """A member's capabilities from `join_group`."""
+        """Read the capabilities that one member has passed to `join_group`."""
 
         def read() -> Capabilities | None:
             found = self._store.get(_group(group_id) + _quoted(member_id))
@@ -306,7 +316,8 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
     def update_capabilities(
         self, group_id: bytes, capabilities: Capabilities
     ) -> CoordinatorResult[None]:
-        """Change this member's capabilities; MemberNotJoined if it is not in the group."""
+        """Change this member's capabilities. The result raises MemberNotJoined if it is not in the
+        group."""
         member = _group(group_id) + _quoted(self._member_id)
 
         def update() -> None:
@@ -331,7 +342,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
                 hooks.run(coordination.LeaderElected(group_id, self._member_id))
 
     def _elected(self, group_id: bytes) -> bool:
-        """Whether this coordinator has just been elected."""
+        """Try to become the group's leader. Return True only if this call has won the election."""
         leads = self._leads.get(group_id)
         if leads is not None and leads.held.is_held:
             return False
@@ -346,7 +357,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         return True
 
     def stand_down_group_leader(self, group_id: bytes) -> bool:
-        """Resign as the leader of a group; False if it was not the leader."""
+        """Resign as the leader of a group. Return False if this coordinator was not its leader."""
         block = self._leads.pop(group_id, None)
         if block is None:
             return False
@@ -355,7 +366,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
         return was_leader
 
     def get_leader(self, group_id: bytes) -> CoordinatorResult[Any]:
-        """The name of a group's leader; None if there is none."""
+        """Read the name of a group's leader. The result is None if there is no leader."""
 
         def read() -> bytes | None:
             leader = self._store.leader(LEADERS + _quoted(group_id))
@@ -369,7 +380,7 @@ class Driver(coordination.CoordinationDriverCachedRunWatchers):
 
 
 def _seconds(options: dict[str, Any], name: str, default: float) -> float:
-    """An option of the URL. Raises ToozError."""
+    """Parse an option of the URL as a number of seconds. Raises ToozError if it is invalid."""
     try:
         return checked_timeout(float(options.get(name, default)))
     except (TypeError, ValueError):
@@ -379,7 +390,7 @@ def _seconds(options: dict[str, Any], name: str, default: float) -> float:
 
 
 def _quoted(name: bytes | str) -> str:
-    """A name without slashes, which separate names in keys."""
+    """Percent-encode a name, because slashes separate the names in a key."""
     return quote(name, safe="")
 
 
@@ -388,5 +399,5 @@ def _group(group_id: bytes) -> str:
 
 
 def _name(key: bytes) -> bytes:
-    """The last name in a key."""
+    """Decode the name that follows the last slash of a key."""
     return unquote_to_bytes(key.rpartition(b"/")[2])

@@ -1,15 +1,23 @@
-"""A replicated, linearizable key-value store in etcd's terms, without a separate server.
+"""This package has the logic of the embedded key-value store, which is replicated and linearizable,
+and follows etcd's data model. A member is a process with a replica of the store.
 
-- `state` is the replicated state, `operations` defines the requests.
-- A member consists of `member`, `writes` (forwarded to the leader), `reads` (confirmed by the
-  leader), `lessor` (expiry of leases), `watchers`, and the caller's `client_session`.
-- `bootstrap` decides which member creates a new store; `membership` applies the replicated list of
-  members; `upgrades` raises the feature level.
-- `snapshots` saves a store as a file, and creates a new store from one.
-- `values` and `errors` are the types of the public API.
+- `state` is the replicated state, and `operations` defines the requests that act on it.
+- `member` assembles a member from `writes` (forwarded to the leader), `reads` (confirmed by the
+  leader), `lessor` (expiry of leases), `watchers`, and a `client_session` for its own writes.
+- `service` serves clients in other processes. `pending` limits their waiting requests, and
+  `large_answers` sends large results in parts.
+- `auth` has users, roles and permissions, and `metrics` a member's metrics.
+- `bootstrap` decides which member creates a new store, and `membership` applies the replicated list
+  of members.
+- `upgrades` raises the feature level, and `level_marker` records it in the data directory.
+- `snapshots` saves a store as a file, and creates a new store from one. `stale_snapshots` saves a
+  member that has no majority.
+- `locks` names the keys of locks and elections.
+- `values`, `errors` and `tls` are the types of the public API, and `arguments` validates what
+  programs pass to it.
 
-Nothing here does input or output, and the only clock is the reactor's. `metadata.host` runs it on
-trio.
+Nothing here does input or output, and the only clock is the reactor's. `metadata.host` runs this
+logic on trio.
 """
 
 from __future__ import annotations

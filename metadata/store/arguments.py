@@ -1,6 +1,7 @@
-"""Checks of what programs pass to a store, made at the call.
+"""This module validates the arguments that programs pass to the store's API, at the time of the
+call.
 
-A wrong type is a TypeError. A wrong value is an InvalidRequest in a request, and an InvalidOption
+A wrong type raises TypeError. A wrong value raises InvalidRequest in a request, and InvalidOption
 when a store is opened. `operations.checked` has the rules for the fields of operations.
 """
 
@@ -19,7 +20,7 @@ from raftlog.errors import Misconfigured
 
 NUMBER_MAX: Final = 2**63 - 1
 SECONDS_MAX: Final = 1e9
-"""About thirty years. Timers cannot count much further."""
+"""No timeout may be longer than this, about thirty years. Timers cannot count much further."""
 
 
 class InvalidOption(Misconfigured, ValueError):
@@ -27,12 +28,12 @@ class InvalidOption(Misconfigured, ValueError):
 
 
 def wrong_type(name: str, wanted: str, given: object) -> TypeError:
-    """The error for an argument. It does not show the value, which may be a secret."""
+    """Build the TypeError for an argument. It does not show the value, which may be a secret."""
     return TypeError(f"{name} is {wanted}, not {type(given).__name__}")
 
 
 def whole(name: str, given: Any, low: int = 0) -> int:
-    """A whole number of 64 bits."""
+    """Validate that an argument is an integer from `low` to 2**63 - 1, and return it."""
     if isinstance(given, bool) or not hasattr(given, "__index__"):
         raise wrong_type(name, "a whole number", given)
     if not low <= (number := index(given)) <= NUMBER_MAX:
@@ -41,7 +42,7 @@ def whole(name: str, given: Any, low: int = 0) -> int:
 
 
 def lease_id(given: Any) -> int:
-    """The id of a lease, which is given as such or as the `Lease`."""
+    """Return the id of a lease that is given as a `Lease`, as an integer, or as decimal text."""
     is_read_from_a_key = isinstance(given, str | bytes)
     if isinstance(given, bool | float) or not (is_read_from_a_key or hasattr(given, "__int__")):
         raise wrong_type("a lease", "a Lease or its id", given)
@@ -52,7 +53,7 @@ def lease_id(given: Any) -> int:
 
 
 def number(name: str, given: Any) -> float:
-    """A number that is not NaN. One that is too large for 64 bits counts as the largest."""
+    """Validate that an argument is a number other than NaN, and clamp it to the 64-bit range."""
     if isinstance(given, bool) or not isinstance(given, Real):
         raise wrong_type(name, "a number", given)
     bounded: Any = given
@@ -62,35 +63,38 @@ def number(name: str, given: Any) -> float:
 
 
 def wait_s(name: str, given: Any) -> float | None:
-    """The seconds that a call may wait; None is no limit. A time that is over counts as 0."""
+    """Return how many seconds a call may wait, or None for no limit. A negative time counts as
+    0."""
     if given is None or (seconds := number(name, given)) > SECONDS_MAX:
         return None
     return max(0.0, float(seconds))
 
 
 def checked_timeout(given: Any) -> float:
-    """The option `timeout`."""
+    """Validate the option `timeout`, which is a positive number of seconds, and return it."""
     if not 0 < (seconds := number("timeout", given)) <= SECONDS_MAX:
         raise InvalidOption(f"timeout is a number of seconds above 0, at most {SECONDS_MAX:.0f}")
     return float(seconds)
 
 
 def flag(name: str, given: Any) -> bool:
-    """True or False. Other values are refused, because the text "false" would count as true."""
+    """Validate that an argument is True or False. Other values are refused, because the text
+    "false" would count as true."""
     if not isinstance(given, int) or given not in (0, 1):
         raise wrong_type(name, "True or False", given)
     return bool(given)
 
 
 def text(name: str, given: Any) -> str:
-    """Text."""
+    """Return the argument if it is a string, and raise TypeError otherwise."""
     if not isinstance(given, str):
         raise wrong_type(name, "text", given)
     return given
 
 
 def text_option(name: str, given: Any) -> str:
-    """Text that can be encoded; None stands for an option that is not set."""
+    """Validate that an option is a string that UTF-8 can encode. None means that the option is not
+    set, and becomes ""."""
     try:
         return "" if given is None else text(name, given).encode().decode()
     except UnicodeEncodeError:
@@ -98,7 +102,7 @@ def text_option(name: str, given: Any) -> str:
 
 
 def path(name: str, given: Any) -> str:
-    """The name of a file or directory."""
+    """Validate that an argument is the path of a file or directory, and return it as a string."""
     if not isinstance(given, str | os.PathLike):
         raise wrong_type(name, "a path", given)
     found = text(name, os.fspath(given))
@@ -108,7 +112,8 @@ def path(name: str, given: Any) -> str:
 
 
 def listed(name: str, given: Any, kinds: type | tuple[type, ...], what: str) -> tuple[Any, ...]:
-    """The items of a list, which are all of these `kinds`. `what` names them for people."""
+    """Validate that an argument is a list of items of the types `kinds`, and return it as a tuple.
+    `what` names the items in error messages."""
     if isinstance(given, (str, bytes, kinds)):
         raise TypeError(f"{name} is a list of {what}, not a single {type(given).__name__}")
     if not isinstance(given, Iterable):

@@ -1,20 +1,21 @@
-"""Creates a store when its members first start, without a separate initialization step.
+"""This module creates a store when its members first start, without a separate initialization step.
 
-All members are configured with the same addresses. Each generates an id for its directory, stores
-it, and repeatedly asks the others for an `Introduction`, until a store includes that id. The member
-with the lowest address creates the store, once all others have answered in the same round that they
-have no store and the same addresses.
+All members are configured with the same addresses. Each generates an id for its directory and
+stores it. Then it asks all others for an `Introduction`, round after round, until a store includes
+that id. The member with the lowest address creates the store, once all others have answered in one
+round that they have no store and the same addresses.
 
 There are never two stores with a majority each:
 
-- A store is created with one directory for each address, and a directory belongs to one list of
+- A store is created with one directory for each address. A directory id belongs to one list of
   addresses: with another list, its member generates another id.
-- A directory durably joins one store, and only answers before that that it has none. So every later
-  round finds a store that a member has joined.
+- A directory durably joins one store, and from then on never answers that it has none. So once a
+  member has joined a store, every later round finds that store.
 - A second store is only created if the directory of the lowest address was wiped after the first
   creation, before any other member joined. Each of the n - 1 others can join only one of the two.
-  The first store needs more than half of n from them, the second needs one less than that: together
-  n or more.
+  The first store needs more than half of n from them, and the second needs one less than that.
+  Together that is n or more. With three members, the first needs both others, and the second needs
+  one of them.
 
 Wiping a majority of the directories wipes the store, and allows a new one.
 """
@@ -31,23 +32,25 @@ from raftlog.cbor_schema import Id, Int, Items, Struct, Tagged, Text
 from raftlog.disk.properties import DIRECTORY_ID_BYTES
 
 INTRODUCE: Final = "introduce"
-"""The operation: its argument is a `New`, its answer an `Introduction`."""
+"""A new member introduces itself with this RPC. The argument is a `New`, and the answer an
+`Introduction`."""
 IS_NEEDED: Final = "is_needed"
-"""The operation with which a member without a leader asks whether its directory is still a
-member's."""
+"""With this RPC, a member asks another one whether its own directory still belongs to a member, or
+was removed from the store."""
 
 
 class New(NamedTuple):
-    """The introduction of a new member, which has no store yet."""
+    """A member that has no store yet introduces itself with this message."""
 
     address: str
     directory: bytes
     addresses: tuple[str, ...]
-    """The addresses of all members, in canonical order."""
+    """These are the addresses of all members, in canonical order."""
 
 
 class Bootstrapped(NamedTuple):
-    """The introduction of a member with a store: the store's identity and members."""
+    """A member that has a store introduces itself with this message, which names the store and its
+    members."""
 
     cluster_id: str
     initial_voters: tuple[ListedMember, ...]
@@ -95,10 +98,12 @@ INTRODUCTION: Final = Tagged(
 def decide(
     me: New, answers: Mapping[str, Introduction | str], cluster_id: str
 ) -> Bootstrapped | list[str]:
-    """The store to join after a round, or why there is none yet.
+    """Return the store to join after a round of introductions, or the reasons why there is none
+    yet.
 
-    `answers` has one for every other address: an introduction, or the reason why there is none.
-    `cluster_id` is for a new store, if `me` has to create it. Raises MemberLost and NotAMember.
+    `answers` has an item for every other address: an introduction, or the reason why none arrived.
+    `cluster_id` is used if `me` has to create the store. Raises MemberLost or NotAMember if a store
+    exists without the directory of `me`.
     """
     stores = [answer for answer in answers.values() if type(answer) is Bootstrapped]
     for store in stores:
@@ -137,7 +142,7 @@ def _left_out(me: New, store: Bootstrapped) -> StoreError:
 
 
 def _problem(me: New, address: str, answer: Introduction | str) -> str:
-    """Why this answer prevents the creation of the store; "" if it does not."""
+    """Return why this answer prevents the creation of the store, or "" if it does not."""
     if type(answer) is not New:
         return str(answer)
     if answer.directory == me.directory:

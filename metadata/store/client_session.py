@@ -1,6 +1,7 @@
-"""The client's side of a session: numbers writes, so that retries are applied once.
+"""This module is the client's side of a session. It numbers writes, so that a retried write is
+applied only once.
 
-`state.sessions` is the replicated side. Pure: a `Sender` transports the writes.
+`state.sessions` is the replicated side. There is no I/O here: a `Sender` transports the writes.
 """
 
 from __future__ import annotations
@@ -23,23 +24,25 @@ from metadata.store.state.machine import Answer, encode_write
 from metadata.store.state.sessions import RANDOM_IDS
 
 UNDER_WAY_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Maximum size of unanswered writes; further ones are queued. These fit in a connection's
-buffer."""
+"""Once the unanswered writes have this size, further writes are queued. This amount fits in a
+connection's buffer."""
 
 OnResult = Callable[[Any, StoreError | None], None]
-"""Called with `(revision, value)`, or with an error."""
+"""This callback gets `(revision, value)` and None if a write succeeds, or None and the error."""
 
 
 class Sender(Protocol):
-    """Transports writes: `Writes` of this member, or a connection to one."""
+    """A sender transports a session's writes. It is the `Writes` of a member in this process, or a
+    connection to a member."""
 
     def submit(
         self, key: tuple[int, int], write: bytes, on_answer: Callable[[Answer, bool], None]
     ) -> None:
-        """Send an encoded write; `on_answer` is called as by `Writes.submit`."""
+        """Send an encoded write. `on_answer` gets the answer, and whether the write was sent more
+        than once."""
 
     def forget(self, key: tuple[int, int]) -> bool:
-        """Stop waiting for a write, as `Writes.forget` does."""
+        """Stop waiting for a write. Return True if it may have been applied, or may still be."""
 
 
 def _unknown(refusal: StoreError) -> OutcomeUnknown:
@@ -47,43 +50,48 @@ def _unknown(refusal: StoreError) -> OutcomeUnknown:
 
 
 class StoreSession:
-    """A session that opens with the first write, and again after it has expired."""
+    """This numbers one client's writes. It opens a session with the first write, and a new one
+    after the session has expired."""
 
     def __init__(self, sender: Sender, random: Random) -> None:
         self._sender = sender
         self._random = random
         self._id = 0
-        """The session's id; 0: not open yet."""
+        """This is the session's id, or 0 while no session is open."""
         self._opening = False
         self._last = 0
         self._unanswered: dict[int, None] = {}
-        """Numbers of unanswered writes, in ascending order."""
+        """These are the numbers of the session's unanswered writes, in ascending order."""
         self._sent: dict[OnResult, tuple[int, int, int]] = {}
-        """Writes without an answer: session, number and size."""
+        """This has the session, number and size of each write that was sent and not answered
+        yet."""
         self._bytes = 0
-        """Total size of `_sent`."""
+        """This is the total size of the writes in `_sent`."""
         self._queued: dict[OnResult, tuple[Operation, Actor]] = {}
-        """Writes that wait for the session to open, or for answers to others."""
+        """These writes wait for the session to open, or for earlier writes to be answered."""
         self._refused_before: dict[OnResult, tuple[Operation, Actor]] = {}
-        """Writes of an expired session, which come before those."""
+        """These writes were refused because their session had expired. They are sent again in a new
+        session, ahead of `_queued`."""
         self.given_up = 0
-        """Writes that were given up before they were sent."""
+        """This counts the writes that their callers gave up while they were queued."""
 
     @property
     def queued(self) -> int:
-        """The number of writes that were not sent yet."""
+        """Return the number of writes that wait to be sent."""
         return len(self._queued) + len(self._refused_before)
 
     def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:
-        """Apply the operation exactly once; `on_result` is called once, unless it is given up.
+        """Apply the operation exactly once. `on_result` is called once, unless the write is given
+        up.
 
-        Only members name an `actor`. For a client it is None: its member knows who it is.
+        Only members name an `actor`, whose permissions apply. A client passes None, because the
+        member that it is connected to knows its user.
         """
         self._queued[on_result] = (operation, actor)
         self._send()
 
     def _send(self) -> None:
-        """Send queued writes, within the limit."""
+        """Send queued writes until the unanswered ones reach UNDER_WAY_BYTES_MAX."""
         while (queue := self._refused_before or self._queued) and self._bytes < UNDER_WAY_BYTES_MAX:
             if not self._id:
                 self._open()
@@ -114,6 +122,8 @@ class StoreSession:
         revision, error, value = answer
         if error is None:
             on_result((revision, value), None)
+        # A member has refused the retry without looking at the session, so the first attempt may
+        # have been applied.
         elif again and not revision:  # a member has refused it, without a look at the session
             on_result(None, _unknown(errors.decode(error)))
         else:
@@ -121,7 +131,7 @@ class StoreSession:
         self._send()
 
     def _end(self, on_result: OnResult) -> tuple[int, int]:
-        """A sent write is no longer waited for. Returns its session and number."""
+        """Stop tracking a write that was sent, and return its session and number."""
         session, number, size = self._sent.pop(on_result)
         self._bytes -= size
         if session == self._id:
@@ -136,6 +146,9 @@ class StoreSession:
         asked: tuple[Operation, Actor],
         on_result: OnResult,
     ) -> None:
+        # A write may only move to a new session if no attempt of it was applied, since the new
+        # session cannot detect a duplicate. If a retry is refused before the session's stored
+        # answers were consulted, the outcome of the earlier attempt is unknown.
         if type(refusal) is SessionExpired and (refusal.never_applied or not again):
             if self._id == session:
                 self._id = 0
@@ -146,7 +159,7 @@ class StoreSession:
             on_result(None, refusal)
 
     def _refuse_queued(self, error: Any) -> None:
-        """The session could not be opened."""
+        """Fail all queued writes with the error that prevented the session from opening."""
         refused = [*self._refused_before, *self._queued]
         self._refused_before, self._queued = {}, {}
         for on_result in refused:

@@ -1,7 +1,8 @@
-"""Errors of a store. The type determines what to do, the text has the reason.
+"""This module defines the store's errors. An error's type tells the caller what to do, and its text
+gives the reason.
 
-Subclasses of `Refused` are results of the replicated state, the same on every member. They are sent
-as a list of name, text and number, and raised again at the caller.
+Subclasses of `Refused` are results of the replicated state, which are the same on every member.
+They are sent as a list of name, text and number, and raised again at the caller.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from typing import Any
 
 
 class StoreError(Exception):
-    """Base class of a store's errors."""
+    """This is the base class of the store's errors."""
 
 
 class Unavailable(StoreError):
@@ -22,8 +23,8 @@ class OutcomeUnknown(StoreError):
 
 
 class LeaseLost(StoreError):
-    """The lease of a block expired, so the block was cancelled: another process may hold its
-    lock."""
+    """The lease that a `with` block held was lost, so another process may now hold its lock. On
+    trio and asyncio, the block was cancelled."""
 
 
 class Locked(StoreError):
@@ -31,7 +32,8 @@ class Locked(StoreError):
 
 
 class Closed(StoreError):
-    """This store was closed, or its process was forked: open one here."""
+    """This store was closed, has failed, or was opened by the parent of this forked process. Open a
+    new one in this process."""
 
 
 class Removed(Closed):
@@ -40,25 +42,28 @@ class Removed(Closed):
 
 
 class UnrelatedStore(Closed):
-    """A client has reached another store than before, and no restore has made that one. Its
-    revisions, leases and lock tokens mean nothing there: connect again, and read all anew."""
+    """A client has reconnected to a different store, which was not restored from a snapshot. The
+    client's revisions, leases and lock tokens mean nothing there: connect anew, and read everything
+    again."""
 
 
 class MemberLost(StoreError):
-    """The store knows this address with another directory, whose acknowledged state is lost."""
+    """The store has a member at this address, but with another data directory. The writes that this
+    member acknowledged are not in the given directory."""
 
 
 class Refused(StoreError):
-    """The request was answered, and nothing was changed."""
+    """The store has refused the request, and nothing was changed."""
 
     def __init__(self, text: str, number: int = 0) -> None:
-        """`number`: the value of the subclass's own attribute."""
+        """Keep the message, and a `number` whose meaning depends on the subclass, such as a
+        revision."""
         super().__init__(text)
         self.number = number
 
 
 class InvalidRequest(Refused):
-    """The request is invalid: an empty key, or one key written twice, for example."""
+    """The request is invalid, for example because it has an empty key, or writes a key twice."""
 
 
 class DuplicateKey(InvalidRequest):
@@ -82,7 +87,7 @@ class Compacted(Refused):
 
     @property
     def revision(self) -> int:
-        """The oldest revision that can still be read: continue from here."""
+        """Return the oldest revision that can still be read."""
         return self.number
 
 
@@ -91,7 +96,7 @@ class FutureRevision(Refused):
 
     @property
     def revision(self) -> int:
-        """The current revision."""
+        """Return the store's current revision."""
         return self.number
 
 
@@ -112,11 +117,11 @@ class NotAMember(Refused):
 
 
 class SessionExpired(Refused):
-    """The session of this write has expired: the write was not applied now."""
+    """The session of this write has expired, so this attempt was not applied."""
 
     @property
     def never_applied(self) -> bool:
-        """Whether it is certain that no earlier attempt was applied, either."""
+        """Return whether it is certain that no earlier attempt of the write was applied either."""
         return bool(self.number)
 
 
@@ -133,18 +138,19 @@ class PermissionDenied(Refused):
 
 
 class AuthRefused(Refused):
-    """A change of users or roles is impossible: the user exists already, for example."""
+    """A change of users or roles is impossible, for example because the user exists already."""
 
 
 KINDS: dict[str, type[Refused]] = {kind.__name__: kind for kind in Refused.__subclasses__()}
 
 
 def encode(error: Refused) -> list[Any]:
-    """The error as a list, for messages and for the replicated sessions."""
+    """Encode an error as a list, for RPC answers and for the answers that sessions keep."""
     return [type(error).__name__, str(error), error.number]
 
 
 def decode(fields: Any) -> Refused:
-    """The reverse of `encode`; an unknown error of a later release becomes an InvalidRequest."""
+    """Rebuild an error from the result of `encode`. An unknown error of a later release becomes an
+    InvalidRequest."""
     name, text, number = fields
     return KINDS.get(name, InvalidRequest)(text, number)

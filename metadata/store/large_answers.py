@@ -1,8 +1,10 @@
-"""Large answers to a store's clients, in parts that the client asks for one by one.
+"""This module splits large answers to the store's clients into parts, which the client requests one
+by one.
 
-In place of the result, the client gets `{"number": n, "result": r}`. There, `{"rows": slot}` stands
-for a list of rows, and `{"row": slot}` for a single one. A part is `[[slot, row], ...]`, and
-whether it is the last. The rows are not copied before their part is sent.
+In place of the result, the client gets `{"number": n, "result": r}`. Within `r`, `{"rows": slot}`
+stands for a list of rows, and `{"row": slot}` for a single row. A part consists of
+`[[slot, row], ...]` and a flag that marks the last part. Rows are not copied before their part is
+sent.
 """
 
 from __future__ import annotations
@@ -20,26 +22,27 @@ from metadata.store.state.sessions import size
 from raftlog.seams import Reactor, Timer
 
 WHOLE_BYTES_MAX: Final = 64 * 1024
-"""Larger results, as `sessions.size` counts, are sent in parts."""
+"""A result that is larger than this, as `sessions.size` measures it, is sent in parts."""
 PART_BYTES: Final = 256 * 1024
 PART_ROWS: Final = 1_000
 OPEN_MAX: Final = 10_000
 IDLE_US: Final = 30_000_000
-"""An answer is dropped when its next part is not requested within this time: it keeps versions
-that were compacted since."""
+"""An answer is dropped if its next part is not requested within this time, because it keeps
+compacted versions of keys in memory."""
 
 
 class LargeAnswers:
-    """The answers that the clients of one member are reading."""
+    """This keeps the large answers that a member's clients are still reading part by part."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
         self._open: dict[tuple[int, int], tuple[Iterator[tuple[int, Row]], Timer]] = {}
         self.clients: set[int] = set()
-        """Those that take parts. Clients of earlier releases do not."""
+        """These clients accept answers in parts. Clients of earlier releases do not."""
 
     def offer(self, client: int, result: Any) -> Any:
-        """What to send for the result of a read or a write."""
+        """Return what to send for the result of a read or a write: the result itself, or an outline
+        whose rows the client fetches with `part`."""
         if client not in self.clients or size([result]) <= WHOLE_BYTES_MAX:
             return _plain(result)
         if len(self._open) >= OPEN_MAX:
@@ -50,7 +53,8 @@ class LargeAnswers:
         return {"number": number, "result": outline}
 
     def part(self, client: int, number: int) -> list[Any]:
-        """The next part. Raises Unavailable."""
+        """Return the next rows of an answer, and whether they are the last. Raises Unavailable if
+        the answer was dropped."""
         if (client, number) not in self._open:
             raise Unavailable("the connection broke, or was silent, during a large response")
         rows, part, taken = self._end((client, number)), [], 0
@@ -63,7 +67,7 @@ class LargeAnswers:
         return [part, True]
 
     def disconnected(self, client: int) -> None:
-        """Drop the client's answers."""
+        """Drop the unread answers of a client whose connection was closed."""
         self.clients.discard(client)
         for key in [key for key in self._open if key[0] == client]:
             self._end(key)
@@ -103,18 +107,18 @@ def _outline(value: Any, slots: list[Iterable[Row]]) -> Any:
 
 
 class Assembly:
-    """The client's side of one answer."""
+    """A client uses this to reassemble one large answer from its parts."""
 
     def __init__(self) -> None:
         self._slots = defaultdict[int, list[Any]](list)
 
     def add(self, part: Iterable[Any]) -> None:
-        """Take the rows of a part."""
+        """Add the rows of a part that has arrived."""
         for slot, row in part:
             self._slots[slot].append(row)
 
     def whole(self, outline: Any) -> Any:
-        """The result, after the last part."""
+        """Fill the received rows into the answer's outline. Call this after the last part."""
         if type(outline) is dict:
             if "row" in outline:
                 return self._slots[outline["row"]][0]
@@ -123,7 +127,7 @@ class Assembly:
 
 
 def read_bytes(keys: Keyspace, operation: Operation, most: int) -> int:
-    """The current size of a write's answer; counting stops above `most`."""
+    """Estimate the size of the answer that a write would get now. Counting stops above `most`."""
     if type(operation) is Txn:
         branches = operation.then, operation.otherwise
         return max(sum(read_bytes(keys, each, most) for each in branch) for branch in branches)

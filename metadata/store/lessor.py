@@ -1,10 +1,11 @@
-"""Expiry of leases: by the clock of the leader, which proposes it; `apply` reads no clock.
+"""This module expires leases. The leader decides by its own clock, and proposes the expiry as a log
+entry, so applying the log reads no clock.
 
 - A keep-alive is not a log entry. It counts from its arrival at the leader, once a majority has
-  confirmed that this member was still the leader then. A later leader started after that, and gives
-  each lease its full time again. So the lease lasts longer than its holder assumes, who counts from
-  before the request.
-- A lease whose expiry is proposed no longer exists for clients.
+  confirmed that this member was still the leader then. Any later leader started after that, and
+  gives each lease its full time again. So a lease lasts longer than its holder assumes, because the
+  holder counts from before it sent the request.
+- As soon as a lease's expiry is proposed, clients are told that the lease does not exist.
 """
 
 from __future__ import annotations
@@ -30,22 +31,26 @@ LEASES: Final = "store_leases"
 LEFT: Final = "store_lease_left"
 LEASE_ID: Final = Int()
 LISTED_MAX: Final = 10_000
-"""Maximum leases in one answer."""
+"""One answer lists at most this many leases."""
 TIMEOUT_US: Final = 1_000_000
 RETRY_US: Final = 20_000
 LATE_US: Final = 200_000
-"""A timer that is this late indicates a pause of the process: keep-alives may be unread."""
+"""A timer that fires this late indicates a pause of the process. Keep-alives may then be waiting
+unread, so expiry is postponed."""
 EXPIRED_AT_ONCE_MAX: Final = 1_000
 GONE: Final = -1
 
 OnLeft = Callable[[int | None], None]
-"""Called with milliseconds, GONE for a lease that does not exist, None without an answer."""
+"""This callback gets a lease's remaining milliseconds, GONE if the lease does not exist, or None if
+no leader has answered."""
 OnLeases = Callable[[list[list[int]] | None], None]
-"""Called with id, granted seconds, remaining milliseconds and number of keys; None as above."""
+"""This callback gets the id, granted seconds, remaining milliseconds and number of keys of each
+lease, or None if no leader has answered."""
 
 
 class Lessor:
-    """The leases of one member's store; it expires them while this member is the leader."""
+    """This sends one member's lease requests to the leader. While the member is the leader, it also
+    answers those requests, and expires leases."""
 
     def __init__(
         self,
@@ -63,9 +68,12 @@ class Lessor:
         self._writes = writes
         self._me = me
         self._term = 0
-        """The term in which this member expires leases; 0: it is not the leader."""
+        """This is the Raft term in which this member expires leases, or 0 if it is not the
+        leader."""
         self._ends_us: dict[int, int] = {}
         self._due: list[tuple[int, int]] = []
+        """This heap has a deadline for each lease. A keep-alive only updates `_ends_us`, so a
+        deadline may be too early, and is corrected when it falls due."""
         self._ending: set[int] = set()
         self._boundary = boundary_of(reactor)
         self._expiry = PeriodicTask(reactor, "store lease expiry", self._look)
@@ -73,7 +81,7 @@ class Lessor:
         machine.on_lease = self._changed
         replica.watch_leadership(lambda state: self._leadership())
         self.expired = 0
-        """Leases whose end this member has proposed."""
+        """This counts the leases whose expiry this member has proposed."""
         rpc.serve(KEEP_ALIVE, LEASE_ID, self._serve_keep_alive)
         rpc.serve(LEASES, LEASE_ID, self._serve_leases)
         rpc.serve(LEFT, LEASE_ID, self._serve_left)
@@ -85,11 +93,12 @@ class Lessor:
         self._ask(KEEP_ALIVE, lease, on_left)
 
     def left(self, lease: int, on_left: OnLeft) -> None:
-        """The lease's remaining time."""
+        """Ask the leader how much time a lease has left."""
         self._ask(LEFT, lease, on_left)
 
     def leases(self, after: int, on_leases: OnLeases) -> None:
-        """Up to LISTED_MAX leases with ids above `after`, in ascending order as unsigned."""
+        """Ask the leader for up to LISTED_MAX leases with ids above `after`. Ids are compared and
+        sorted as unsigned numbers."""
         self._ask(LEASES, after, on_leases)
 
     def _ask(self, operation: str, lease: int, on_answer: Callable[[Any], None]) -> None:
@@ -109,6 +118,8 @@ class Lessor:
         state = self._replica.state
         leads = state.leader == self._me and state.confirmed
         if leads and state.term != self._term:
+            # A new leader does not know when its predecessor last renewed each lease, so every
+            # lease gets its full time again.
             self._term = state.term
             self._ending.clear()
             now_us, leases = self._reactor.now_us(), self._machine.keys.leases.captured()
@@ -119,7 +130,8 @@ class Lessor:
             self._term = 0
 
     def _changed(self, lease: int, granted: bool) -> None:
-        """Called when a lease was granted, or has ended."""
+        """Start the timer of a lease that was granted, or forget one that was revoked or
+        expired."""
         if granted and self._term:
             self._renew(lease, self._reactor.now_us())
         elif not granted:
@@ -152,7 +164,7 @@ class Lessor:
         self._expiry.after(due_us - self._reactor.now_us())
 
     def _look(self) -> None:
-        """Propose the expiry of leases whose time is over."""
+        """Propose the expiry of the leases whose time is over."""
         if not self._term:
             return  # another member is the leader; this one starts again when it is elected
         now_us = self._reactor.now_us()

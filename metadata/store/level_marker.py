@@ -1,8 +1,9 @@
-"""Marks the directory of an embedded store, so that releases of its level 1 refuse it.
+"""This module marks an embedded store's directory, so that releases which only know feature level 1
+refuse to open it.
 
-They would take a later entry for damage, and take the member out of service for good. So the marker
-is durable before an entry or a snapshot of level 2 is written. A broker's store needs none of its
-own: the cluster's feature level covers it.
+Such a release would mistake an entry of a later level for damage, and take the member out of
+service for good. So the marker is durable before an entry or a snapshot of level 2 is written. A
+broker's store needs no marker of its own, because the cluster's feature level covers it.
 """
 
 from __future__ import annotations
@@ -19,14 +20,16 @@ from raftlog.seams import FileSystem
 log = get_logger()
 
 VERSION: Final = UPGRADED_VERSION
-"""The `format.version` of a directory at the store's highest level."""
+"""A directory has this `format.version` once its store is at the highest feature level."""
 _SNAPSHOT_LEVEL: Final = slice(5, 6)
-"""A snapshot begins with the length of its header, CBOR's head of a list, and the level."""
+"""This slice of a snapshot is its feature level. It follows the length of the header and the head
+of a CBOR list."""
 
 
 class StoreLevelMarker:
-    """Create it before the replica starts. A marker that cannot be written ends the member, as any
-    failed write does."""
+    """This marks the directory before the replica first writes data above feature level 1. Create
+    it before the replica starts. If the marker cannot be written, the member stops, as after any
+    failed write."""
 
     def __init__(self, fs: FileSystem, replica: MachineReplica[None]) -> None:
         self._fs = fs
@@ -40,7 +43,8 @@ class StoreLevelMarker:
             self._is_marked = True
 
     def applied(self) -> None:
-        """A higher level was applied, which an earlier release may have left unmarked."""
+        """Mark the directory after a higher feature level was applied, because an earlier release
+        may have left it unmarked."""
         try:
             self._use(LEVEL_MIN + 1)
         except (OSError, Misconfigured) as error:  # The next write or start tries again.

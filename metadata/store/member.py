@@ -1,7 +1,7 @@
-"""One member of a store: it serves requests, and compacts the history.
+"""This module assembles one member of a store, which serves requests and compacts the history.
 
-Answers are callbacks on the loop's thread. Reads access `machine.keys` directly, after `reads` has
-confirmed that they are current, or without that if stale data is accepted.
+Answers are callbacks on the event loop's thread. Reads access `machine.keys` directly, after
+`reads` has confirmed that the keys are current, or at once if the caller accepts stale data.
 """
 
 from __future__ import annotations
@@ -47,40 +47,47 @@ from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
 COMPACT_AFTER: Final = 1_000
-"""Compact when the history is too long by this many revisions, or by a tenth. Each compaction is an
-entry, which costs the members as much as dozens of writes in one."""
+"""The history is compacted once it exceeds its limit by this many revisions, or by a tenth if that
+is less. Each compaction is a log entry, which costs the members as much as dozens of writes that
+share one."""
 COMPACT_VERSIONS: Final = 2_000
-"""Maximum versions to remove in one compaction, which takes about 3 ms."""
+"""One compaction processes about this many versions of keys, which takes about 3 ms."""
 NEARLY_FULL: Final = 0.9
-"""Above this part of the quota, the older half of the history is compacted, whatever its
-length..."""
+"""Above this fraction of the quota, the older half of the history is compacted, even if the history
+is within `history_revisions`."""
 HISTORY_MIN: Final = 100
-"""...but never the last revisions: watchers may be slightly behind..."""
+"""A compaction that halves the history to free memory leaves at least this many revisions, because
+watchers may be slightly behind. HISTORY_SHARE is the exception."""
 HISTORY_SHARE: Final = 0.05
-"""...unless they take more than this part of the quota."""
+"""If the history takes more than this fraction of the quota, it is compacted to free memory however
+few revisions it has."""
 LATE_BYTES: Final = 8 * 1024 * 1024
-"""Writes that may arrive while a compaction is under way."""
+"""The history may exceed the quota by this many further bytes, for writes that arrive while a
+compaction is in progress."""
 SAVE_USERS_US: Final = 1_000_000
-"""A snapshot is taken so long after a change of users or roles."""
+"""A snapshot is taken this long after a change of users or roles."""
 
 
 class StoreLimits(NamedTuple):
-    """Limits of a member. For the history, the leader's limit applies."""
+    """These are the limits of one member. For the length of the history, the leader's limit applies
+    to all members."""
 
     history_revisions: int = 10_000
-    """Revisions to keep for reads and watches; older ones are compacted."""
+    """This many revisions are kept for reads and watches. Older ones are compacted."""
     quota_bytes: int = 1024 * 1024 * 1024
-    """Maximum memory of keys, values, their history, and leases."""
+    """Keys, values, their history, and leases may use this much memory together."""
     transaction_keys: int = 1_000_000
-    """Maximum keys in the ranges of a transaction: all members pause while they look at them."""
+    """The ranges of one transaction may contain this many keys. All members pause while they scan
+    those keys."""
     watches: int = 1_000_000
-    """Maximum watches of clients; each takes about a kilobyte outside the quota."""
+    """Clients may have this many watches. Each takes about a kilobyte outside the quota."""
     pending_bytes: int = 256 * 1024 * 1024
-    """Maximum size of writes over etcd's API that wait for a majority."""
+    """Writes through etcd's API that wait for a majority may have this size together."""
 
 
 def checked_limits(given: object) -> StoreLimits:
-    """The option `limits`, with whole numbers. Raises TypeError and InvalidOption."""
+    """Validate the option `limits`, and convert its values to integers. None gives the defaults.
+    Raises TypeError and InvalidOption."""
     if given is None:
         return StoreLimits()
     if not isinstance(given, StoreLimits):
@@ -93,7 +100,8 @@ def checked_limits(given: object) -> StoreLimits:
 
 
 class StoreMember:
-    """A member, created with its replica before that is started."""
+    """This is one member of a store: a replica with the components that serve its reads, writes,
+    leases and watches. Create it before the replica is started."""
 
     def __init__(
         self,
@@ -107,8 +115,12 @@ class StoreMember:
         fixed: str = "",
         ask_support: AskSupport | None = None,
     ) -> None:
-        """`StoreMembership` describes `initial_voters` and `hears`. `fixed`: the reason why members
-        cannot change. `ask_support` replaces asking the members for their feature levels."""
+        """Connect the member's components to its replica.
+
+        `hears` returns whether a replica's process is connected to this one. If `fixed` is not
+        empty, changes of members are refused with that text. `ask_support` replaces the default way
+        to find the feature level that all members support.
+        """
         assert isinstance(replica.machine, StoreMachine)
         self.machine = replica.machine
         self.me = me
@@ -144,18 +156,19 @@ class StoreMember:
         self.authenticator = StoreAuthenticator(reactor, self.machine.auth)
         self.unapplied_users = UnappliedUsers(reactor, replica)
         self.open_port = ""
-        """Why clients could act as members, if they could."""
+        """If clients could pose as members, this says why, and authentication cannot be enabled."""
         self.disk_refusal: Callable[[int], str] | None = None
-        """Why the disk has no space for so many new bytes; empty if it has."""
+        """Given a number of new bytes, this returns why the disk has no space for them, or ""."""
         self.pending = PendingRequests(reactor)
         self._compaction = PeriodicTask(reactor, "store compaction", self._compact)
         self._compacting = 0
-        """The revision that this leader has proposed to compact to."""
+        """As the leader, this member has proposed to compact up to this revision."""
         self._users_changed = self._saves_users = False
         self.calls: dict[str, CallCounters] = {}
-        """By the path of a method of etcd's API, once that is served."""
+        """This has counters for each method of etcd's API, by its path, once that API is served."""
         self.backend: Any = None
-        """What all ports of that API share."""
+        """This is the `EtcdBackend` that all ports of etcd's API share, or None before one is
+        opened."""
         self.leader_changes = 0
         self._leader: ReplicaId | None = None
         replica.watch_leadership(self._count_leaders)
@@ -163,8 +176,8 @@ class StoreMember:
         self.machine.auth.on_changed.append(self._save_users_soon)
 
     def write(self, operation: Operation, on_result: OnResult, actor: Actor = MEMBER) -> None:
-        """Apply the operation exactly once. Raises Refused, also if it is invalid: no API of this
-        process has another way into the log."""
+        """Validate the operation, and apply it exactly once. Raises Refused, also for an invalid
+        operation: no API of this process has another way into the log."""
         refuse_invalid(operation)
         if actor is not MEMBER:
             self.check_ranges(operation)
@@ -172,7 +185,11 @@ class StoreMember:
         self.session.write(operation, on_result, actor)
 
     def check(self, operation: Operation) -> None:
-        """Raises NoSpace on a full disk, and InvalidRequest for changes of fixed members."""
+        """Refuse an operation that this member cannot accept now.
+
+        Raises NoSpace if the quota or the disk is used up. Raises InvalidRequest for a change of
+        members that are fixed, and for enabling authentication that clients could bypass.
+        """
         if self._fixed and type(operation) in (AddMember, RemoveMember, UpdateMember):
             raise InvalidRequest(self._fixed)
         if type(operation) is ChangeAuth and operation.action == ENABLE and self.open_port:
@@ -189,8 +206,8 @@ class StoreMember:
 
     @property
     def full(self) -> bool:
-        """Whether the quota is used up. History counts only while it is large and can be
-        compacted: writes do not wait for a compaction that is a little late."""
+        """Return whether the quota is used up. The history only counts while it is large and can be
+        compacted, so a compaction that is a little late does not block writes."""
         keys, quota = self.machine.keys, self.limits.quota_bytes
         if keys.bytes_used <= quota:
             return False
@@ -200,7 +217,8 @@ class StoreMember:
         )
 
     def check_ranges(self, operation: Operation) -> None:
-        """Raises TooLarge for a transaction that would keep all members busy for long."""
+        """Raise TooLarge for a transaction whose ranges have so many keys that it would keep all
+        members busy for long."""
         keys, most = self.machine.keys, self.limits.transaction_keys
         if type(operation) is not Txn or keys.busy:
             return
@@ -208,7 +226,7 @@ class StoreMember:
             raise TooLarge(f"the transaction would look at more than {most} keys: split it", most)
 
     def status(self) -> Status:
-        """The store's status from this member's view."""
+        """Return the store's status as this member sees it."""
         keys, state, age_us = self.machine.keys, self.replica.state, self.reads.age_us()
         return Status(
             member=self.me.node,
@@ -225,7 +243,7 @@ class StoreMember:
         )
 
     def recent_faults(self) -> tuple[str, ...]:
-        """A sentence for each place at which an exception was contained lately."""
+        """Describe each source of unexpected exceptions that the process has recently survived."""
         return tuple(
             [
                 f"{fault.place}: {fault.total} unexpected exceptions, the last a {fault.error}; "
@@ -246,7 +264,8 @@ class StoreMember:
         self._compaction.run()
 
     def _save_users_soon(self) -> None:
-        """A restarted member has the users of its snapshot until it hears from a leader."""
+        """Schedule a snapshot after users or roles have changed. A restarted member enforces the
+        users of its snapshot until it hears from a leader."""
         if self.machine.auth.changes:
             self._users_changed = True
             if not self._saves_users:
@@ -264,7 +283,7 @@ class StoreMember:
         self.reactor.call_at(self.reactor.now_us() + SAVE_USERS_US, save)
 
     def _compact(self) -> None:
-        """As the leader: compact the history if it is too long, or if memory is short."""
+        """As the leader, propose a compaction if the history is too long, or if memory is short."""
         if self.replica.state.leader != self.me or not self.replica.state.confirmed:
             self._compacting = 0
             return
@@ -279,7 +298,15 @@ class StoreMember:
                 self._compacting = revision
 
     def _forgettable(self, compacted: int, compacting: int) -> int:
-        """The newest revision to compact to, or 0."""
+        """Return the revision up to which the history should be compacted, or 0 for no compaction.
+
+        | Condition                                      | What is compacted             |
+        |------------------------------------------------|-------------------------------|
+        | the history is well above `history_revisions`  | all beyond that limit         |
+        | an earlier compaction is not applied yet       | nothing                       |
+        | the history is large, and the quota exceeded   | all but its newest eighth     |
+        | the history is large, and the quota nearly hit | its older half                |
+        """
         keys, kept = self.machine.keys, self.limits.history_revisions
         if keys.revision - compacting > kept + min(kept // 10, COMPACT_AFTER):
             return keys.revision - kept
@@ -303,7 +330,8 @@ def member_of(
     fixed: str = "",
     ask_support: AskSupport | None = None,
 ) -> StoreMember:
-    """Create the member whose directory has these `properties`."""
+    """Create the store's member for a replica, with the identity and the initial voters in the
+    `properties` of its directory."""
     initial_voters = tuple(
         [ListedMember(v.node_id, v.directory_id, v.address) for v in properties.voters]
     )
@@ -314,7 +342,7 @@ def member_of(
 
 
 def grows(operation: Operation) -> bool:
-    """Whether a full store refuses it."""
+    """Return whether the operation may add data, so that a full store must refuse it."""
     if type(operation) is Txn:
         return any(map(grows, (*operation.then, *operation.otherwise)))
     return type(operation) in (Put, Grant)

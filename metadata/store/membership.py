@@ -1,8 +1,8 @@
-"""Applies the replicated list of members.
+"""This module applies the store's replicated list of members.
 
-The first leader writes the initial members to the list. The leader reconfigures the Raft group to
-the voters in the list (`raftlog.engine.reconfiguration`). Every member gets the others' addresses
-from it.
+The first leader writes the initial members to the list. From then on, the leader reconfigures the
+Raft group to match the list (`raftlog.engine.reconfiguration`), and every member takes the others'
+addresses from it.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ EMPTY: Final = Configuration(())
 
 
 def check_address(address: str) -> None:
-    """Raises InvalidAddress unless a member can be listed at this address."""
+    """Raise InvalidAddress unless the address is valid for a new member."""
     try:
         NEW_ADDRESS.unpack(normal(address))
     except SchemaError as error:
@@ -39,7 +39,7 @@ def check_address(address: str) -> None:
 
 
 def check_removal(members: Iterable[MemberStatus], gone: MemberStatus) -> None:
-    """Raises Unavailable if the other voters would have no reachable majority."""
+    """Raise Unavailable if the remaining voters would have no reachable majority without `gone`."""
     others = [member.reachable for member in members if member.votes and member != gone]
     if gone.votes and 2 * sum(others) <= len(others):
         raise Unavailable(
@@ -48,7 +48,8 @@ def check_removal(members: Iterable[MemberStatus], gone: MemberStatus) -> None:
 
 
 class StoreMembership:
-    """The list of members, as one member sees it."""
+    """This keeps one member's connections, and on the leader the Raft configuration, in line with
+    the replicated list of members."""
 
     def __init__(
         self,
@@ -62,9 +63,8 @@ class StoreMembership:
         *,
         fixed: bool = False,
     ) -> None:
-        """`hears`: whether that replica's process is connected to this one. `fixed`: there is no
-        list, and the group is configured from outside.
-        """
+        """`hears` returns whether a replica's process is connected to this one. With `fixed`, the
+        store keeps no list of members, and its Raft group is configured from outside."""
         self._replica = replica
         self._machine = machine
         self._writes = writes
@@ -81,22 +81,23 @@ class StoreMembership:
         )
         self._seen: tuple[tuple[ListedMember, ...], Configuration, bool] = ((), EMPTY, False)
         self._voters: tuple[ReplicaId, ...] = ()
-        """The voters after the last complete change; a pending one may need all of them."""
+        """These are the voters after the last completed reconfiguration. One that is in progress
+        may still need all of them."""
         self._present: tuple[ListedMember, ...] = initial_voters
-        """The listed members, and removed ones that are still voters."""
+        """This has the listed members, and removed members that are still voters."""
         self.on_present: Callable[[tuple[ListedMember, ...], int], None] = lambda present, last: (
             None
         )
-        """Called with the members to connect to, and the last node id that was assigned."""
+        """This is called with the members to connect to, and the last node id that was assigned."""
         self.on_doubt: Callable[[], None] = lambda: None
-        """Called when `in_doubt` may have become true."""
+        """This is called when `in_doubt` may have become true."""
         self.address_of: Callable[[int], str] = lambda node: ""
-        """Without a list: the address of a node."""
+        """This returns the address of a node, in a store that keeps no list of members."""
         replica.watch_leadership(lambda state: self._leadership())
 
     @property
     def listed(self) -> tuple[ListedMember, ...]:
-        """All members, as this member knows them."""
+        """Return all members of the store, as far as this member knows."""
         if self._fixed:
             members = sorted({self._me, *members_of(self._configuration())})
             return tuple([ListedMember(*each, self.address_of(each.node)) for each in members])
@@ -125,6 +126,8 @@ class StoreMembership:
         self._seen = seen
         if settled:
             self._voters = node.configuration.voters
+        # A removed member stays connected until the reconfiguration that takes its vote is
+        # committed, because that commit may need its acknowledgement.
         voters = {voter.node for voter in voters_of(node.configuration)}
         voters -= {member.node for member in listed}
         leaving = [m for m in self._present if m.node in voters or not settled]
@@ -147,7 +150,7 @@ class StoreMembership:
             return EMPTY
 
     def status(self) -> list[MemberStatus]:
-        """The status of all members, and of removed ones that are still voters."""
+        """Return the status of all members, including removed ones that are still voters."""
         voters = self._voters or self._configuration().voters
         leader = self._replica.state.leader
         return [
@@ -163,17 +166,18 @@ class StoreMembership:
         ]
 
     def introduction(self, cluster_id: str) -> Bootstrapped:
-        """The information that a new member needs."""
+        """Describe the store to a new member that wants to join it."""
         return Bootstrapped(cluster_id, self._initial_voters, self.listed)
 
     def needs(self, directory: bytes) -> bool:
-        """Whether the directory belongs to a member, or to a removed one that is still a voter."""
+        """Return whether the directory belongs to a member, or to a removed one that is still in
+        the Raft group."""
         members = members_of(self._configuration())
         directories = {member.directory for member in members}
         return directory in directories | {member.directory for member in self.listed}
 
     def in_doubt(self) -> bool:
-        """Whether this member may have been removed, so that it should ask the others."""
+        """Return whether this member may have been removed, so that it should ask the others."""
         return self._replica.state.leader is None or all(
             member.directory != self._me.directory for member in self.listed
         )

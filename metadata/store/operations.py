@@ -1,9 +1,10 @@
-"""The operations of a store, in etcd's terms, and their encoding as lists.
+"""This module defines the store's operations, in etcd's terms, and encodes them as lists.
 
-An operation is a list that begins with its number in `KINDS`. `checked` validates operations from
-clients; the log only contains validated ones.
+An encoded operation begins with its index in `KINDS`. `checked` validates operations from clients,
+and the log only contains validated ones.
 
-A range is a key and an end: None means only that key, b"" all keys from that one on.
+A range is a key and an exclusive end. The end None means only that key, and b"" means all keys from
+that one on.
 """
 
 from __future__ import annotations
@@ -37,18 +38,19 @@ from raftlog.cbor_schema import (
 from raftlog.disk.properties import DIRECTORY_ID_BYTES, NODE_ID_MAX
 
 REQUEST_BYTES_MAX: Final = 1536 * 1024
-"""Maximum size of one operation with its content; etcd's limit."""
+"""One operation may have this size, including its keys and values. This is etcd's limit."""
 KEY_BYTES_MAX: Final = REQUEST_BYTES_MAX
 VALUE_BYTES_MAX: Final = REQUEST_BYTES_MAX
 OPERATIONS_MAX: Final = 128
-"""Maximum comparisons, or operations of one branch, in a transaction. As in etcd, a nested
-transaction has the remainder of the outer one."""
+"""A transaction may have this many conditions, and this many operations in each branch. As in etcd,
+a nested transaction only gets what the outer one leaves."""
 PARTS_MAX: Final = 5_000
-"""Maximum parts of a transaction, including nested ones; etcd takes 64 nested ones of 64."""
+"""A transaction may have this many conditions and operations in all, including nested ones. etcd
+accepts 64 nested transactions of 64 operations each."""
 NESTED_MAX: Final = 48
-"""protobuf's parser takes no more."""
+"""Transactions may be nested this deeply. Protobuf's parser accepts no more."""
 LEVEL_1_KEY_BYTES, LEVEL_1_VALUE_BYTES, LEVEL_1_PARTS, LEVEL_1_NESTED = 64 * 1024, 1024**2, 384, 8
-"""The limits of feature level 1."""
+"""These lower limits apply while a store is at feature level 1."""
 TTL_SECONDS_MAX: Final = 9_000_000_000
 SHOWN_BYTES_MAX: Final = 80
 ADDRESS_CHARACTERS_MAX: Final = 300
@@ -57,37 +59,38 @@ EQUAL, GREATER, LESS, NOT_EQUAL = range(4)
 
 
 class Range(NamedTuple):
-    """Read keys."""
+    """This operation reads a key, or a range of keys."""
 
     key: bytes
     end: bytes | None = None
     limit: int = 0
-    """Maximum number of keys; 0: all."""
+    """At most this many keys are returned; 0 means no limit."""
     revision: int = 0
-    """0: the current one."""
+    """The keys are read as of this revision; 0 means the current one."""
     keys_only: bool = False
     count_only: bool = False
     sort_by: int = KEY
     descending: bool = False
     modified: Sequence[int] = (0, 0)
-    """Only keys modified within these two revisions; 0: no limit."""
+    """Only keys that were last modified between these two revisions, inclusive, are returned. A
+    bound of 0 does not limit."""
     created: Sequence[int] = (0, 0)
 
 
 class Put(NamedTuple):
-    """Write a key."""
+    """This operation writes a key."""
 
     key: bytes
     value: bytes
     lease: int = 0
     previous: bool = False
-    """Return the previous value."""
+    """If this is set, the answer has the key's previous version."""
     keep_value: bool = False
     keep_lease: bool = False
 
 
 class Delete(NamedTuple):
-    """Delete keys."""
+    """This operation deletes a key, or a range of keys."""
 
     key: bytes
     end: bytes | None = None
@@ -95,7 +98,8 @@ class Delete(NamedTuple):
 
 
 class Compare(NamedTuple):
-    """One condition of a transaction; with an end, on every key of the range."""
+    """This is one condition of a transaction. With an `end`, it must hold for every key of the
+    range."""
 
     key: bytes
     end: bytes | None
@@ -105,7 +109,8 @@ class Compare(NamedTuple):
 
 
 class Txn(NamedTuple):
-    """Do `then` if all conditions hold, else `otherwise`, in one revision."""
+    """This transaction applies `then` if all conditions hold, and `otherwise` if not. All its
+    changes share one revision."""
 
     conditions: tuple[Compare, ...]
     then: tuple[Operation, ...]
@@ -113,74 +118,77 @@ class Txn(NamedTuple):
 
 
 class Compact(NamedTuple):
-    """Delete the history before `revision`."""
+    """This operation deletes the history before `revision`."""
 
     revision: int
 
 
 class Grant(NamedTuple):
-    """Grant a lease."""
+    """This operation creates a lease with the given id."""
 
     lease: int
     ttl: int
-    """Time-to-live in seconds."""
+    """This is the lease's time-to-live in seconds."""
 
 
 class Revoke(NamedTuple):
-    """Revoke a lease, and delete its keys."""
+    """This operation revokes a lease, and deletes its keys."""
 
     lease: int
 
 
 class Expire(NamedTuple):
-    """The leader's proposal to expire leases. Missing ones are not an error."""
+    """With this operation, the leader expires leases. Leases that no longer exist are ignored."""
 
     leases: Sequence[int]
 
 
 class OpenSession(NamedTuple):
-    """Open a session; the answer is its id."""
+    """This operation opens a session, in which retried writes are applied only once. The answer is
+    the session's id."""
 
 
 class FoundMembers(NamedTuple):
-    """The first leader's list of the initial members, as fields of `members.ListedMember`."""
+    """With this operation, the first leader records the initial members. Each is given as the
+    fields of a `members.ListedMember`."""
 
     founders: Sequence[Sequence[Any]]
 
 
 class AddMember(NamedTuple):
-    """Add a new member; the answer is its node id."""
+    """This operation adds a member to the store. The answer is the new member's node id."""
 
     address: str
 
 
 class JoinMember(NamedTuple):
-    """Record the directory of a new member, after its first start."""
+    """This operation records the directory id of an added member, at that member's first start."""
 
     address: str
     directory: bytes
 
 
 class RemoveMember(NamedTuple):
-    """Remove a member."""
+    """This operation removes a member from the store."""
 
     node: int
     replace: bool
-    """Add a new member at the same address; the answer is its node id."""
+    """If this is set, a new member is added at the same address, and the answer is its node id."""
 
 
 class UpdateMember(NamedTuple):
-    """Change the address of a member."""
+    """This operation changes the address of a member."""
 
     node: int
     address: str
 
 
 class CallObjects(NamedTuple):
-    """Call methods of replicated objects, in order; `machine.ReplicatedObjects` runs them."""
+    """This operation calls methods of replicated objects, in order. `machine.ReplicatedObjects`
+    runs them."""
 
     calls: Sequence[Sequence[Any]]
-    """Names of methods, and arguments."""
+    """Each call is the name of a method, and its encoded arguments."""
 
 
 Operation = (
@@ -221,28 +229,28 @@ KINDS: Final[tuple[type[Any], ...]] = (
     ChangeAuth,
     AddToken,
 )
-"""The order is the format: new kinds come last."""
+"""An operation's index here is stored in the log, so new kinds must be added at the end."""
 _NUMBERS: Final = {kind: number for number, kind in enumerate(KINDS)}
 WITHIN_TXN: Final = (Range, Put, Delete, Txn)
 INTERNAL: Final = (Expire, FoundMembers, JoinMember, AddToken, CallObjects)
-"""Operations between members; clients may not send them."""
+"""Only members may send these operations, and clients may not."""
 
 
 def prefix_end(prefix: bytes) -> bytes:
-    """The end of the range of all keys that begin with `prefix`."""
+    """Return the exclusive end of the range of all keys that begin with `prefix`."""
     stripped = prefix.rstrip(b"\xff")
     return stripped[:-1] + bytes([stripped[-1] + 1]) if stripped else b""
 
 
 def writes(operation: Operation) -> bool:
-    """Whether the operation must be a log entry."""
+    """Return whether the operation may change the store, and so must go through the log."""
     if type(operation) is Txn:
         return any(map(writes, operation.then)) or any(map(writes, operation.otherwise))
     return type(operation) is not Range
 
 
 def level_of(operation: Operation) -> int:
-    """The feature level that the store needs for this operation (`state.feature_levels`)."""
+    """Return the feature level that a store needs for this operation (`state.feature_levels`)."""
     return (
         1 if _NUMBERS[type(operation)] <= _NUMBERS[CallObjects] and _fits_level_1(operation) else 2
     )
@@ -265,7 +273,7 @@ def _fits_level_1(part: Operation | Compare, nested: int = 0) -> bool:
 
 
 def encode(operation: Operation) -> list[Any]:
-    """An operation as a list, for CBOR."""
+    """Convert an operation to a list that CBOR can serialize."""
     number = _NUMBERS[type(operation)]
     if type(operation) is Txn:
         conditions = [list(condition) for condition in operation.conditions]
@@ -275,12 +283,13 @@ def encode(operation: Operation) -> list[Any]:
 
 
 def as_lists(value: Any) -> Any:
-    """The value with tuples as lists, as CBOR returns it."""
+    """Convert all tuples within a value to lists, as a round trip through CBOR would."""
     return [as_lists(each) for each in value] if isinstance(value, list | tuple) else value
 
 
 def decode(fields: Sequence[Any]) -> Operation:
-    """The reverse of `encode`, without validation: for entries of the log."""
+    """Rebuild an operation from the result of `encode`. This does not validate, so use it only for
+    entries of the log."""
     kind = KINDS[fields[0]]
     if kind is Txn:
         conditions = tuple([Compare(*condition) for condition in fields[1]])
@@ -301,7 +310,8 @@ def checked(fields: Any) -> Operation:
 
 
 def is_plain_put(put: Put) -> bool:
-    """Whether it is valid for sure: most puts are small, and have no options."""
+    """Return whether the put is small and has no options, and so is certainly valid. Most puts are,
+    and skip the full validation."""
     key, value = put.key, put.value
     return (
         type(key) is type(value) is bytes
@@ -379,8 +389,8 @@ def _checked_condition(fields: Any) -> Compare:
 
 
 def _changed(operation: Operation) -> tuple[list[bytes], list[Delete]]:
-    """Keys that it may put, sorted, and its deletes; InvalidRequest if one branch changes a key
-    twice.
+    """Return the sorted keys that an operation may put, and its deletes. Raises DuplicateKey if one
+    branch changes a key twice.
 
     etcd's documentation forbids that, but etcd does not detect deletes without an end, nor puts in
     one nested transaction and deletes in the next. Here, a revision has one version of each key.
@@ -402,6 +412,8 @@ def _changed_by_all(branch: Sequence[Operation]) -> tuple[list[bytes], list[Dele
         if key == following:
             raise DuplicateKey(f"a transaction puts key {shown(key)} twice")
     for own, deletes in changed:
+        # An operation's own puts do not conflict with its deletes: its branches were already
+        # checked, so they can only overlap in different branches.
         for delete in deletes:
             if _covered(puts, delete) > _covered(own, delete):
                 raise DuplicateKey(
@@ -411,7 +423,7 @@ def _changed_by_all(branch: Sequence[Operation]) -> tuple[list[bytes], list[Dele
 
 
 def _covered(keys: list[bytes], delete: Delete) -> int:
-    """The number of the sorted keys that it deletes."""
+    """Count how many of the sorted keys are in the range of the delete."""
     first = bisect_left(keys, delete.key)
     if delete.end is None:
         return bisect_right(keys, delete.key) - first
@@ -419,7 +431,8 @@ def _covered(keys: list[bytes], delete: Delete) -> int:
 
 
 def shown(key: bytes) -> str:
-    """The key for error messages. Long ones are truncated, because sessions keep the answers."""
+    """Format a key for an error message. Long keys are truncated, because sessions keep the answers
+    in memory."""
     return repr(key) if len(key) <= SHOWN_BYTES_MAX else f"{key[:SHOWN_BYTES_MAX]!r}..."
 
 
@@ -428,10 +441,11 @@ def shown(key: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Address:
-    """A member's address, written as `normal` writes it."""
+    """This schema validates a member's address, which must be in the canonical form of `normal`."""
 
     is_new: bool = False
-    """Whether it enters the list now. Earlier releases let any text pass for an IPv6 address."""
+    """This is set for an address that enters the list of members now, and makes the check stricter.
+    Earlier releases accepted any text as an IPv6 address."""
 
     def unpack(self, raw: object) -> str:
         if type(raw) is not str or not is_address(raw) or normal(raw) != raw:
@@ -451,7 +465,7 @@ _KEY: Final = Bytes(KEY_BYTES_MAX, low=1)
 _END: Final = Maybe(Bytes(KEY_BYTES_MAX))
 _NUMBER: Final = Int(0)
 _LEASE: Final = Int()
-"""Clients of etcd's API may choose negative ids."""
+"""A lease's id may be negative, because clients of etcd's API may choose their own."""
 _REVISIONS: Final = Items(_NUMBER, low=2, high=2)
 _MANY: Final = 100_000
 _DIRECTORY: Final = Id(DIRECTORY_ID_BYTES)

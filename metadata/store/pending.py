@@ -1,4 +1,5 @@
-"""Clients' requests that wait for a majority of the members, limited in number, size and time."""
+"""This module tracks clients' requests that wait for a majority of the members, and limits their
+number, size and time."""
 
 from __future__ import annotations
 
@@ -10,13 +11,16 @@ from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
 
 WAITING_MAX: Final = 10_000
-"""Maximum pending requests of all clients."""
+"""All clients of a member together may have this many pending requests."""
 WAITING_BYTES_MAX: Final = 32 * 1024 * 1024
-"""Maximum size of pending writes: with the member's own they fit in the buffer to the leader."""
+"""Clients' pending writes may have this size together. With the member's own writes, they then fit
+in the buffer to the leader."""
 
 
 @dataclass(slots=True)
 class _PendingRequest:
+    """This is one request that waits for a majority, with the callbacks that abandon it."""
+
     client: Hashable
     give_up: Callable[[], object]
     on_late: Callable[[], object]
@@ -25,7 +29,7 @@ class _PendingRequest:
 
 
 class PendingRequests:
-    """The pending requests of one member's clients."""
+    """This tracks the requests of one member's clients while they wait for a majority."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._reactor = reactor
@@ -39,11 +43,13 @@ class PendingRequests:
 
     @property
     def full(self) -> bool:
-        """Whether new requests have to be refused."""
+        """Return whether so many requests or bytes are pending that new requests must be
+        refused."""
         return len(self._requests) >= WAITING_MAX or self._bytes >= WAITING_BYTES_MAX
 
     def exceeds(self, count: int, size: int) -> bool:
-        """Like `full`, with other limits: for writes that wait in a session, not in a buffer."""
+        """Return whether the pending requests have reached this count or size. This replaces `full`
+        for writes that wait in a session instead of a connection's buffer."""
         return len(self._requests) >= count or self._bytes >= size
 
     def add(
@@ -54,10 +60,10 @@ class PendingRequests:
         on_late: Callable[[], object],
         size: int = 0,
     ) -> int:
-        """Add a request; returns its number, for `end`.
+        """Add a request, and return the number to pass to `end`.
 
-        `give_up` stops the operation, after `limit_us` or when the client is gone. `on_late` then
-        answers the client, if it is still there.
+        `give_up` is called to stop the operation after `limit_us`, or when the client disconnects.
+        After a timeout, `on_late` is then called to answer the client.
         """
         self._next += 1
         number, due_us = self._next, self._reactor.now_us() + limit_us
@@ -67,7 +73,8 @@ class PendingRequests:
         return number
 
     def end(self, number: int) -> bool:
-        """Remove an answered request; False if it has ended already."""
+        """Remove a request that is being answered. Return False if it was removed before, for
+        example by its timeout."""
         request = self._requests.pop(number, None)
         if request is None:
             return False
@@ -82,7 +89,7 @@ class PendingRequests:
         request.on_late()
 
     def disconnected(self, client: Hashable) -> None:
-        """Give up the requests of a client."""
+        """Give up the pending requests of a client whose connection was closed."""
         for number, request in list(self._requests.items()):
             if request.client == client:
                 self.end(number)

@@ -1,12 +1,14 @@
-"""Linearizable reads on any member (Raft's ReadIndex): the leader confirms, this member answers.
+"""This module makes reads linearizable on any member, with Raft's ReadIndex.
 
 The leader confirms its leadership with a majority, and returns its applied index. Once this member
-has applied as much, its state contains everything acknowledged before the read. Reads that arrive
-during one round share the next: on each member, and again on the leader.
+has applied that index, its state contains every write that was acknowledged before the read. Reads
+that arrive during one round of confirmation share the next round, on each member and again on the
+leader.
 
 A restarted member applies its log only when a leader tells it what is committed. Until then its
-state is older than what it has served before, and perhaps empty. So it confirms one read by itself,
-and answers no stale read before that. The same holds for a member that joins an existing store.
+state is older than what it has served before, and perhaps empty. So it confirms one read of its own
+accord, and answers no stale read before that. The same holds for a member that joins an existing
+store.
 """
 
 from __future__ import annotations
@@ -26,18 +28,19 @@ POSITION: Final = "store_position"
 RETRY_US: Final = 20_000
 TIMEOUT_US: Final = 1_000_000
 UNWRITTEN_BYTES_MAX: Final = 64 * 1024
-"""A log that is longer than this counts as written, without a look at the rest."""
+"""A starting member reads at most this much of its log to see whether the store has data. A longer
+log is assumed to have some."""
 
 Told = Callable[[], None]
 
 
 class Reads:
-    """The pending reads of one member."""
+    """This makes one member's reads wait until its state is known to be current."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, replica: MachineReplica[Any], me: ReplicaId, joined: bool
     ) -> None:
-        """`joined`: this member is not one of those that have created the store."""
+        """`joined` is True if this member was added later, and is not one of the initial voters."""
         self._reactor = reactor
         self._rpc = rpc
         self._replica = replica
@@ -45,12 +48,15 @@ class Reads:
         self._waiting: dict[Told, None] = {}
         self._asking = self._scheduled = False
         self._current_us: int | None = None
-        """Writes acknowledged before this time are applied here; None: unknown."""
+        """All writes that were acknowledged before this time are applied on this member. It is None
+        until the first read is confirmed."""
         self._began_behind: bool | None = True if joined else None
-        """Whether the store had data when this member started; None: its log was not read yet."""
+        """This says whether the store had data when this member started. It is None until the log
+        has been read."""
         self._confirming = False
         self._unconfirmed: list[Callable[[bool], None]] = []
-        """As the leader: the members' requests that have arrived during the present round."""
+        """On the leader, these requests for confirmation arrived during the current round, and wait
+        for the next one."""
         replica.watch_leadership(lambda state: self._ask_soon())
         rpc.serve(POSITION, ANYTHING, self._serve)
 
@@ -58,11 +64,13 @@ class Reads:
         return len(self._waiting)
 
     def age_us(self) -> int | None:
-        """Writes acknowledged longer ago than this are applied here; None: unknown."""
+        """Return how stale this member's state is at most, or None if that is unknown. All writes
+        that were acknowledged longer ago are applied here."""
         return None if self._current_us is None else self._reactor.now_us() - self._current_us
 
     def is_catching_up(self) -> bool:
-        """Whether this member must not answer stale reads yet. Once False, it stays so."""
+        """Return whether this member has not caught up since its start, and so must not answer even
+        stale reads. Once this is False, it stays False."""
         if self._current_us is not None:
             return False
         if self._began_behind is None:
@@ -72,8 +80,11 @@ class Reads:
         return self._began_behind
 
     def need_not_ask(self, max_age_ms: int | None) -> bool:
-        """Whether the state here is fresh enough. None: any age is, once this member has caught up;
-        0: the leader has to confirm."""
+        """Return whether this member can answer a read without the leader's confirmation.
+
+        `max_age_ms` is the staleness that the caller accepts. None accepts any age once this member
+        has caught up, and 0 always needs the confirmation.
+        """
         if self._replica.machine.busy:  # type: ignore[attr-defined]
             return False  # that wait ends when the state can be read without a pause
         if not max_age_ms:
@@ -82,12 +93,13 @@ class Reads:
         return age_us is not None and age_us <= max_age_ms * 1000
 
     def confirm(self, told: Told) -> None:
-        """Call back when the state here is current; `forget` ends the wait."""
+        """Call `told` once this member has applied all writes that were acknowledged before this
+        call. `forget` cancels the wait."""
         self._waiting[told] = None
         self._ask_soon()
 
     def forget(self, told: Told) -> None:
-        """Stop waiting for it."""
+        """Cancel a wait that was begun with `confirm`."""
         self._waiting.pop(told, None)
 
     def _ask_soon(self) -> None:
@@ -101,6 +113,8 @@ class Reads:
         if self._asking or state.leader is None or not state.confirmed:
             return  # retried when there is a new leader
         self._asking = True
+        # Only reads that are already waiting may use this round. A later read could miss a write
+        # that is acknowledged after the leader has answered.
         asked_us, asking = self._reactor.now_us(), tuple(self._waiting)
 
         def current() -> None:
@@ -167,7 +181,7 @@ class Reads:
 
 
 def _was_written(replica: MachineReplica[Any]) -> bool:
-    """Whether the replica has a snapshot, or a log with more than the store's creation."""
+    """Return whether the replica has a snapshot, or a log with more than the store's creation."""
     log = replica.log
     if log.snapshot().position.index:
         return True

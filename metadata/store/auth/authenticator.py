@@ -1,7 +1,8 @@
-"""One member's checks of passwords and tokens.
+"""This module checks passwords and tokens on one member of the store.
 
-A token is random text, a dot, and the number of changes that a member needs to know it. Only its
-hash is replicated, so that logs and snapshots have nothing to authenticate with.
+A token consists of random text, a dot, and a number. A member knows the token once it has applied
+that many changes of users, roles and tokens. Only the token's hash is replicated, so logs and
+snapshots contain nothing to authenticate with.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ from raftlog.seams import Reactor
 log = get_logger()
 
 IDLE_MS: Final = 300_000
-"""A member refuses a token that is so old, unless it was used there since; etcd's default."""
+"""A member refuses a token that was neither issued nor used on this member within this time. The
+value is etcd's default."""
 TOKEN_BYTES: Final = 24
 LOG_US: Final = 10_000_000
 """Failed authentications are logged at most at this interval."""
@@ -28,14 +30,15 @@ _DIGITS_MAX: Final = 19
 
 
 class StoreAuthenticator:
-    """The authentications at one member."""
+    """This checks the passwords and tokens that clients present to one member."""
 
     def __init__(self, reactor: Reactor, auth: Auth) -> None:
         self._reactor = reactor
         self._auth = auth
         self.hashing = Hashing(reactor)
         self._used_us: dict[bytes, int] = {}
-        """When tokens were last used here."""
+        """This has the time at which each token was last used on this member, by the token's
+        hash."""
         self._failures = 0
         self._log_us = 0
 
@@ -46,8 +49,11 @@ class StoreAuthenticator:
         wanted: Callable[[], bool],
         done: Callable[[RequestUser | StoreError], None],
     ) -> None:
-        """Call `done` with the user or an error, unless it is not `wanted` any more. Raises
-        StoreError."""
+        """Check a password in a thread, and call `done` with the user or an error.
+
+        The check is skipped if `wanted()` is false when its turn comes. Raises StoreError if
+        authentication is disabled, the user has no password, or too many checks are waiting.
+        """
         self._auth.check_enabled()
         account = self._auth.users.get(name)
         if account is not None and account.password is None:
@@ -78,18 +84,20 @@ class StoreAuthenticator:
     # --- tokens
 
     def draw_token(self, user: RequestUser) -> tuple[str, AddToken]:
-        """The text of a new token up to its number, and the write whose answer is that number."""
+        """Generate a token, and return its text and the write that registers it. The caller
+        completes the text by appending the number that the write returns."""
         text = self._reactor.random.randbytes(TOKEN_BYTES).hex()
         digest = sha256(text.encode()).digest()
         return f"{text}.", AddToken(digest, user.name, user.generation, self._reactor.wall_ms())
 
     def is_ahead(self, token: bytes) -> bool:
-        """Whether the token is newer than this member's state."""
+        """Return whether the token was issued by a write that this member has not applied yet."""
         number = token.partition(b".")[2]
         return number.isdigit() and int(number[:_DIGITS_MAX]) > self._auth.changes
 
     def user_of(self, token: bytes) -> RequestUser:
-        """Raises LoginRequired for a token that is unknown or has expired."""
+        """Return the user of a token. Raises LoginRequired if the token is unknown or has
+        expired."""
         digest = sha256(token.partition(b".")[0]).digest()
         found, now_us = self._auth.tokens.get(digest), self._reactor.now_us()
         used_us = self._used_us.pop(digest, None)

@@ -1,4 +1,5 @@
-"""The operations that change users and roles, and the actor of a write."""
+"""This module defines the operations that change users and roles, and the actor of a write, which
+says whose permissions apply to it."""
 
 from __future__ import annotations
 
@@ -10,12 +11,12 @@ from typing import Final, Literal, NamedTuple
 from raftlog.cbor_schema import BOOL, Int, SchemaError, Struct, Text
 
 ROOT: Final = "root"
-"""The role that may do everything, and the user that has to have it."""
+"""This is the name of the role that may do everything, and of the user that must have it."""
 NAME_CHARACTERS_MAX: Final = 255
 NAME: Final = Text(NAME_CHARACTERS_MAX)
 ACTOR_BYTES_MAX: Final = 4 * NAME_CHARACTERS_MAX + 16
 COST_MAX: Final = 15
-"""The highest cost of a hash: its check takes seconds."""
+"""This is the highest bcrypt cost that is accepted. Checking such a hash takes seconds."""
 _HASH: Final = re.compile(rb"\$2[aby]\$(\d\d)\$[./A-Za-z0-9]{53}")
 
 READ, WRITE, READ_WRITE = range(3)
@@ -26,7 +27,8 @@ ADD_ROLE, REMOVE_ROLE, GRANT_PERMISSION, REVOKE_PERMISSION = range(7, 11)
 
 
 class AuthErrorReason(IntEnum):
-    """The `number` of an error of authentication: etcd has a text for each."""
+    """An authentication error carries one of these reasons as its `number`, so that etcd's API can
+    respond with etcd's text for it."""
 
     NO_USER = auto()
     OUTDATED = auto()
@@ -48,20 +50,22 @@ class AuthErrorReason(IntEnum):
 
 
 class ChangeAuth(NamedTuple):
-    """Change users or roles. Each action uses some of the fields."""
+    """This operation changes users or roles. Each `action` uses only some of the fields."""
 
     action: int
     user: str = ""
     role: str = ""
     password: bytes | None = None
-    """Its hash. None: the user only has certificates; b"": no password is right."""
+    """This is the hash of the password. None means that the user can only authenticate with a
+    certificate, and b"" that no password matches."""
     key: bytes = b""
     end: bytes | None = None
     access: int = READ
 
 
 class AddToken(NamedTuple):
-    """A member has checked this user's password; the answer is `Auth.changes`."""
+    """This operation registers a token after a member has checked the user's password. Its answer
+    is the new value of `Auth.changes`."""
 
     digest: bytes
     user: str
@@ -70,34 +74,40 @@ class AddToken(NamedTuple):
 
 
 class RequestUser(NamedTuple):
-    """Who has sent a request."""
+    """This identifies the authenticated user who sent a request."""
 
     name: str
     generation: int = 0
-    """That of the password which was checked; 0: the user has a certificate."""
+    """This is the generation of the password that was checked, or 0 if the user has authenticated
+    with a certificate."""
     relayed: bool = True
-    """False: the session of the write is the user's own. True: it is a member's."""
+    """This is True if a member sends the write in its own session on the user's behalf, and False
+    if the session belongs to the user."""
 
     @staticmethod
     def certified(common_name: str, *, relayed: bool = True) -> RequestUser | None:
-        """The user of a certificate, if its name can be that of one."""
+        """Return the user that a certificate names, or None if its common name is empty or too
+        long."""
         valid = 0 < len(common_name) <= NAME_CHARACTERS_MAX
         return RequestUser(common_name, 0, relayed) if valid else None
 
 
 MEMBER: Final = True
-"""The actor of a member's own writes, and those of its program: they need no permissions."""
+"""This actor marks the writes of a member itself, and of the program that embeds it. They need no
+permissions."""
 Actor = RequestUser | Literal[True] | None
-"""None: a client that has not authenticated."""
+"""An actor says who sent a write: a user, MEMBER, or None for a client that has not
+authenticated."""
 USER: Final = Struct(RequestUser, (("name", NAME), ("generation", Int(0)), ("relayed", BOOL)))
 
 
 @dataclass(frozen=True, slots=True)
 class PasswordHash:
-    """The schema of `ChangeAuth.password`."""
+    """This schema validates `ChangeAuth.password`, which is None, empty, or a bcrypt hash."""
 
     def unpack(self, raw: object) -> bytes | None:
-        """SchemaError does not show the value, which may be a password."""
+        """Validate a password hash. The SchemaError does not show the value, which may be a
+        password."""
         if raw is None:
             return None
         if type(raw) is bytes:

@@ -1,4 +1,4 @@
-"""A client's authentication in the store's own protocol: when a member asks for it."""
+"""This module authenticates a client of the store's own protocol, when a member requires it."""
 
 from __future__ import annotations
 
@@ -14,23 +14,25 @@ Send = Callable[[str, Any, OnAnswer], object]
 
 
 class ClientAuthentication:
-    """Sends requests. One that is refused for want of authentication is sent once more after it."""
+    """This sends a client's requests. If one is refused with LoginRequired, the client
+    authenticates, and sends that request once more."""
 
     def __init__(self, send: Send, user: str, password: bytes) -> None:
         self._send = send
         self._arguments = [user, password]
         self._authentications = 0
         self._held: list[tuple[str, Any, OnAnswer]] = []
-        """Requests that wait for the pending authentication."""
+        """These requests wait for the authentication that is in progress."""
 
     def call(self, operation: str, arguments: Any, on_answer: OnAnswer) -> None:
-        """Send a request; `on_answer` may get the error of the authentication."""
+        """Send a request. If it needs an authentication that fails, `on_answer` gets that error."""
         authenticator = self._authentications
 
         def answered(answer: RpcAnswer) -> None:
             if answer.error != REFUSED or answer.value[0] != LoginRequired.__name__:
                 on_answer(answer)
             elif authenticator != self._authentications:
+                # The client has authenticated since it sent this request, so a retry is enough.
                 self._send(operation, arguments, on_answer)
             else:
                 self._held.append((operation, arguments, on_answer))

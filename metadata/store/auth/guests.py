@@ -1,7 +1,8 @@
-"""The users of a member's connections in the store's own protocol.
+"""This module tracks which user each connection to a member belongs to, in the store's own
+protocol.
 
 A connection has the user of its certificate, or of its last authentication. Clients authenticate
-when a request is refused with LoginRequired, and then send it again.
+when a request is refused with LoginRequired, and then send that request again.
 """
 
 from __future__ import annotations
@@ -23,27 +24,28 @@ UNAVAILABLE: Final = "UNAVAILABLE"
 
 
 class Guest(NamedTuple):
-    """What the handshake of a connection has shown about the other side."""
+    """This is what the handshake has proved about the process that connected to a member."""
 
     is_member: bool = True
     user: str = ""
-    """The common name in its certificate."""
+    """This is the common name in the certificate of the connecting process, or ""."""
 
     def check_member(self) -> None:
-        """Raises PeerFault if a client has sent a request of members."""
+        """Raise PeerFault unless a member has connected. Call this for requests that only members
+        may send."""
         if not self.is_member:
             raise PeerFault("a client has sent a request that only members may send")
 
 
 def refusal(error: StoreError) -> RpcAnswer:
-    """The answer to a request that has failed."""
+    """Convert an error of the store into the RPC answer to the failed request."""
     if isinstance(error, Refused):
         return RpcAnswer(errors.encode(error), REFUSED, str(error))
     return RpcAnswer(error=UNAVAILABLE, message=str(error))
 
 
 class GuestUsers:
-    """The users by the number of their connection."""
+    """This keeps the user of each client connection, and checks that user's permissions."""
 
     def __init__(self, member: StoreMember, close: Callable[[int], None]) -> None:
         self._close = close
@@ -52,19 +54,20 @@ class GuestUsers:
         self._users: dict[int, RequestUser | None] = {}
 
     def connected(self, client: int, guest: Guest) -> None:
-        """A connection has begun."""
+        """Register a new connection, with the user that its certificate names, if any."""
         self._users[client] = RequestUser.certified(guest.user, relayed=False)
 
     def disconnected(self, client: int) -> None:
-        """A connection has ended."""
+        """Forget the user of a connection that was closed."""
         self._users.pop(client, None)
 
     def of(self, client: int) -> RequestUser | None:
-        """The user of a connection, if it has one."""
+        """Return the user of a connection, or None if it has not authenticated."""
         return self._users.get(client)
 
     def guarded(self, serve: Handler, need: RequiredAccess) -> Handler:
-        """The handler, for those who have what it needs. It is `contained`."""
+        """Wrap a handler so that it only serves clients with the required access. An unexpected
+        exception of the handler closes the client's connection."""
         auth, check = self._auth, self._permissions.check
 
         def guard(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
@@ -79,8 +82,12 @@ class GuestUsers:
         return guard
 
     def contained(self, client: int, step: Callable[..., object]) -> Callable[..., None]:
-        """A later part of a request. An unexpected exception closes the client's connection, which
-        claims nothing about a write: the client sends it again, and it is applied once."""
+        """Wrap a later callback of a request, so that an unexpected exception closes the client's
+        connection.
+
+        Closing the connection claims nothing about the outcome of a write. The client sends it
+        again, and it is applied once.
+        """
 
         def run(*arguments: Any) -> None:
             try:
@@ -97,8 +104,8 @@ class GuestUsers:
     def allows(
         self, client: int, on_answer: OnAnswer, check: Callable[..., None], *arguments: Any
     ) -> bool:
-        """Whether the client passes a check of `KeyPermissions`. If not, the request is
-        answered."""
+        """Return whether the client passes a check of `KeyPermissions`. If it does not, answer its
+        request with the error."""
         try:
             check(self._users.get(client), *arguments)
         except Refused as error:
@@ -107,7 +114,8 @@ class GuestUsers:
         return True
 
     def authenticate(self, client: int, name: str, password: bytes, on_answer: OnAnswer) -> None:
-        """Check a name and a password."""
+        """Check a user's password. If it is right, the connection belongs to that user from then
+        on."""
 
         def checked(result: RequestUser | StoreError) -> None:
             if isinstance(result, StoreError):

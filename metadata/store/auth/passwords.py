@@ -1,4 +1,5 @@
-"""Hashes of passwords. They are bcrypt's, as in etcd, so that users move with snapshots."""
+"""This module hashes and checks passwords. It uses bcrypt, as etcd does, so that users can be moved
+between the two with snapshots."""
 
 from __future__ import annotations
 
@@ -13,38 +14,38 @@ from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
 
 COST = 10
-"""etcd's default."""
+"""New hashes have this bcrypt cost, which is etcd's default."""
 PASSWORD_BYTES_MAX: Final = 72
-"""bcrypt ignores the rest."""
+"""bcrypt ignores the bytes of a password beyond this length."""
 THREADS_MAX: Final = 2
 WAITING_MAX: Final = 1_024
 WAITING_PER_USER_MAX: Final = 256
 
 Run = Callable[[Callable[[], object], Callable[[BaseException | None], None]], None]
-"""Runs a job in a thread, as `Reactor.offload`."""
+"""A function of this type runs a job in a thread, as `Reactor.offload` does."""
 
 
 class NoThread(Exception):
-    """The system allows no further thread."""
+    """The operating system has refused to start another thread."""
 
 
 def check_length(password: bytes) -> None:
-    """Raises AuthRefused for a new password that is too long."""
+    """Raise AuthRefused if a new password is longer than bcrypt allows."""
     if len(password) > PASSWORD_BYTES_MAX:
         text = f"a password has at most {PASSWORD_BYTES_MAX} bytes"
         raise AuthRefused(text, AuthErrorReason.LONG_PASSWORD)
 
 
 def hash_password(password: bytes) -> bytes:
-    """A hash with a new salt. This blocks."""
+    """Hash a password with a new salt. This blocks, so call it in a thread."""
     import bcrypt  # most stores have no passwords
 
     return bcrypt.hashpw(password, bcrypt.gensalt(COST, b"2a"))
 
 
 def is_right(password: bytes, hashed: bytes) -> bool:
-    """Whether the hash is that of the password. This blocks, also without a hash: the time does not
-    tell which users exist."""
+    """Return whether the password matches the hash. This blocks even if there is no valid hash, so
+    that the response time does not reveal which users exist."""
     import bcrypt
 
     try:
@@ -61,12 +62,12 @@ class _Job(NamedTuple):
 
 
 class Hashing:
-    """The queue of one member's hashes. Users take turns, so that attempts with one name, or with
-    unknown ones, do not keep others from authenticating."""
+    """This queues one member's bcrypt jobs. Users take turns, so that a flood of attempts with one
+    name, or with unknown names, does not keep other users from authenticating."""
 
     def __init__(self, reactor: Reactor) -> None:
         self.run: Run = partial(reactor.offload, background=True)
-        """Hosts give it threads of its own."""
+        """This runs a job in a thread. Hosts replace it, so that hashing has threads of its own."""
         self._boundary = boundary_of(reactor)
         self._waiting: dict[str, deque[_Job]] = {}
         self._count = self._running = 0
@@ -78,8 +79,11 @@ class Hashing:
         wanted: Callable[[], bool],
         done: Callable[[Any], None],
     ) -> None:
-        """Call `done` with the result of `work`, or with None if it could not run; unless it is not
-        `wanted` any more when its turn comes. Raises Unavailable."""
+        """Queue `work`, and call `done` with its result, or with None if it could not run.
+
+        The job is dropped if `wanted()` is false when its turn comes. Raises Unavailable if the
+        queue is full.
+        """
         if self._count >= WAITING_MAX or len(self._waiting.get(user, ())) >= WAITING_PER_USER_MAX:
             raise Unavailable("too many passwords are waiting to be checked")
         self._waiting.setdefault(user, deque()).append(_Job(work, wanted, done))

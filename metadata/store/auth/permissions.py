@@ -1,4 +1,5 @@
-"""What a user may do. All checks raise Refused, and pass while authentication is not enabled."""
+"""This module checks what a user of the store may do. A failed check raises Refused, and all checks
+pass while authentication is disabled."""
 
 from __future__ import annotations
 
@@ -35,13 +36,13 @@ from metadata.store.operations import (
 from metadata.store.state.leases import LeaseTable
 
 KEPT_MAX: Final = 1_000
-"""Results are kept for so many sets of roles, and so many leases."""
+"""The caches of permission checks hold at most this many sets of roles, and this many leases."""
 STATUS, USERS, ROLES, ROLES_OF_USER, GRANTS_OF_ROLE = range(5)
-"""What `KeyPermissions.describe` tells."""
+"""These constants select what `KeyPermissions.describe` returns."""
 
 
 class RequiredAccess(Enum):
-    """What a request needs, beside the permissions on its keys."""
+    """A request needs one of these levels of access, in addition to the permissions on its keys."""
 
     NOTHING = auto()
     USER = auto()
@@ -49,7 +50,8 @@ class RequiredAccess(Enum):
 
 
 class Ranges:
-    """A union of ranges, each a key and an end as in `operations`."""
+    """This is a union of key ranges. Each range is a key and an end, where the end None means only
+    that key, and b"" all keys from it on."""
 
     __slots__ = ("_ends", "_starts")
 
@@ -66,7 +68,7 @@ class Ranges:
                 self._ends[-1] = end and max(end, self._ends[-1])
 
     def covers(self, key: bytes, end: bytes | None = None) -> bool:
-        """Whether every possible key of a range is in the union."""
+        """Return whether every possible key of a range is in the union."""
         at = bisect_right(self._starts, key) - 1
         if at < 0:
             return False
@@ -75,18 +77,18 @@ class Ranges:
 
 
 class KeyPermissions:
-    """The checks against one table."""
+    """This checks requests against the store's replicated users and roles."""
 
     def __init__(self, auth: Auth) -> None:
         self._auth = auth
         self._ranges: dict[tuple[tuple[str, ...], int], Ranges] = {}
-        """By roles and access."""
+        """This caches the permitted key ranges, by set of roles and kind of access."""
         self._writers: dict[int, str] = {}
-        """For some leases, a user who may write all their keys."""
+        """This caches, for some leases, a user who may write all keys of the lease."""
         auth.on_changed += (self._ranges.clear, self._writers.clear)
 
     def check(self, actor: Actor, need: RequiredAccess) -> None:
-        """Check what does not depend on keys."""
+        """Check that the actor is authenticated, or has the role root, if `need` requires that."""
         user = None if need is RequiredAccess.NOTHING else self._limited(actor)
         if user is not None and need is RequiredAccess.ROOT:
             known = user.name in self._auth.users
@@ -94,7 +96,8 @@ class KeyPermissions:
             raise PermissionDenied(f"this needs the role root, which {user.name!r} lacks", reason)
 
     def _limited(self, actor: Actor) -> RequestUser | None:
-        """The user, unless everything is allowed. Raises LoginRequired."""
+        """Return the user whose permissions must be checked, or None if the actor may do
+        everything. Raises LoginRequired."""
         if not self._auth.enabled or actor is MEMBER:
             return None
         if not isinstance(actor, RequestUser):
@@ -108,15 +111,16 @@ class KeyPermissions:
     # --- keys
 
     def check_read(self, actor: Actor, key: bytes, end: bytes | None) -> None:
-        """Check a read or a watch."""
+        """Check that the actor may read or watch a range of keys."""
         if user := self._limited(actor):
             self._check_range(user, READ, key, end)
 
     def check_operation(self, actor: Actor, operation: Operation, leases: LeaseTable) -> None:
-        """Check an operation, with both branches of transactions. While authentication is enabled,
-        every write has to pass here before it is applied."""
+        """Check that the actor may perform an operation, including both branches of a transaction.
+        While authentication is enabled, every write must pass here before it is applied."""
         user = self._limited(actor)
         if user is None:
+            # An unrestricted put may attach a key that the lease's cached writer may not write.
             for part in _parts(operation) if self._writers else ():
                 if type(part) is Put:
                     self._writers.pop(part.lease, None)
@@ -158,19 +162,22 @@ class KeyPermissions:
     # --- leases
 
     def check_renewal(self, actor: Actor, lease: int, leases: LeaseTable) -> None:
-        """Check a keep-alive. It may come in the middle of a write, so its result is not kept."""
+        """Check that the actor may keep a lease alive, which requires write access to its keys. A
+        keep-alive may arrive in the middle of a write, so the result is not cached."""
         user = self._limited(actor)
         if user is not None and self._writers.get(lease) != user.name:
             self._check_keys(user, WRITE, lease, leases)
 
     def check_listing(self, actor: Actor, listed: Iterable[int], leases: LeaseTable) -> None:
-        """Check a list of leases, or of their keys: the user has to be able to read all these."""
+        """Check that the actor may list these leases, which requires read access to all their
+        keys."""
         if user := self._limited(actor):
             for lease in listed:
                 self._check_keys(user, READ, lease, leases)
 
     def _check_lease(self, user: RequestUser, lease: int, leases: LeaseTable) -> None:
-        """Who uses a lease can end it, and so delete its keys."""
+        """Check that the user may write all keys of a lease. Whoever uses a lease can revoke it,
+        and thereby delete its keys."""
         if self._writers.get(lease) != user.name:
             self._check_keys(user, WRITE, lease, leases)
             _keep(self._writers, lease, user.name)
@@ -183,8 +190,8 @@ class KeyPermissions:
     # --- users and roles
 
     def describe(self, actor: Actor, what: int, name: str) -> Any:
-        """A part of the table as plain data. Without the role root, users see only themselves and
-        their own roles."""
+        """Return the information on users or roles that `what` selects, as plain data. Without the
+        role root, users see only themselves and their own roles."""
         auth, user = self._auth, self._limited(actor)
         if user is not None:
             roles = auth.users[user.name].roles if user.name in auth.users else ()

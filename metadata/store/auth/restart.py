@@ -1,9 +1,11 @@
-"""The permissions of a restarted member.
+"""This module keeps a restarted member from giving out snapshots under outdated permissions.
 
-It has the users of its snapshot, and applies its log only when it hears from a leader. If that log
-changes users or roles, the member may have enforced other permissions before. So it gives no stale
-snapshot to clients until it has applied these changes again. The log is searched when a client
-first asks. Reads and watches wait until the member has caught up (`metadata.store.reads`).
+A restarted member has the users of its snapshot, and applies its log only when it hears from a
+leader. If that log changes users or roles, the member may have enforced other permissions before
+the restart. So it gives no stale snapshot to clients until it has applied these changes again.
+
+The log is searched when a client first requests such a snapshot. Reads and watches need no search,
+because they wait until the member has caught up (`metadata.store.reads`).
 """
 
 from __future__ import annotations
@@ -22,19 +24,22 @@ DEFERRED_MAX: Final = 10_000
 
 
 class UnappliedUsers:
-    """The changes of users and roles in the log that one member has started with."""
+    """This finds out whether a restarted member's log has changes of users or roles that the member
+    has not applied yet."""
 
     def __init__(self, reactor: Reactor, replica: MachineReplica[None]) -> None:
         self._reactor = reactor
         self._replica = replica
         self._last: int | None = None
-        """No later entry has such a change; 0 once all are applied."""
+        """No entry after this index changes users or roles. It is None before the search begins,
+        and 0 once all such changes are applied."""
         self._searched = self._found = 0
         self._searching = False
         self._deferred: list[Callable[[], None]] = []
 
     def exist(self) -> bool:
-        """Whether the log may have changes that are not applied. Once False, it stays so."""
+        """Return whether the log may have unapplied changes of users or roles. Once the log has
+        been searched and the result is False, it stays False."""
         if self._last == 0 or self._replica.engine is None:
             return bool(self._last)
         log = self._replica.log
@@ -46,7 +51,8 @@ class UnappliedUsers:
         return self._last > 0
 
     def defer(self, retry: Callable[[], None]) -> bool:
-        """While the log is searched: True, and `retry` is called afterwards."""
+        """If the log is still being searched, arrange to call `retry` afterwards, and return True.
+        Return False if no search is running, or too many callers are waiting."""
         if not self._searching or len(self._deferred) >= DEFERRED_MAX:
             return False
         self._deferred.append(retry)

@@ -1,4 +1,4 @@
-"""Users, roles and tokens, as part of the replicated state."""
+"""This module holds users, roles and tokens, which are part of the store's replicated state."""
 
 from __future__ import annotations
 
@@ -10,26 +10,29 @@ from metadata.store.auth.changes import ROOT, AddToken, AuthErrorReason, ChangeA
 from metadata.store.errors import AuthRefused, LoginFailed, TooLarge
 
 BYTES_MAX: Final = 4 * 1024 * 1024
-"""Maximum size of all users and roles, with ITEM_BYTES for each name and permission."""
+"""All users and roles together may have this size. Each name and each permission counts ITEM_BYTES
+in addition to its length."""
 ITEM_BYTES: Final = 64
 TOKENS_MAX: Final = 20_000
-"""Above it the oldest token ends, and its client re-authenticates."""
+"""Beyond this many tokens, the oldest one is evicted, and its client authenticates again."""
 _HEAD, _USER, _ROLE, _TOKEN = range(4)
 
 
 class StoreAccount(NamedTuple):
-    """A user in the table."""
+    """This is what the store keeps about one user."""
 
     password: bytes | None
-    """As in `ChangeAuth`."""
+    """This is the hash of the password. None means that the user can only authenticate with a
+    certificate, and b"" that no password matches."""
     generation: int
-    """Changes with the password, which ends the sessions that used the former one."""
+    """This number changes with the password, which invalidates authentications with the former
+    one."""
     roles: tuple[str, ...] = ()
-    """Sorted."""
+    """These are the names of the user's roles, in sorted order."""
 
 
 class RangeGrant(NamedTuple):
-    """A role's permission for a range."""
+    """This gives a role read or write access to a range of keys."""
 
     key: bytes
     end: bytes | None
@@ -37,7 +40,7 @@ class RangeGrant(NamedTuple):
 
 
 class Token(NamedTuple):
-    """An authentication through etcd's API."""
+    """This records for whom and when a token of etcd's API was issued."""
 
     user: str
     generation: int
@@ -45,39 +48,41 @@ class Token(NamedTuple):
 
 
 class Auth:
-    """The table. Its values are replaced, never changed."""
+    """This is the replicated table of users, roles and tokens. Its values are replaced instead of
+    mutated, so a snapshot can keep references to them."""
 
     def __init__(self) -> None:
         self.on_changed: list[Callable[[], None]] = []
-        """Called after each change of users or roles."""
+        """These callbacks are called after each change of users or roles."""
         self._clear()
 
     def _clear(self) -> None:
         self.enabled = False
         self.revision = 1
-        """etcd's revision of users and roles."""
+        """This counts the changes of users and roles as etcd's auth revision does."""
         self.changes = 0
-        """The number of all changes, also of tokens."""
+        """This counts all changes of the table, including new tokens."""
         self.users: dict[str, StoreAccount] = {}
         self.roles: dict[str, tuple[RangeGrant, ...]] = {}
         self.tokens: dict[bytes, Token] = {}
-        """By their SHA-256, the oldest first."""
+        """This has the tokens by their SHA-256, the oldest first."""
         self._bytes = 0
 
     def account(self, name: str) -> StoreAccount:
-        """Raises AuthRefused if there is no such user."""
+        """Return a user's account. Raises AuthRefused if there is no such user."""
         if name not in self.users:
             raise AuthRefused(f"there is no user {name!r}", AuthErrorReason.USER_NOT_FOUND)
         return self.users[name]
 
     def grants(self, role: str) -> tuple[RangeGrant, ...]:
-        """Raises AuthRefused if there is no such role."""
+        """Return a role's permissions. Raises AuthRefused if there is no such role."""
         if role not in self.roles:
             raise AuthRefused(f"there is no role {role!r}", AuthErrorReason.ROLE_NOT_FOUND)
         return self.roles[role]
 
     def add_token(self, token: AddToken) -> int:
-        """Raises Refused if the password has changed since it was checked."""
+        """Register a token, and return the new value of `changes`. Raises Refused if the user's
+        password has changed since it was checked."""
         self.check_enabled()
         account = self.users.get(token.user)
         if account is None or account.generation != token.generation:
@@ -91,15 +96,16 @@ class Auth:
         return self.changes
 
     def check_enabled(self) -> None:
-        """Raises AuthRefused unless authentication is enabled."""
+        """Raise AuthRefused unless authentication is enabled."""
         if not self.enabled:
             raise AuthRefused("authentication is not enabled", AuthErrorReason.NOT_ENABLED)
 
     # --- changes: each returns False if etcd's revision stays
 
     def change(self, change: ChangeAuth) -> bool:
-        """Apply a change. Raises Refused before it changes anything. False if the user of a new
-        password cannot have one."""
+        """Apply a change of users or roles, or raise Refused before anything is changed. Return
+        False if it sets the password of a user who was added without one, and so cannot have
+        one."""
         if _ACTIONS[change.action](self, change) is not False:
             self.revision += 1
         self.changes += 1
@@ -139,7 +145,8 @@ class Auth:
         del self.users[change.user]
 
     def _set_password(self, change: ChangeAuth) -> None:
-        """A user without a password stays without one, as in etcd."""
+        """Replace a user's password. A user who was added without one stays without one, as in
+        etcd."""
         account = self.account(change.user)
         password = None if account.password is None else change.password or b""
         self.set_user(change.user, StoreAccount(password, self.changes + 1, account.roles))
@@ -220,7 +227,8 @@ class Auth:
     # --- as a whole
 
     def captured(self, *, tokens: bool = True) -> list[Sequence[Any]]:
-        """The rows of a snapshot; none if nothing was ever changed."""
+        """Return the table as rows for a snapshot. The list is empty if nothing was ever
+        changed."""
         if not self.changes:
             return []
         return [
@@ -231,7 +239,7 @@ class Auth:
         ]
 
     def restore(self, rows: Iterable[Sequence[Any]]) -> None:
-        """Replace the table by `captured` rows."""
+        """Replace the table with rows that `captured` has returned."""
         self._clear()
         for kind, *fields in rows:
             if kind == _HEAD:
@@ -247,7 +255,7 @@ class Auth:
 
 
 def row_bytes(row: Sequence[Any]) -> int:
-    """The approximate size of a `captured` row."""
+    """Estimate the size of a row that `Auth.captured` has returned."""
     if row[0] == _USER:
         return _user_bytes(*row[1:])
     return _role_bytes(*row[1:]) if row[0] == _ROLE else ITEM_BYTES

@@ -1,5 +1,5 @@
-"""A member's metrics, under etcd's names where they mean the same.
+"""This package has the metrics of a store's member, under etcd's names where they mean the same.
 
-`table` defines them, `calls` counts the calls of etcd's API, and `collector` makes the rows. All
-other values are integers where the event happens.
+`table` defines the metrics, `calls` counts the calls of etcd's API, and `collector` reads the
+current values. All other counters are plain integers in the objects where their events happen.
 """

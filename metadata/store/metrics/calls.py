@@ -1,4 +1,4 @@
-"""Counters of the calls of etcd's API."""
+"""This module counts and times the calls of etcd's API, for the `grpc_server_*` metrics."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ CODES: Final = (
     *("AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted"),
     *("OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated"),
 )
-"""The names of gRPC's codes."""
+"""These are the names of gRPC's status codes, in the order of their numbers."""
 _TYPES: Final = ("unary", "client_stream", "server_stream", "bidi_stream")
 
 
 class CallCounters:
-    """Those of one method."""
+    """This counts the calls, bytes and durations of one method of etcd's API."""
 
     __slots__ = ("_now_us", "handled", "kind", "received_bytes", "sent_bytes", "started", "took_us")
 
@@ -31,11 +31,11 @@ class CallCounters:
         self.took_us = Histogram()
 
     def start(self) -> int:
-        """Count a call; returns the time, for `end`."""
+        """Count the start of a call, and return the time that `end` needs as `began_us`."""
         self.started += 1
         return self._now_us()
 
     def end(self, code: int, began_us: int) -> None:
-        """Count the end of a call."""
+        """Count a call that has completed with this gRPC status code, and record its duration."""
         self.handled[code] += 1
         self.took_us.add(self._now_us() - began_us)

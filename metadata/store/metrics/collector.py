@@ -1,4 +1,4 @@
-"""The rows of a member's metrics."""
+"""This module reads the current values of a store member's metrics."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _TABLE: Final = MetricTable(*SECTIONS, FAULTS, process.PROCESS)
 
 
 def page(member: StoreMember, cluster_id: str) -> bytes:
-    """The metrics of a member and its process, as text."""
+    """Render the metrics of a member and of its process in Prometheus's text format."""
     faults = [((each.place,), each.total) for each in member.boundary.faults()]
     families = [
         *rows(member, cluster_id),
@@ -31,7 +31,8 @@ def page(member: StoreMember, cluster_id: str) -> bytes:
 
 
 def rows(member: StoreMember, cluster_id: str) -> Iterator[MetricRows]:
-    """The rows as of this call. Those of Raft are missing while the member has no usable copy."""
+    """Return the current values of a member's metrics. The Raft metrics are missing while the
+    member has no usable replica."""
     cluster = etcd_cluster_id(cluster_id)
 
     def named(replica: ReplicaId) -> str:

@@ -1,4 +1,5 @@
-"""The metrics of a store's member. Some gauges end in `_total`, as they do in etcd."""
+"""This module defines the metrics of a store's member. Some gauges end in `_total`, as they do in
+etcd."""
 
 from __future__ import annotations
 
@@ -90,4 +91,5 @@ FAULTS: Final = _section(
         "Unexpected exceptions that ended a request, a connection or one run of a periodic task.",
     ),
 )
-"""Of the whole process: a broker's admin port has its own."""
+"""These metrics cover the whole process. A broker's admin port has its own, so they are not part of
+SECTIONS."""
