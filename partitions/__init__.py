@@ -1,29 +1,41 @@
-"""The broker: Kafka's protocol and storage over Raft groups. Also its clients and tools.
+"""The Kafka broker, which keeps each partition in a Raft group, with its clients and tools.
 
-The broker, from the client inwards:
+The folders of the broker, from the client inwards:
 
-- `wire`: Kafka's messages as bytes; `records`: record batches; both pure.
-- `server`: a connection without its socket (`session`), and the trio host of a broker (`host`).
-- `broker`: the assembled broker without its process; `ops`: its metrics and readiness.
-- `api`: Kafka's APIs; a handler is a function that answers or returns a `Pending`.
-- `coordinators`: groups and transactions; `delays`: delayed records; `tiering`: tiered storage.
-- `replicas`: a partition's Raft group in Kafka's words (leader epoch, high watermark, acks).
-- `storage`: a partition's log in Kafka's on-disk layout, written by its group.
-- `object_stores`: S3, GCS, Azure and folders, for tiered storage and for backups.
-- `security`: principals and authorization.
+- `wire` encodes and decodes Kafka's messages, and `records` its record batches. Neither does I/O.
+- `server` has the protocol of a client's connection (`session`), and the process that runs a broker
+  on trio (`host`).
+- `broker` assembles a broker without sockets or a clock; `ops` has its metrics and health checks.
+- `api` has a handler for each Kafka API. A handler returns a response or a `Pending`.
+- `security` has authentication, principals, ACLs and quotas.
+- `coordinators` runs groups and transactions, `delays` delivers delayed records, and `tiering`
+  uploads segments to tiered storage.
+- `replicas` presents a partition's Raft group in Kafka's terms: leader epoch, high watermark, acks.
+- `storage` keeps a partition's log in Kafka's on-disk layout.
+- `object_stores` reaches S3, GCS, Azure and folders, for tiered storage and for backups.
 
-Beside the broker:
+The folders beside the broker:
 
-- `client`: the Kafka client of commands and tests.
-- `tools`: the library behind the commands, with admin operations and topics as tables.
-- `copy`: backup, restore and mirror; `registry`: the schema registry.
-- `recover`: repairs of the data directory of a stopped broker.
-- `testing`: simulations of whole brokers.
+- `client` is the Kafka client of the commands and the tests.
+- `tools` is the library behind the commands, with admin operations and topics as tables.
+- `copy` implements backup, restore and mirror.
+- `registry` is the schema registry.
+- `recover` repairs the data directory of a stopped broker.
+- `testing` simulates whole brokers.
 
-Rules: handlers are synchronous and reach the rest through the `services` of their family; a
-batch is never decoded between the socket and the disk; a pending answer has a deadline; only
-`server.host`, `client.trio_sockets` and the real object stores know trio.
+The modules `errors`, `pending`, `internal_topics`, `lag`, `loggers`, `health_causes` and
+`stop_risks` have small definitions that several folders share. `testbroker` and `pytest_plugin`
+start real brokers for the tests of other projects.
 
-Start with `broker.broker.Broker`, then follow a Produce: `server.session`,
-`api.data.produce`, `replicas.replica`.
+Rules:
+
+- Handlers are synchronous, and reach the rest of the broker through the `services` of their family
+  of APIs.
+- A batch goes from the socket to the disk as bytes. Its records are decoded only where they have to
+  be checked, as in a compacted topic.
+- Every pending response has a deadline.
+- Only `server.host`, `client.trio_sockets` and `object_stores.threads` import trio.
+
+Start with `broker.broker.Broker`. Then follow a Produce request through `server.session`,
+`api.data.produce` and `replicas.replica`.
 """

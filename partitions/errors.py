@@ -1,6 +1,6 @@
 """Kafka's error codes, and the exception that carries one to the client.
 
-The numbers and which of them a client may retry are the protocol's (Kafka's `Errors`).
+The numbers, and which errors are retriable, follow Kafka's class `Errors`.
 """
 
 from __future__ import annotations
@@ -9,11 +9,11 @@ from enum import IntEnum
 
 
 class ErrorCode(IntEnum):
-    """An int16 in responses. `retriable`: clients try again by themselves."""
+    """An error code of the Kafka protocol, which responses carry as an int16."""
 
     @property
     def retriable(self) -> bool:
-        """May the same request succeed later?"""
+        """Whether clients retry after this error, because the same request may succeed later."""
         return self in _RETRIABLE
 
     UNKNOWN_SERVER_ERROR = -1
@@ -195,7 +195,8 @@ _RETRIABLE = frozenset(
 
 
 class KafkaError(Exception):
-    """A request, or one item of it, fails with `code`; the text names the field or resource."""
+    """A request, or one item of it, fails with the error `code`. The message names the field or
+    resource that is at fault."""
 
     def __init__(self, code: ErrorCode, message: str) -> None:
         super().__init__(message)

@@ -1,4 +1,5 @@
-"""The causes of what a broker finds wrong, and what each means for the cluster's health."""
+"""Defines the warnings that a broker can raise about the cluster's health, and how severe each
+is."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ from metadata.input.partition_names import HIDDEN, not_described, shortened, som
 
 
 class HealthCause(Enum):
-    """The values are labels of a metric."""
+    """The kind of problem that a health warning reports. The values are labels of a metric."""
 
     WRITES_REFUSED = "writes_refused"
     NO_GROUPS = "no_group_coordinator"
@@ -36,7 +37,7 @@ class HealthCause(Enum):
 
 
 OUTAGES = frozenset({HealthCause.WRITES_REFUSED, HealthCause.NO_GROUPS})
-"""With one of these, the cluster's health is `unavailable`."""
+"""A warning with one of these causes makes the cluster's health `unavailable`."""
 DEGRADATIONS = frozenset(
     {
         HealthCause.DISK_FULL,
@@ -46,28 +47,34 @@ DEGRADATIONS = frozenset(
         HealthCause.TOO_FEW_REPLICAS,
     }
 )
-"""With one of these it is `degraded`. The other causes do not change it."""
+"""A warning with one of these causes makes the cluster's health `degraded`. Causes that are neither
+here nor in `OUTAGES` do not change the health."""
 OF_LAYOUT = frozenset({HealthCause.DISK_FILLING, HealthCause.TWO_REPLICAS})
-"""These warnings only say what DESCRIBE on the cluster reveals anyway, so that permission is
-enough."""
+"""Warnings with these causes reveal only what DESCRIBE on the cluster shows anyway, so that
+permission is enough to read them."""
 
 
 class HealthWarning(NamedTuple):
-    """Brokers that find the same thing have the same text, so that it is shown once."""
+    """A problem that a broker has found. Brokers that find the same problem use the same text, so
+    that the user sees it once."""
 
     cause: HealthCause
     text: str
     topics: Sequence[str] = ()
-    """All topics that the text names. A user has to be allowed to describe them."""
+    """These are all topics that the text names. Only a user who may describe them sees the text."""
     reworded: Callable[[Callable[[str], bool]], str] | None = None
-    """For a text with a list: makes it for a user who may describe only some topics."""
+    """If the text lists topics, this function rebuilds it for a user who may describe only some of
+    them. Its argument tells whether the user may describe a topic."""
 
 
 def told(
     node: int, warnings: Iterable[HealthWarning], allows: Callable[[str], bool]
 ) -> Iterator[tuple[HealthCause, str]]:
-    """Yield the warnings of a broker as a user may read them. Those about hidden topics become a
-    count for each cause, so no cause is lost."""
+    """Yield the cause and the text of each warning of broker `node`, as one user may read it.
+
+    `allows(topic)` tells whether the user may describe a topic. Warnings about other topics are
+    replaced by a count for each cause, so that no cause is lost.
+    """
     hidden: dict[HealthCause, set[str]] = {}
     for each in warnings:
         if each.reworded is not None:
@@ -83,7 +90,7 @@ def told(
 def of_partitions(
     cause: HealthCause, what: str, partitions: Sequence[tuple[str, int]]
 ) -> HealthWarning:
-    """Make a warning that ends with a list of these partitions."""
+    """Build a warning whose text is `what`, followed by a list of `partitions`."""
 
     def text(allows: Callable[[str], bool]) -> str:
         names = [f"{topic if allows(topic) else HIDDEN}-{number}" for topic, number in partitions]
@@ -93,7 +100,8 @@ def of_partitions(
 
 
 def two_replicas_text(topics: Iterable[str], allows: Callable[[str], bool] = lambda _: True) -> str:
-    """Explain why these topics need a third replica."""
+    """Return the warning that `topics` have two replicas and need a third. Topics that `allows`
+    rejects are counted, but not named."""
     ordered = sorted(topics, key=lambda name: (name.startswith("__"), name))
     known = [name for name in ordered if allows(name)]
     names = shortened(known, len(ordered) - len(known), "topic")

@@ -1,4 +1,4 @@
-"""Protection of internal topics."""
+"""Keeps clients from changing internal topics, and from deleting the schema registry's topic."""
 
 from __future__ import annotations
 
@@ -34,8 +34,11 @@ def check_not_internal(topic: str) -> None:
 
 
 def check_registry_can_go(topic: str, cleanup_policy: str | None, *, is_copy: bool) -> None:
-    """Raise POLICY_VIOLATION if the schema registry's topic may not be deleted. A copy that is
-    still being filled has served nobody."""
+    """Raise POLICY_VIOLATION if the schema registry's topic is protected from deletion.
+
+    The topic is protected while it is compacted. A copy that a restore or a mirror is still filling
+    (`is_copy`) has served nobody, so it may be deleted.
+    """
     if cleanup_policy == "compact" and not is_copy:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION,

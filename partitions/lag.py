@@ -1,6 +1,6 @@
-"""The one definition of a consumer group's lag, for commands, the console and the metrics; pure.
+"""Defines a consumer group's lag once, for the commands, the console and the metrics.
 
-The lag in a partition is its high watermark less the group's committed offset. A consumer that is
+The lag in a partition is its high watermark minus the group's committed offset. A consumer that is
 stuck at the first record never commits, so where there is no commit, all records count. That holds
 in every partition of the group's topics: those in which it has committed, and those that its
 members read. A group whose consumers assign partitions themselves may want only some of them, so it
@@ -19,8 +19,12 @@ def uncommitted(
     *,
     is_simple: bool,
 ) -> Iterator[tuple[str, int]]:
-    """Yield the partitions without a commit that count. `read` are the topics of the members, and
-    a simple group, in Kafka's words, has never had members."""
+    """Yield the partitions that count for a consumer group's lag although it has not committed
+    there.
+
+    `read` are the topics that the group's members read. A simple group (Kafka's term for one that
+    has never had members) yields nothing.
+    """
     if is_simple:
         return
     for topic in sorted({*read, *[topic for topic, _ in committed]}):
@@ -30,7 +34,10 @@ def uncommitted(
 
 
 def lag(committed: int | None, start: int | None, end: int | None) -> int | None:
-    """Return the lag in one partition, or None if an offset that it needs is unknown. The end may
-    be below the committed offset after a topic was created again."""
+    """Return a consumer group's lag in one partition, or None if a needed offset is unknown.
+
+    Without a committed offset, the lag counts from the log's `start`. It is never negative,
+    although `end` may be below the committed offset after a topic was created again.
+    """
     position = start if committed is None else committed
     return None if position is None or end is None else max(0, end - position)

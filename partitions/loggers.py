@@ -30,16 +30,16 @@ _DEFAULT = "INFO"
 
 
 class Loggers:
-    """The levels of one process."""
+    """Holds the log level of each logger of one process."""
 
     __slots__ = ("_given",)
 
     def __init__(self) -> None:
-        """All at INFO."""
+        """Start with every logger at INFO."""
         self._given: dict[str, str] = {}
 
     def levels(self) -> dict[str, str]:
-        """The level in force of every logger."""
+        """Return the effective level of every logger, by the logger's name."""
         root = self._given.get(ROOT, _DEFAULT)
         return {name: self._given.get(name, root) for name in NAMES}
 
@@ -53,7 +53,8 @@ class Loggers:
     def keep(
         self, _: Any, method: str, event: MutableMapping[str, Any]
     ) -> MutableMapping[str, Any]:
-        """A structlog processor that drops lines below the level of the caller's logger."""
+        """Drop a log line that is below the level of the caller's logger. This is a structlog
+        processor."""
         if self._given:
             weight = _METHODS.get(method, LEVELS["FATAL"])
             if weight < LEVELS[self.levels()[_caller()]]:
@@ -62,7 +63,7 @@ class Loggers:
 
 
 def _caller() -> str:
-    """The logger of the calling module."""
+    """Return the logger of the module that has called structlog, found by walking up the stack."""
     frame = sys._getframe(2)
     while frame.f_back is not None:
         module = str(frame.f_globals.get("__name__", ""))
@@ -73,4 +74,4 @@ def _caller() -> str:
 
 
 LOGGERS = Loggers()
-"""The levels of this process."""
+"""This one instance holds the log levels of the whole process."""

@@ -1,7 +1,7 @@
-"""An answer that is not ready yet: the broker's only kind of future.
+"""`Pending` is a result that is not ready yet. It is the broker's only kind of future.
 
-Handlers are plain functions. One that must wait (for a commit, a timer, the controller)
-returns a Pending; the part that has the answer calls `resolve` once, on the loop thread.
+Request handlers are plain functions. One that must wait for a commit, a timer or the controller
+returns a `Pending`. Whoever obtains the result calls `resolve`, on the event loop's thread.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ T = TypeVar("T")
 
 
 class Pending(Generic[T]):
-    """Resolved at most once; `then` may be called before or after that."""
+    """A result that arrives later. It is resolved at most once, and its single callback may be
+    registered with `then` before or after that."""
 
     __slots__ = ("_callback", "_value", "done")
 
@@ -23,7 +24,8 @@ class Pending(Generic[T]):
         self._callback: Callable[[T], None] | None = None
 
     def resolve(self, value: T) -> None:
-        """Set the answer; a second call is ignored (a timer and a commit may race)."""
+        """Set the result and run the callback. A second call is ignored, because a timeout and a
+        commit may race."""
         if self.done:
             return
         self.done = True

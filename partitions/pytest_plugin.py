@@ -47,7 +47,7 @@ OTHER_SIZE = (
 ARGUMENTS = {"bad_day": ("brokers",), "nemesis": ("seed", "faults", "brokers")}
 BROKERS = 3
 _configs: list[pytest.Config] = []
-"""The runs of pytest in this process, the innermost one last."""
+"""This has the configuration of each pytest run in this process, the innermost run last."""
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -68,7 +68,8 @@ def pytest_addoption(parser: pytest.Parser, pluginmanager: pytest.PytestPluginMa
 
 
 def _testbroker() -> ModuleType:
-    """The module beside this one: the very one that the project has imported, if it has."""
+    """Return the module `testbroker`. If the tested project has imported ours already, return that
+    same module object."""
     imported = sys.modules.get("partitions.testbroker")
     if imported and Path(imported.__file__ or "").parent == Path(__file__).parent:
         return imported
@@ -77,8 +78,11 @@ def _testbroker() -> ModuleType:
 
 @pytest.fixture(scope="session")
 def kafka_broker() -> Iterator[Kafka]:
-    """A Kafka broker for the whole session, which keeps its topics; `kafka_broker.bootstrap` is its
-    address. If a test that is marked for faults uses it, it is the cluster that they hit."""
+    """Provide one Kafka broker for the whole session, which keeps its topics between tests.
+
+    `kafka_broker.bootstrap` is its address. If a test that is marked `bad_day` or `nemesis` uses
+    this fixture, the fixture is the cluster into which the faults are injected.
+    """
     faults = _faults(_configs[-1]) if _configs else Faults()
     size = faults.shared_size
     with nullcontext(faults.cluster(size)) if size else _testbroker().kafka_broker() as broker:
@@ -97,7 +101,8 @@ def _apply(config: pytest.Config, broker: Kafka) -> None:
 
 @pytest.fixture
 def _kafka_faults(request: pytest.FixtureRequest) -> Iterator[Kafka]:
-    """The brokers of a marked test."""
+    """Provide the cluster for a test that is marked `bad_day` or `nemesis`, and heal it
+    afterwards."""
     faults = _faults(request.config)
     try:
         size = faults.size_for(request.node)
@@ -112,7 +117,7 @@ def _kafka_faults(request: pytest.FixtureRequest) -> Iterator[Kafka]:
 
 @pytest.fixture
 def kafka(request: pytest.FixtureRequest) -> Iterator[Kafka]:
-    """The session's Kafka broker; topics created during a test are deleted after it.
+    """Provide the session's Kafka broker, and delete the topics that the test has created.
 
     `kafka.bootstrap` is its address, and `kafka.schema_registry` the URL of an empty registry.
     """
@@ -145,7 +150,8 @@ def _shares(item: pytest.Item) -> bool:
 
 
 def _arguments(item: pytest.Item) -> dict[str, Any]:
-    """The arguments of a test's marks, by name. Raises ValueError."""
+    """Return the arguments of a test's `bad_day` and `nemesis` marks by name. Raises ValueError if
+    one is invalid."""
     found: dict[str, Any] = {}
     for name, known in ARGUMENTS.items():
         if mark := item.get_closest_marker(name):
@@ -161,23 +167,24 @@ def _arguments(item: pytest.Item) -> dict[str, Any]:
 
 
 class Faults:
-    """The hooks for marked tests. They are registered once, even if a project also imports this
-    module by its public name."""
+    """The pytest hooks that inject faults into tests marked `bad_day` or `nemesis`. They are
+    registered once, even if a project also imports this module by its public name."""
 
     NAME = "quorate-faults"
 
     def __init__(self) -> None:
         self.is_shared = False
-        """A test uses `kafka_broker` itself."""
+        """This is true if some collected test uses the fixture `kafka_broker` directly."""
         self.shared_size = 0
-        """The number of brokers of `kafka_broker`, if marked tests use it."""
+        """This is the number of brokers behind `kafka_broker` if marked tests use it, and otherwise
+        0."""
         self.brokers: dict[pytest.Item, Kafka] = {}
         self._seeds: dict[pytest.Item, int] = {}
         self._clusters: dict[int, Kafka] = {}
         self._running = ExitStack()
 
     def cluster(self, size: int) -> Kafka:
-        """The cluster of this many brokers, which is started at its first use."""
+        """Return the session's cluster of `size` brokers, and start it at its first use."""
         if size not in self._clusters:
             self._clusters[size] = self._running.enter_context(_testbroker().bad_day(size))
         return self._clusters[size]
@@ -191,7 +198,8 @@ class Faults:
             config.addinivalue_line("markers", marker)
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
-        """Decide what `kafka_broker` is, before the first test can start it."""
+        """Decide whether `kafka_broker` is one broker or a cluster with faults, before a test
+        starts it."""
         self.is_shared = any(map(_shares, session.items))
         sharing: list[Any] = [item for item in session.items if _shares(item) and _is_marked(item)]
         sizes = []
@@ -204,7 +212,8 @@ class Faults:
             self.shared_size = max(sizes, default=BROKERS)
 
     def size_for(self, item: pytest.Item) -> int:
-        """The number of brokers that a marked test gets. Raises ValueError."""
+        """Return the number of brokers for a marked test. Raises ValueError if its mark is invalid,
+        or conflicts with the size of the shared cluster."""
         shared = self.shared_size if _shares(item) else 0
         size: int = _arguments(item).get("brokers", shared or BROKERS)
         if shared and size != shared:
@@ -229,8 +238,8 @@ class Faults:
     def pytest_runtest_makereport(
         self, item: pytest.Item, call: pytest.CallInfo[None]
     ) -> Generator[None, Any, None]:
-        """Heal before the teardown. Add the faults to the report of a failed test, and the command
-        to repeat it."""
+        """Heal the cluster before the test's teardown. If the test failed, add the injected faults
+        to its report, and the command that repeats them."""
         story: list[str] = []
         if call.when == "call" and item in self.brokers:
             try:

@@ -1,4 +1,5 @@
-"""What needs a broker that is to be stopped, in a few lines: for the command and for the route."""
+"""Summarizes which partitions need a broker that is about to stop, for the `can-stop` command and
+its HTTP route."""
 
 from __future__ import annotations
 
@@ -10,7 +11,8 @@ __all__ = ["NAMED_MAX", "by_reason", "some_of"]
 
 
 def by_reason(risks: Iterable[tuple[str, int, str]]) -> list[str]:
-    """A line for each reason among these topics, partitions and reasons; the commonest first."""
+    """Group (topic, partition, reason) triples into one line for each reason, the commonest
+    first."""
     names: dict[str, list[str]] = {}
     for topic, partition, reason in risks:
         names.setdefault(reason, []).append(f"{topic}-{partition}")

@@ -1,8 +1,10 @@
-"""Kafka for tests, without JVM and Docker: `with kafka_broker() as kafka:`. With fault injection.
+"""Runs Kafka brokers for tests, without a JVM or Docker, and injects faults into them.
 
-The brokers run in separate processes, which end with the block or with this process, even if it is
-killed. `partitions.pytest_plugin` makes fixtures of it. Both are imported into the tested program,
-so they import none of our packages by name: the program may have its own `raftlog` or `cli`.
+Use `with kafka_broker() as kafka:`, or `bad_day()` for faults. The brokers run in separate
+processes, which exit after the block or with this process, even if it is killed.
+`partitions.pytest_plugin` offers them as fixtures. Both modules are imported into the tested
+program, so they import none of our packages by name: the program may have its own `raftlog` or
+`cli`.
 """
 
 from __future__ import annotations
@@ -55,15 +57,17 @@ class Fault:
 
 
 class Kafka:
-    """One or several running brokers."""
+    """A test's handle on one or several running brokers: their address, their topics, and fault
+    injection."""
 
     def __init__(self, bootstrap: str, process: Process | None = None) -> None:
-        """`process` injects faults."""
+        """`process` is the subprocess that injects faults. Without it, fault injection raises
+        RuntimeError."""
         self.bootstrap = bootstrap
         """The bootstrap servers for clients: host:port, separated by commas."""
         self._process = process
         self._registries: list[_Registry] = []
-        """The last one is in use."""
+        """This is a stack with one schema registry for each open `own_schema_registry` block."""
         self._turn = Lock()
 
     @property
@@ -76,7 +80,8 @@ class Kafka:
 
     @contextmanager
     def own_schema_registry(self) -> Iterator[None]:
-        """In this block, `schema_registry` is a new and empty one. Its topic stays."""
+        """Make `schema_registry` a new, empty registry inside this block. The registry's topic is
+        not deleted afterwards."""
         self._registries.append(_Registry(self))
         try:
             yield
@@ -102,12 +107,12 @@ class Kafka:
             raise RuntimeError(done.stderr.decode(errors="replace").strip())
 
     def topics(self) -> set[str]:
-        """The names of all topics except internal ones."""
+        """Return the names of all topics except internal ones."""
         present = self._admin.list_topics(timeout=ADMIN_S).topics
         return {name for name in present if not name.startswith("__")}
 
     def delete_topics(self, names: set[str]) -> None:
-        """Delete topics; returns when they and their committed offsets are deleted."""
+        """Delete the topics, and return when they and their committed offsets are gone."""
         if "_schemas" in names:  # brokers protect it while it is compacted
             from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 
@@ -145,22 +150,24 @@ class Kafka:
         return self._begin("pause:one", topic, partition)
 
     def partition(self, topic: str, links: str = "unplugged", partition: int = 0) -> Fault:
-        """Partition the leader from clients and brokers, or as specified by `links`.
+        """Cut the partition's leader off from clients and other brokers, or only from some of them.
 
-        `clients`: from clients only; `one`: from brokers only; `unheard`, `deaf`: brokers hear
-        nothing of it, or it nothing of them. Data sent in the meantime arrives after the heal.
+        With `links="clients"` it is cut off from clients only, and with `"one"` from brokers only.
+        With `"unheard"` the other brokers receive nothing from it, and with `"deaf"` it receives
+        nothing from them. Data sent in the meantime arrives after the heal.
         """
         return self._begin(f"partition:{links}", topic, partition)
 
     def slow(self, *apis: str, seconds: float = 0.5) -> Fault:
-        """Delay requests: those of some APIs (`"Fetch"`), or all."""
+        """Delay the requests of the named APIs, such as `"Fetch"`, by `seconds`. Without names,
+        delay all requests."""
         self._do("slow", apis, seconds)
         return Fault(partial(self._do, "slow", apis, 0))
 
     def fail_next(self, api: str, error: str, times: int = 1) -> None:
         """Refuse the next requests of an API: `fail_next("Produce", "NOT_ENOUGH_REPLICAS")`.
 
-        Both are Kafka's names. Most clients retry retriable errors by themselves.
+        `api` and `error` are Kafka's names. Most clients retry retriable errors by themselves.
         """
         self._do("fail_next", api, error, times)
 
@@ -169,7 +176,8 @@ class Kafka:
         self._do("lose_next", api, times)
 
     def nemesis(self, faults: Sequence[str], seed: int) -> None:
-        """Inject random faults of `quorate jepsen` until the heal, with the given seed."""
+        """Inject random faults of the given kinds until `heal` is called. The kinds are those of
+        `quorate jepsen`, and `seed` decides the order."""
         self._do("nemesis", faults, seed)
 
     def heal(self) -> None:
@@ -177,17 +185,17 @@ class Kafka:
         self._do("heal")
 
     def begin_test(self) -> None:
-        """Start a new `story`."""
+        """Reset the list of faults that `story` returns, and the count of requests of `traffic`."""
         self._do("begin_test")
 
     def story(self) -> list[str]:
-        """The injected faults, with their times."""
+        """Return a line for each fault that was injected since `begin_test`, with its time."""
         story: list[str] = self._do("story")
         return story
 
     def traffic(self) -> tuple[int, list[str]]:
-        """The number of the clients' requests since `begin_test`, and the APIs for which a fault of
-        `fail_next` or `lose_next` has not met any request yet."""
+        """Return the number of client requests since `begin_test`, and the APIs for which
+        `fail_next` or `lose_next` still waits for a request."""
         requests, unmet = self._do("traffic", OWN_CLIENT)
         return requests, unmet
 
@@ -249,7 +257,7 @@ class Kafka:
 
 
 class _Registry:
-    """A schema registry that may not have been started yet."""
+    """A schema registry whose process starts when its URL is first needed."""
 
     def __init__(self, kafka: Kafka) -> None:
         self._kafka = kafka
@@ -278,8 +286,8 @@ class Process:
         self._turn = Lock()
 
     def read(self, what: str = "broker") -> Any:
-        """Read the next line. Raises RuntimeError if the process failed; it has its own
-        time-out."""
+        """Read and parse the subprocess's next line of JSON. Raises RuntimeError if the subprocess
+        has failed. There is no timeout here, because the subprocess has its own."""
         assert self._process.stdout is not None
         line = self._process.stdout.readline()
         if not line:
@@ -301,7 +309,8 @@ class Process:
 
 
 def _has_schemas(file: Path) -> bool:
-    """The command reports a file that cannot be read."""
+    """Return whether a file of `quorate apply` declares schemas. An unreadable file counts as
+    having none, and is left for the command to report."""
     import tomllib
 
     with suppress(OSError, ValueError, RecursionError):
@@ -342,7 +351,8 @@ def _quorate(*command: str) -> Iterator[Process]:
 
 @contextmanager
 def kafka_broker() -> Iterator[Kafka]:
-    """A new broker on a free port of 127.0.0.1; it is removed with all data after the block."""
+    """Start a broker on a free port of 127.0.0.1, and remove it with all its data after the
+    block."""
     with _quorate(*ONE_BROKER) as process:
         kafka = Kafka(process.read()["bootstrap"])
         with kafka.own_schema_registry():
@@ -351,7 +361,7 @@ def kafka_broker() -> Iterator[Kafka]:
 
 @contextmanager
 def bad_day(brokers: int = 3) -> Iterator[Kafka]:
-    """New brokers with fault injection."""
+    """Start a cluster into which faults can be injected, and remove it after the block."""
     with _quorate("jepsen", "brokers", str(brokers)) as process:
         _, bootstrap = process.read()
         kafka = Kafka(bootstrap, process)

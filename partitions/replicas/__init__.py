@@ -1,16 +1,43 @@
-"""The replicas of partitions on this broker: Raft groups behind Kafka's terms.
+"""This broker's replicas of partitions. Each is a member of a Raft group, presented in Kafka's
+terms.
 
-`interface` is the interface for request handlers. `replica.PartitionReplica` implements it, and is
-also the application of the partition's Raft group. `manager.ReplicaManager` creates and removes
-replicas to match the metadata image, and `reassignment` moves partitions to other brokers. `trim`
-is the only control entry, `min_insync` enforces a `min.insync.replicas` above the majority,
-`full_disk` refuses writes when the disk is nearly full, `offline` describes a replica whose log is
-corrupt. `preferred_leaders` returns leaderships after failures, `draining` hands all of them over
-before a shutdown; both in batches, by `transfer_turns`. Periodic work visits all replicas in a
-`sweep`. `admission` says who may append, and `isr` which followers clients are shown as in sync.
-That, `redundancy` and all transfers judge a replica by `reliability`, with the brokers'
-`status_notices`.
+One replica:
 
-Rules: the Raft group alone decides what is committed, not a list of in-sync replicas; nothing is
-served before the leader's no-op is committed; a peer's message never creates a replica.
+- `interface` is what request handlers see. `replica` implements it, and is also the application of
+  the partition's Raft group.
+- `admission` decides who may append, and `min_insync` enforces a `min.insync.replicas` above the
+  majority.
+- `watchers` and `watermark_calls` notify waiters of changes. `traffic` counts bytes, and
+  `tier_state` describes the state of tiered storage.
+
+Creating and removing replicas:
+
+- `manager` keeps the replicas in line with the metadata image, using `creation`, `directories` and
+  `mount`.
+- `offline` describes a replica whose log is corrupt, and `reopening` checks it again at a start.
+- `reassignment` moves partitions to other brokers, within the limits of `catch_up`.
+
+Moving leaderships:
+
+- `preferred_leaders` returns leaderships after failures, and `draining` hands all of them over, as
+  before a shutdown. Both work in batches, through `transfer_turns`.
+- `leadership_transfers` moves single leaderships on request, and `slow_disk` starts draining when
+  the disk is slow.
+
+Judging replicas:
+
+- `reliability` decides whether a leader can rely on a replica, with the help of the brokers'
+  `status_notices`.
+- `isr`, `redundancy` (with `expected`) and all leadership transfers use that judgement.
+
+Disk space and periodic work:
+
+- `full_disk` and `inodes` refuse writes before the disk is full. `disk_usage` and `disk_reports`
+  report the usage to clients and to the controller.
+- `compaction` schedules compactions, and `times` looks after timestamps. `sweep` visits all
+  replicas without blocking the event loop.
+
+Three rules hold throughout. The Raft group alone decides what is committed, not a list of in-sync
+replicas. A leader serves nothing before its no-op entry is committed. A peer's message never
+creates a replica.
 """

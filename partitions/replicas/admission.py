@@ -1,4 +1,4 @@
-"""Who may append to a partition or trim it, by the table of `metadata.settings.kinds`."""
+"""Checks who may append to a partition or trim it, by the table in `metadata.settings.kinds`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from partitions.errors import ErrorCode, KafkaError
 
 
 def check_writer(topic: str, kind: TopicKind, state: TopicState, writer: PartitionWriter) -> None:
-    """Raise KafkaError if the writer is refused. The message begins with `topic`."""
+    """Raise KafkaError if the topic's state or kind does not admit `writer`. Transaction markers
+    are always admitted. The message begins with `topic`."""
     for rules in (state, kind):
         if writer not in rules.writers and writer is not PartitionWriter.MARKER:
             raise _refusal(topic, rules)

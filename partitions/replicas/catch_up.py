@@ -1,9 +1,10 @@
-"""Limits for new replicas that catch up with their leader: bytes per second, and their number.
+"""Limits new replicas that catch up with their leader: their bytes per second, and their number.
 
-The rates are those of `raftlog.core.throttle`, one for what this broker sends and one for what it
-receives. The number is limited by the broker that gets the replicas: leaders ask it before they add
-one (`reassignment`), and it agrees when it has a slot. A slot is free again when the replica has
-become a voter, is gone, or has not heard from its leader for some time.
+There are two rates (`raftlog.core.throttle`), one for what this broker sends and one for what it
+receives. The number is limited by the broker that gets the replicas: a leader asks that broker
+before it adds a replica (`reassignment`), and the broker agrees if it has a free slot. A slot is
+freed when its replica has become a voter, was removed, or has not heard from its leader for
+`SILENCE_US`.
 """
 
 from __future__ import annotations
@@ -16,11 +17,12 @@ from raftlog.core import UNLIMITED, ReplicationThrottle
 from raftlog.engine import Group
 
 SILENCE_US = 5_000_000
-"""A replica whose leader is silent for this long gives its slot to another."""
+"""A new replica loses its catch-up slot when its leader has been silent for this long."""
 
 
 class CatchUpSettings(NamedTuple):
-    """The current limits of this broker."""
+    """This broker's limits for new replicas that catch up: the rates at which it sends and receives
+    their data, and how many of its own may catch up at once."""
 
     leader_bytes_per_s: int = UNLIMITED
     follower_bytes_per_s: int = UNLIMITED
@@ -28,37 +30,41 @@ class CatchUpSettings(NamedTuple):
 
 
 class CatchUp:
-    """The limits of one broker."""
+    """Throttles the catch-up traffic of one broker, and hands out its catch-up slots."""
 
     def __init__(self, node: int, groups: Mapping[int, Group], settings: CatchUpSettings) -> None:
-        """`groups` are those that run on this broker."""
+        """`groups` are the Raft groups that run on this broker, by id."""
         self._node = node
         self._groups = groups
         self._outbound, self._inbound = ReplicationThrottle(), ReplicationThrottle()
         self._free_outbound, self._free_inbound = ReplicationThrottle(), ReplicationThrottle()
-        """For replicas that the topic's settings exclude."""
+        """These throttles only count bytes. They serve replicas that the topic's settings exclude
+        from throttling."""
         self._since_us: dict[int, int] = {}
-        """The replicas that have a slot, by group, and since when."""
+        """This maps each Raft group whose replica holds a catch-up slot to the time when it got the
+        slot."""
         self.configure(settings)
 
     def configure(self, settings: CatchUpSettings) -> None:
-        """The broker's settings have changed."""
+        """Apply the broker's changed catch-up limits."""
         self._outbound.limit(settings.leader_bytes_per_s)
         self._inbound.limit(settings.follower_bytes_per_s)
         self._partitions_max = settings.partitions_max
 
     @property
     def bytes_out(self) -> int:
-        """Bytes sent to new replicas."""
+        """The total number of bytes that this broker has sent to new replicas, throttled or not."""
         return self._outbound.total_bytes + self._free_outbound.total_bytes
 
     @property
     def bytes_in(self) -> int:
-        """Bytes received for new replicas."""
+        """The total number of bytes that this broker has received for new replicas, throttled or
+        not."""
         return self._inbound.total_bytes + self._free_inbound.total_bytes
 
     def limit(self, group: Group, partition: int, config: TopicConfig) -> None:
-        """Apply the rates to a partition, as its topic's settings want it."""
+        """Throttle a partition's catch-up traffic, unless the topic's lists of throttled replicas
+        leave this replica out."""
         me = f"{partition}:{self._node}"
         leaders = config.leader_replication_throttled_replicas
         followers = config.follower_replication_throttled_replicas
@@ -68,7 +74,8 @@ class CatchUp:
         )
 
     def admits(self, group_id: int, now_us: int) -> bool:
-        """May this replica catch up now? It has a slot then."""
+        """Return whether this broker's replica of the Raft group may catch up now, and reserve a
+        slot for it if it needs one."""
         if group_id in self._since_us or not self._groups[group_id].node.is_learner:
             return True
         if len(self._since_us) >= self._partitions_max:
@@ -77,7 +84,8 @@ class CatchUp:
         return True
 
     def release(self, now_us: int) -> None:
-        """Free the slots of replicas that do not need them."""
+        """Free the catch-up slots of replicas that were removed, have become voters, or no longer
+        hear their leader."""
         for group_id, since_us in list(self._since_us.items()):
             group = self._groups.get(group_id)
             if (

@@ -1,8 +1,8 @@
 """Decides which partitions of this broker are compacted, and when (`cleanup.policy=compact`).
 
-Every replica compacts its own files. The partition with the largest share of new bytes comes first,
-and the work is done elsewhere: see `Compactor`. A compaction that fails is tried again later, and
-has no other effect, unless it found that the replica's files are corrupt.
+Every replica compacts its own files. The partition with the highest dirty ratio comes first, and a
+`Compactor` does the work outside the event loop. A failed compaction is retried later and has no
+other effect, unless it found corrupt files: then the replica goes offline.
 """
 
 from __future__ import annotations
@@ -27,9 +27,11 @@ from raftlog.seams import Reactor
 log = structlog.get_logger()
 
 RETRY_US = 600_000_000
-"""Delay after a failure. A request (`compaction.requested.ms`) is carried out at once."""
+"""A failed compaction is retried after this delay, or at once if an operator requests it
+(`compaction.requested.ms`)."""
 LOOK_AT = 50
-"""Partitions to look at before clients are served; each takes about 20 us."""
+"""A check examines this many partitions, about 20 us each, before it lets the event loop serve
+clients."""
 PAUSE_US = 1_000
 _ANY_TIME = 2**63 - 1
 
@@ -40,22 +42,24 @@ class Compactor(Protocol):
     def start(
         self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
     ) -> None:
-        """Run a job, then `done` on the event loop."""
+        """Start a compaction job, and call `done` with its result on the event loop."""
 
 
 class CompactionSettings(NamedTuple):
     """The broker's settings for compactions."""
 
     jobs_max: int
-    """log.cleaner.threads; 0 without log.cleaner.enable."""
+    """This many compactions run at once: `log.cleaner.threads`, or 0 if `log.cleaner.enable` is
+    off."""
     key_map_bytes: int
-    """log.cleaner.dedupe.buffer.size, for all jobs together."""
+    """All running compactions share this much memory for their keys
+    (`log.cleaner.dedupe.buffer.size`)."""
     bytes_per_second: float
     free_bytes_min: int
 
 
 class CompactionStatistics:
-    """Sums over all compactions since the start."""
+    """Totals over all compactions since the broker started, for the metrics."""
 
     __slots__ = ("bytes_read", "bytes_saved", "failures", "last_ended_ms", "longest_us", "runs")
 
@@ -70,31 +74,36 @@ class CompactedPartition:
     def __init__(self, replica: PartitionReplica) -> None:
         self.replica = replica
         self.found = replica.compactable(_ANY_TIME)
-        """What could be compacted at the last look."""
+        """This describes the files that could be compacted when the replica was last examined."""
         self.is_due = False
         self.failure = ""
-        """Why the last compaction failed."""
+        """This is the reason why the last compaction failed, or empty if it did not."""
         self.retry_us = 0
-        """After a failure: when to try again."""
+        """After a failed compaction, the next one does not start before this time."""
         self.duration_us = 0
-        """Of the last compaction."""
+        """The last compaction took this long."""
         self.ended_ms = 0
-        """End of the last compaction; 0 if there was none since the start."""
+        """The last compaction ended at this wall-clock time. It is 0 if none has run since the
+        broker started."""
         self.completed_ms = replica.log.compacted.generation
-        """The last `compaction.requested.ms` that is done. After a start: the time of the last
-        compaction."""
+        """This is the latest request (`compaction.requested.ms`) that has been carried out. After a
+        restart, it begins as the time of the last compaction."""
         self._wanted_ms = self.completed_ms
         self._wanted_end = 0
         self._is_rewritten = False
-        """Whether a compaction has ended since the last request."""
+        """This is true if a compaction has finished since the operator's last request."""
 
     @property
     def dirty_ratio(self) -> float:
-        """Share of the bytes that could be compacted which never were."""
+        """The share of the compactable bytes that has never been compacted."""
         return self.found.dirty_bytes / max(1, self.found.dirty_bytes + self.found.clean_bytes)
 
     def look(self, now_ms: int, *, may_roll: bool = True) -> None:
-        """Find out what can be compacted, and whether it should be."""
+        """Update `found` and `is_due`: what can be compacted now, and whether it should be.
+
+        Only closed segments can be compacted. So with `may_roll`, the active segment is rolled
+        first if it is too old, or if an operator has requested a compaction.
+        """
         replica, config = self.replica, self.replica.config
         if may_roll and self._wanted_ms < config.compaction_requested_ms <= now_ms:
             self._wanted_ms = config.compaction_requested_ms
@@ -111,8 +120,12 @@ class CompactedPartition:
             self._carry_out()
 
     def _carry_out(self) -> None:
-        """Compact what was requested, except records that must wait. Files that are compacted
-        already are written again, which repairs their batches (`filtering`)."""
+        """Mark an operator's request as due, or as completed if only records that must wait are
+        left.
+
+        A request also rewrites files that are compacted already, which repairs their batches
+        (`filtering`).
+        """
         log, found = self.replica.log, self.found
         is_complete = bool(found.sources) and found.sources[-1].end >= self._wanted_end
         has_work = found.dirty_bytes or (found.clean_bytes and not self._is_rewritten)
@@ -122,7 +135,7 @@ class CompactedPartition:
             self.is_due = True
 
     def done(self, job: CompactionJob) -> None:
-        """Its new files are in use."""
+        """Record that the replica now uses the files which `job` has written."""
         self.failure, self._is_rewritten = "", True
         self.found = self.replica.compactable(_ANY_TIME)
         if job.sources[-1].end >= self._wanted_end:
@@ -130,7 +143,8 @@ class CompactedPartition:
 
 
 def is_wanted(found: Compactable, ratio: float, config: TopicConfig, now_ms: int) -> bool:
-    """Do the topic's settings want a compaction?"""
+    """Return whether the topic's `min.cleanable.dirty.ratio` or `max.compaction.lag.ms` calls for a
+    compaction."""
     if not found.dirty_bytes:
         return False
     too_old = 0 <= found.oldest_ms < now_ms - config.max_compaction_lag_ms
@@ -138,7 +152,7 @@ def is_wanted(found: Compactable, ratio: float, config: TopicConfig, now_ms: int
 
 
 class Compactions:
-    """Compacts the partitions of a broker."""
+    """Schedules the compactions of a broker's replicas, and puts their results into use."""
 
     def __init__(
         self,
@@ -150,21 +164,22 @@ class Compactions:
         self.settings = settings
         self.statistics = CompactionStatistics()
         self.partitions: dict[int, CompactedPartition] = {}
-        """Those of compacted topics, by group."""
+        """This has the compaction state of each replica of a compacted topic, by Raft group."""
         self._reactor = reactor
         self._compactor = compactor
         self._manager = manager
         self._unseen: list[PartitionReplica] = []
-        """Replicas that the current check has not looked at yet, and below those of compacted
-        topics that it has."""
+        """The current check has yet to examine these replicas. `_seen` collects those of compacted
+        topics that it has examined."""
         self._seen: dict[int, CompactedPartition] = {}
         self._due: list[CompactedPartition] = []
-        """Partitions to compact, the last one first."""
+        """These partitions wait for a compaction, which takes them from the end of the list."""
         self._at_work: set[int] = set()
-        """Groups that are being compacted."""
+        """The replicas of these Raft groups are being compacted now."""
 
     def check(self) -> None:
-        """Look at all partitions, and start compactions. To be called periodically."""
+        """Examine all partitions, and start the compactions that are due. The broker calls this
+        periodically."""
         if not self._manager.may_compact:
             return
         is_looking = bool(self._unseen)
@@ -173,7 +188,8 @@ class Compactions:
             self._look()
 
     def _run(self, replica: PartitionReplica, step: Callable[..., None], *args: object) -> bool:
-        """Work on one partition. False if that failed: the next check tries again."""
+        """Run a step for one replica, and return False if it raised an exception. The next check
+        tries again."""
 
         def work() -> None:
             with offline_if_damaged(replica.group_handle):
@@ -185,7 +201,8 @@ class Compactions:
         return self._manager.is_steady(replica) and self._manager.disk.has_space_to_roll()
 
     def _look(self) -> None:
-        """Look at some partitions, and soon at the next ones: thousands would delay clients."""
+        """Examine the next few partitions, and schedule the rest: thousands at once would delay
+        clients."""
         now_ms = self._reactor.wall_ms()
         for replica in self._unseen[-LOOK_AT:]:
             if replica.config.compacts and self._is_running(replica):
@@ -223,7 +240,7 @@ class Compactions:
             self._compact(each)
 
     def _is_running(self, replica: PartitionReplica) -> bool:
-        """It may have been deleted, or be offline."""
+        """Return False if the replica has been deleted or has gone offline."""
         return self._manager.replicas.get(replica.group) is replica
 
     def _compact(self, each: CompactedPartition) -> None:
@@ -247,13 +264,16 @@ class Compactions:
             segment_bytes=replica.config.segment_bytes,
             key_map_bytes=settings.key_map_bytes // settings.jobs_max,
             bytes_per_second=settings.bytes_per_second / settings.jobs_max,
+            # On a nearly full disk, compactions may go down to a quarter of the minimum, because
+            # they free more than they take (see `full_disk`).
             free_bytes_min=settings.free_bytes_min // (4 if self._manager.disk.is_tight else 1),
         )
         self._at_work.add(replica.group)
         self._compactor.start(job, partial(self._done, each, job, self._reactor.now_us()))
 
     def _has_read(self, each: CompactedPartition, error: ReadFailed | None) -> None:
-        """After an error, the next check tries again."""
+        """Queue the partition again, now that its aborted transactions have been read from disk.
+        After a failed read, it waits for the next check."""
         self._at_work.remove(each.replica.group)
         if error is None:
             self._due.append(each)
@@ -281,6 +301,8 @@ class Compactions:
     ) -> None:
         replica, statistics = each.replica, self.statistics
         adopted = replica.adopt(job, result.segments)
+        # The sync makes the new files durable, and only then removes those that are no longer
+        # needed.
         self._manager.checkpoint(replica)
         if not adopted:
             return  # the log has changed: the next check finds out what is left to do

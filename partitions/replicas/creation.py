@@ -1,7 +1,9 @@
-"""The creation record of a partition's group in the write-ahead log: its partition and its files.
+"""Defines the record that creates a partition's Raft group in the write-ahead log, and paces
+creations.
 
-If there is no disk space for the files of a new replica, the broker does not end, since nothing was
-acknowledged yet. The replica is postponed (`PostponedReplica`), and its group runs without it.
+The record names the partition, and so its directory. If the disk has no space for the files of a
+new replica, the broker keeps running, since nothing was acknowledged yet. The replica is postponed
+(`PostponedReplica`), and its Raft group runs without it.
 """
 
 from __future__ import annotations
@@ -44,13 +46,15 @@ from raftlog.wal.wal import RecoveredGroup
 
 PARTITIONS_DIRECTORY = "partitions"
 CREATIONS_PER_TURN = threshold(16, tiny=(1,))
-"""Creating a replica's files takes up to a millisecond."""
+"""At most this many replicas are created in one go, because creating a replica's files takes up to
+a millisecond."""
 _BETWEEN_TURNS_US = 1_000
 _NAME_CHARACTERS = 200
 
 
 def lacks_space(error: OSError) -> bool:
-    """Is the error temporary?"""
+    """Return whether the error means that the disk is out of space, so that a later attempt may
+    succeed."""
     return error.errno in NO_SPACE
 
 
@@ -64,30 +68,34 @@ _FIRST: dict[str, CborSchema] = {
 }
 _INITIAL = tuple_of(**_FIRST)
 _JOINED = tuple_of(**_FIRST, joined_after=Int(0))
-"""Version 2, for replicas that are added to an existing group."""
+"""Version 2 of the creation record is for replicas that are added to an existing Raft group."""
 _RESTORED = tuple_of(
     **_FIRST, joined_after=Maybe(Int(0)), restored=tuple_of(start=Int(0), end=Int(0))
 )
-"""Version 3, for partitions of a restored topic; needs feature level 7."""
+"""Version 3 of the creation record is for partitions of a restored topic. It needs feature level
+7."""
 
 
 class Creation(NamedTuple):
-    """The creation record of a group."""
+    """The record in the write-ahead log that says which partition a Raft group belongs to, and how
+    this broker's replica began."""
 
     topic_id: bytes
     topic: str
     partition: int
     voters: tuple[ReplicaId, ...]
-    """The initial voters of the group; empty if this replica is not one of them, or comes after the
-    group's first reassignment."""
+    """These are the Raft group's initial voters. The tuple is empty if this replica is not one of
+    them, or was created after the group's first reassignment."""
     joined_after: int | None = None
-    """See `raftlog.core.Node.joined`; None for an initial voter."""
+    """A replica that was added to an existing Raft group joined after this term (see
+    `raftlog.core.Node.joined`). It is None for an initial voter."""
     restored: tuple[int, int] | None = None
-    """The log's start and its next offset, if it begins with records from object storage. The same
-    for every replica that the partition ever has."""
+    """If the log begins with records restored from the object store, these are its start offset and
+    its next offset. They are equal for every replica that the partition ever has."""
 
     def encode(self) -> bytes:
-        """CBOR, for `Wal.stage_create`."""
+        """Serialize the record as CBOR for `Wal.stage_create`, in the lowest version that can hold
+        it."""
         voters = [list(voter) for voter in self.voters]
         fields = [self.topic_id, self.topic, self.partition, voters]
         if self.restored is not None:
@@ -98,7 +106,8 @@ class Creation(NamedTuple):
 
     @classmethod
     def decode(cls, data: bytes) -> Creation:
-        """The inverse of `encode`; raises CorruptLog for other data."""
+        """Parse a creation record that `encode` has written. Raises CorruptLog for any other
+        data."""
         try:
             raw = decode_stored(data, depth_max=4)
             version = raw[:1] if type(raw) is list else []
@@ -111,12 +120,14 @@ class Creation(NamedTuple):
         return cls(*fields)
 
     def snapshot(self) -> SnapshotMeta:
-        """The initial snapshot: no entry, and the initial configuration."""
+        """Return the Raft snapshot with which the log begins: it covers no entry, and names the
+        initial voters."""
         position = ZERO_POSITION._replace(offset=self.restored[1] if self.restored else 0)
         return SnapshotMeta(position, Configuration(self.voters))
 
     def path(self, group: int) -> str:
-        """The partition's directory: unique by group, readable by topic and partition."""
+        """Return the replica's directory. The group id makes it unique, and topic and partition
+        make it readable."""
         name = f"{group}-{self.topic[:_NAME_CHARACTERS]}-{self.partition}"
         return f"{PARTITIONS_DIRECTORY}/{name}"
 
@@ -130,8 +141,11 @@ class Creation(NamedTuple):
         *,
         whole: bool = False,
     ) -> PartitionLog:
-        """Open the partition's log at its checkpoint, before the replay, or create it. With
-        `whole`, open it up to its last intact entry."""
+        """Open the partition's log at its checkpoint, ready for the replay of the write-ahead log.
+
+        If none of the log's files is known to be durable, create the log instead. With `whole`,
+        ignore the checkpoint and open the log up to its last intact entry.
+        """
         path, start = self.path(group), self.restored[0] if self.restored else None
         if whole:
             return PartitionLog.open(
@@ -147,25 +161,29 @@ class Creation(NamedTuple):
 
 
 class PostponedReplica(NamedTuple):
-    """A replica whose files are not created yet."""
+    """A replica that is assigned to this broker, but whose files are not created yet, usually for
+    lack of disk space."""
 
     creation: Creation
     config: TopicConfig
     hard_state: HardState
-    """Its last vote: the replica may have voted before the broker was restarted."""
+    """The replica starts with this term and vote. It may have voted before the broker was
+    restarted."""
 
 
 def was_never_written(known: RecoveredGroup) -> bool:
-    """Does the group have neither valid files nor entries in the write-ahead log?"""
+    """Return whether the Raft group has neither valid files nor entries in the write-ahead log."""
     return known.checkpoint is None and not known.trusted and not known.last_index
 
 
 class CreationTurns:
-    """Lets the event loop serve others while the replicas of a large topic are created. To a
-    replica, waiting for its turn is like an image that lags."""
+    """Creates the replicas of a large topic a few at a time, so that the event loop keeps serving
+    clients. A replica that waits for its turn is simply absent, as if this broker's metadata
+    lagged."""
 
     def __init__(self, engine: Engine, reactor: Reactor, consider: Callable[[int], None]) -> None:
-        """`consider(group)` is called in a waiting group's turn, and asks again if need be."""
+        """`consider(group)` is called when a waiting Raft group's turn has come. It calls `admits`
+        again if the replica is still wanted."""
         self._engine = engine
         self._reactor = reactor
         self._consider = consider
@@ -173,7 +191,8 @@ class CreationTurns:
         self._admitted = 0
 
     def admits(self, group: int) -> bool:
-        """May its replica be created now? If not, it waits."""
+        """Return whether the Raft group's replica may be created now. If not, queue it for a later
+        turn."""
         if self._admitted >= CREATIONS_PER_TURN:
             self._waiting[group] = None
             return False

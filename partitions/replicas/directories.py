@@ -45,7 +45,8 @@ def _say(path: str, error: Exception) -> None:
 
 
 def partition_directories(fs: FileSystem) -> list[str]:
-    """Names of partition directories. Other names are ignored."""
+    """Return the names of the replicas' directories. Names that do not begin with a group id are
+    ignored."""
     if not fs.exists(PARTITIONS_DIRECTORY):
         return []
     names = fs.listdir(PARTITIONS_DIRECTORY)
@@ -53,7 +54,8 @@ def partition_directories(fs: FileSystem) -> list[str]:
 
 
 def orphans(fs: FileSystem, known: Iterable[int]) -> list[tuple[int, str]]:
-    """(group, path) of the directories whose creation or removal a crash interrupted."""
+    """Return the group id and path of each partition directory whose Raft group is not in `known`.
+    A crash has interrupted its creation or removal."""
     groups = {str(group) for group in known}
     return [
         (int(group), f"{PARTITIONS_DIRECTORY}/{name}")

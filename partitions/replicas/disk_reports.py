@@ -1,4 +1,4 @@
-"""Tells the controller about this broker's disk and replicas (`metadata.quorum.disk_reports`)."""
+"""Reports this broker's disk and replicas to the controller (`metadata.quorum.disk_reports`)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from raftlog.types import ReplicaId
 def serve_disk_reports(
     rpc: Rpc, engine: Engine, manager: ReplicaManager, client: ControllerClient
 ) -> None:
-    """Answer the controller's questions from now on."""
+    """Register the handler that answers the controller's requests for a disk report."""
 
     def serve(sender: ReplicaId, index: int | None, on_answer: OnAnswer) -> None:
         def answer() -> None:
@@ -42,7 +42,8 @@ def serve_disk_reports(
 
 
 def own_disk(manager: ReplicaManager) -> DiskState:
-    """The file system of the partitions. Raises OSError if it cannot be read."""
+    """Return the state of the file system that holds the partitions. Raises OSError if it cannot be
+    read."""
     space = manager.disk.space(PARTITIONS_DIRECTORY)
     return DiskState(
         space.total,
@@ -56,7 +57,8 @@ def own_disk(manager: ReplicaManager) -> DiskState:
 
 
 def _replicas(engine: Engine, manager: ReplicaManager) -> list[list[object]]:
-    """The three lists of a `BrokerReport`, as they are sent."""
+    """Return the lists of a `BrokerReport` in their wire form: the led, the offline and the
+    arriving replicas."""
     led: list[object] = []
     arriving: list[object] = []
     for replica in manager.running():

@@ -1,4 +1,4 @@
-"""Disk usage of a broker's partitions, for DescribeLogDirs.
+"""Computes the disk usage of a broker's partitions, for DescribeLogDirs.
 
 Running replicas know their size. The files of an offline replica are kept for inspection and still
 use space: their size is known if it was running before, else it is read from the file system once.
@@ -24,7 +24,8 @@ def disk_usage(
     replicas: Iterable[PartitionReplica],
     offline: Iterable[OfflineReplica],
 ) -> DiskUsage:
-    """The disk usage of all replicas. Raises OSError if the file system cannot be read."""
+    """Return the disk usage of running and offline replicas. Raises OSError if the file system
+    cannot be read."""
     volume = volume_of(fs, PARTITIONS_DIRECTORY)
     return DiskUsage(
         volume.total_bytes,
@@ -43,7 +44,8 @@ def _offline(replica: OfflineReplica) -> ReplicaOnDisk:
 
 
 def segments_bytes(fs: FileSystem, path: str) -> int:
-    """Bytes of the segment files in a partition's directory (blocking)."""
+    """Return the total size of the segment files in a partition's directory. This blocks on the
+    disk."""
     try:
         names = fs.listdir(path)
     except OSError:

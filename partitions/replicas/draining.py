@@ -1,10 +1,10 @@
-"""Draining: handing over all leaderships, before a shutdown, at an operator's request, or when the
-disk is nearly full.
+"""Drains a broker: hands over all its leaderships.
 
-A draining broker notifies its peers, and gets no leaderships: neither from another draining broker,
-nor by a rebalance or an administrator. If it is elected anyway, because no other replica could be,
-it hands over as soon as another one can lead. It continues to follow and to vote, so no partition
-loses a replica. Only a leader that can take no writes hands over to a draining broker that can.
+A broker drains before a shutdown, at an operator's request, or when its disk is nearly full or
+slow. It notifies its peers, and gets no leaderships: neither from another draining broker, nor by a
+rebalance or an administrator. If it is elected anyway, because no other replica could be, it hands
+over as soon as another one can lead. It continues to follow and to vote, so no partition loses a
+replica. Only a leader that can take no writes hands over to a draining broker that can.
 
     notice "draining": true or false, at every change, and to new connections while it is true
 
@@ -36,21 +36,22 @@ log = structlog.get_logger()
 
 TOPIC = "draining"
 MOVES_MAX = threshold(50, tiny=(1, 3))
-"""Concurrent transfers."""
+"""A draining broker runs at most this many leadership transfers at once."""
 LAG_ENTRIES_MAX = 1_000
 """A replica at most this many entries behind can take over: there are no writes during a transfer,
 so it only needs the entries in flight."""
 BATCH_US = 5_000
 """Leadership changes within this time are handled together."""
 CATCH_UP_US = 500_000
-"""Interval of checks for replicas that have caught up, since there is no event for it."""
+"""A draining broker checks this often whether a follower has caught up, since no event announces
+that."""
 SEARCH_US = 50
-"""With many groups, searches for leaderships are this far apart for each. A broker that cannot hand
-over would otherwise do nothing but search."""
+"""With many Raft groups, the search for leaderships to hand over pauses this long for each group. A
+broker that cannot hand over would otherwise do nothing but search."""
 
 
 class Draining:
-    """The draining state of this broker and of its peers."""
+    """Hands over this broker's leaderships while it drains, and tracks which peers are draining."""
 
     def __init__(
         self,
@@ -72,11 +73,13 @@ class Draining:
         self._connected: set[int] = set()
         self._wanted = False
         self._left: Callable[[], None] | None = None
-        """Called when there is nothing left to hand over, during shutdown."""
+        """During a shutdown, this is called when nothing is left to hand over. Otherwise it is
+        None."""
         self._backoff = TransferBackoff(reactor)
         self._turns = TransferTurns(self._successor, self._backoff)
         self._loads: dict[ReplicaId, int] = {}
-        """`_load` at the last search, with the successors that were chosen since."""
+        """This counts each broker's leaderships as of the last search, plus those handed to it
+        since."""
         self._task = PeriodicTask(reactor, "draining", self._check)
         self._due_us = self._search_us = 0
         rpc.listen(TOPIC, BOOL, self._notified)
@@ -90,17 +93,18 @@ class Draining:
 
     @property
     def leads(self) -> int:
-        """Number of groups that this broker leads, including the metadata quorum."""
+        """The number of Raft groups that this broker leads, including the metadata quorum."""
         return sum(group.node.role is Role.LEADER for group in self._engine.groups.values())
 
     def drains(self, node: int) -> bool:
-        """Is `node` (this one, or a connected one) draining?"""
+        """Return whether broker `node` is draining. It may be this broker or a connected peer."""
         return self.active if node == self._me.node else node in self._peers
 
     # --- peers
 
     def connected(self, node: int) -> None:
-        """Notify `node`, which assumes that this broker is not draining."""
+        """Tell a newly connected peer if this broker is draining, since the peer assumes that it is
+        not."""
         self._connected.add(node)
         self._backoff.forget(node)
         if self.active:
@@ -108,7 +112,8 @@ class Draining:
             self._check_soon()
 
     def disconnected(self, node: int) -> None:
-        """Forget its state; it notifies again when it reconnects."""
+        """Forget whether a disconnected peer was draining. The peer announces that again when it
+        reconnects."""
         self._connected.discard(node)
         self._peers.discard(node)
         self._check_soon()
@@ -148,7 +153,8 @@ class Draining:
             self._task.run()
 
     def _check_soon(self) -> None:
-        """Schedule a check, because something relevant has changed."""
+        """Bring the next check forward to within `BATCH_US`, because a leadership or a peer has
+        changed."""
         if self.active and self._reactor.now_us() + BATCH_US < self._due_us:
             self._check_after(BATCH_US)
 
@@ -190,7 +196,8 @@ class Draining:
                 group.try_transfer(self._me)
 
     def _may_catch_up(self) -> bool:
-        """Does this broker lead a group with another replica that may catch up?"""
+        """Return whether this broker leads a Raft group with another voter that could lead once it
+        has caught up."""
         may_lead = self._engine.reachability.may_lead
         return any(
             voter != self._me and may_lead(voter, group.id)
@@ -200,7 +207,7 @@ class Draining:
         )
 
     def _load(self) -> dict[ReplicaId, int]:
-        """Number of leaderships by replica, over the groups with a replica here."""
+        """Count the leaderships of each broker, over the Raft groups that have a replica here."""
         load: dict[ReplicaId, int] = {}
         for group in self._engine.groups.values():
             leader = group.node.leader
@@ -209,8 +216,11 @@ class Draining:
         return load
 
     def _electors(self, group: Group) -> Sequence[ReplicaId]:
-        """The voters whose disks work. None if they could not elect one of them: a transfer would
-        only depose a leader that still serves reads."""
+        """Return the voters whose disks can store a vote in time.
+
+        The result is empty if they are too few to elect one of themselves: a transfer would then
+        only depose a leader that still serves reads.
+        """
         voters = group.node.configuration.voters
         working = [voter for voter in voters if not self._stalls(voter.node)]
         if len(working) == len(voters):
@@ -219,11 +229,12 @@ class Draining:
         return serving if 2 * len(serving) > len(voters) else ()
 
     def _successor(self, group: Group) -> ReplicaId | None:
-        """The replica to hand over to: among those that can lead, the one that clients reconnect to
-        first, then the one with the fewest leaderships, then the first in the assignment.
+        """Choose the replica that takes over the Raft group, or return None if none can lead.
 
-        Those that have failed to take over come last, and in turns. They are left alone for a
-        while, unless this leader is about to stop, or takes no writes anyway.
+        Prefer the one that clients reconnect to first, then the one with the fewest leaderships,
+        then the first in the assignment. Replicas that have failed to take over come last, and in
+        turns. They are also skipped for a while, unless this leader is about to stop, or takes no
+        writes anyway.
         """
         status = self._engine.reachability.status
         own = status(self._me.node)
@@ -253,4 +264,4 @@ class Draining:
 
 
 def _nothing() -> None:
-    """Replaces a callback that has run."""
+    """Stand in for the shutdown callback after it has run, so that the broker keeps draining."""

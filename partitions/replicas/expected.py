@@ -1,4 +1,4 @@
-"""Which replicas of a group have to be in sync for the cluster to be healthy; pure."""
+"""Defines which replicas of a Raft group have to be in sync for the cluster to be healthy."""
 
 from __future__ import annotations
 
@@ -12,9 +12,12 @@ from raftlog.types import ReplicaId
 def expected_replicas(
     image: MetadataImage, group: int, voters: Collection[ReplicaId]
 ) -> Collection[ReplicaId]:
-    """A partition that moves is as safe as before while its present voters are in sync, so the
-    replicas that are being copied do not count. They do if they make up for a replica that has
-    been lost or deleted."""
+    """Return the replicas of a Raft group that have to be in sync for the cluster to be healthy.
+
+    A partition that is being reassigned is as safe as before while its present voters are in sync,
+    so the replicas that are being copied do not count. They do count if they make up for a replica
+    that was lost or deleted.
+    """
     assigned = image.group(group)
     if assigned is None:
         return voters

@@ -1,17 +1,21 @@
 """Refuses writes before the disk is full.
 
-A failed write on a full disk ends the process, because it may be partly written. So each writer
-stops at its part of a minimum of free space:
+A failed write on a full disk ends the process, because it may be partly written. So each kind of
+writer stops while its share of a minimum (`log.dirs.free.bytes.min`) is still free:
 
-- at the minimum: clients, also those of the store, imports, and the copying of new replicas;
-- at half of it: followers, and the creation of replicas. Their groups continue with the others;
-- at a quarter: compactions, short snapshots and the store's, which free more than they take.
+- At the minimum, clients stop (also those of the key-value store), as do imports and the copying of
+  new replicas.
+- At half of it, followers and the creation of replicas stop. Their Raft groups continue with the
+  other replicas.
+- At a quarter, work stops that frees more than it takes: compactions, short snapshots, and the
+  key-value store's snapshots.
 
-Votes, the metadata and trims are small, and are never refused. The same parts apply to a reserve of
-`inodes`. If the broker's folders are on several file systems, the one with the least left counts.
+Votes, the metadata and trims are small, and are never refused. The same shares apply to a reserve
+of inodes (`inodes`). If the broker's folders are on several file systems, the fullest one counts.
 
-Free space is read every second, and when half of what was seen has been taken: an entry
-may grow both the write-ahead log and a segment. Bytes that are not durable yet count as written.
+Free space is read every second, and whenever writes have taken half of what was left at the last
+reading: an entry may grow both the write-ahead log and a segment. Bytes that are not durable yet
+count as written.
 """
 
 from __future__ import annotations
@@ -40,21 +44,24 @@ log = structlog.get_logger()
 CHECK_US = 1_000_000
 CHECK_BYTES = 32 * 1024 * 1024
 REPLICA_BYTES = 32 * 1024
-"""Enough for the directory and the files of an empty replica, or of a new segment."""
+"""This much space is enough for the directory and the files of an empty replica, or for a new
+segment."""
 _TRIM_BYTES_MAX = 4096
 """An append without records is never refused up to this size."""
 _STEPS = 32
-"""Writes on their way to the disk are counted in steps of this part of the minimum."""
+"""Writes that are not durable yet are counted in steps of 1/`_STEPS` of the minimum free space."""
 _CLEARLY_MORE = 8
-"""Writes are accepted again at the minimum plus this part of it (hysteresis)."""
+"""After a refusal, writes are accepted again at 1/`_CLEARLY_MORE` above the minimum
+(hysteresis)."""
 _FOLDERS = (PARTITIONS_DIRECTORY, "wal", *STATE_DIRECTORIES.values())
-"""Other folders of a data directory are not the broker's, and may well be full."""
+"""Only these folders of a data directory are watched. Others are not the broker's, and may well be
+full."""
 _NEW_REPLICAS, _CLIENTS, _FOLLOWERS, _UPKEEP = 2.0, 1.0, 0.5, 0.25
-"""The share of the reserve of inodes that each writer leaves free."""
+"""Each kind of writer leaves this multiple of the reserve of inodes free."""
 
 
 class DiskSpace(NamedTuple):
-    """A file system of a data directory, in bytes."""
+    """The size and the free space of one file system of a data directory, in bytes."""
 
     total: int
     free: int
@@ -63,7 +70,7 @@ class DiskSpace(NamedTuple):
 
 
 class DiskGuard:
-    """Checks the free space of one data directory."""
+    """Tracks the free space of one data directory, and admits or refuses each write."""
 
     def __init__(
         self,
@@ -74,9 +81,10 @@ class DiskGuard:
         stop_replication: Callable[[bool], None],
         fail: Callable[[str], None],
     ) -> None:
-        """`stop_replication(stop)` is called when entries of other leaders must be refused, and
-        when they are accepted again. `directory` is for messages. `fail(reason)` ends the broker if
-        the directory cannot be read: then it is missing, and writes would be lost."""
+        """`stop_replication(stop)` is called when entries from other leaders must be refused,
+        and when they are accepted again. `directory` is the name for messages. `fail(reason)`
+        ends the broker if the directory cannot be read: it has then disappeared, and writes
+        would be lost."""
         self._fs = fs
         self._reactor = reactor
         self._directory = directory
@@ -84,29 +92,34 @@ class DiskGuard:
         self._stop_replication = stop_replication
         self._fail = fail
         self._free_bytes = self._taken_bytes = 0
-        """Free bytes at the last check, and the bytes that were allowed since."""
+        """These are the free bytes at the last reading, and the bytes of the writes admitted
+        since."""
         self._pending_bytes = self._step_bytes = 0
-        """Allowed bytes that are not durable yet, and those that do not fill a step."""
+        """These are the admitted bytes that are not durable yet, counted in whole steps, and the
+        remainder that does not fill a step."""
         self._after_durable: Callable[[Callable[[], None]], None] = lambda callback: callback()
         self._backlog = WriteBacklog()
         self._checks = 0
         self._inodes = InodeBudget()
         self._paths: list[str] = []
-        """A path on each file system. The first check finds them."""
+        """This has one path on each file system of the data directory. The first check fills it."""
         self._fullest = ""
-        """That of the one with the fewest free bytes."""
+        """This is a path on the file system that has the fewest free bytes."""
         self.full = False
-        """Less than half of the minimum is free: entries of other leaders are refused as well."""
+        """This is true while less than half of the minimum is free, so that even entries from other
+        leaders are refused."""
         self.low = False
-        """The minimum is reached: writes of clients are refused."""
+        """This is true while the free space is down to the minimum, so that clients' writes are
+        refused."""
         self.on_space: Callable[[], None] = lambda: None
-        """Called every second while there is enough space."""
+        """This callback runs every second while the disk is not `full`."""
         self.on_low: Callable[[], None] = lambda: None
-        """Called when `low` or `full` changed."""
+        """This callback runs whenever `low` or `full` changes."""
         self.check()
 
     def attach(self, engine: Engine) -> None:
-        """Take into account what this engine has not written yet."""
+        """Connect the guard to the engine, so that it counts the writes that are not durable
+        yet."""
         self._after_durable, self._backlog = engine.after_durable, engine.write_back.backlog
 
     def start(self) -> None:
@@ -116,7 +129,8 @@ class DiskGuard:
         self._reactor.call_at(self._reactor.now_us() + CHECK_US, self.start)
 
     def set_minimum(self, free_bytes_min: int) -> None:
-        """Change the minimum."""
+        """Change the number of bytes that clients have to leave free, and check the disk at
+        once."""
         self._free_bytes_min = free_bytes_min
         self.check()
 
@@ -125,8 +139,8 @@ class DiskGuard:
         return self._free_bytes_min
 
     def space(self, path: str | None = None) -> DiskSpace:
-        """The file system of `path`, or else the one with the fewest free bytes. Raises OSError if
-        it cannot be read."""
+        """Return the space on the file system of `path`, or by default on the one with the fewest
+        free bytes. Raises OSError if it cannot be read."""
         volume = volume_of(self._fs, self._fullest if path is None else path)
         return DiskSpace(volume.total_bytes, volume.free_bytes, self._free_bytes_min)
 
@@ -153,12 +167,15 @@ class DiskGuard:
         )
 
     def refusal(self, size: int) -> str:
-        """Why a client may not add `size` bytes to the store; empty if it may."""
+        """Admit a client's write of `size` bytes to the key-value store and return an empty string,
+        or return the reason for refusing it."""
         return "" if self._admits(size) else self._nearly_full()
 
     def _admits(self, size: int) -> bool:
-        """Account for a client's write. Refusals can keep a disk just above its minimum for good,
-        so it counts as low there too."""
+        """Return whether a client may write `size` bytes, and count them if so.
+
+        Refusals can keep a disk just above its minimum for good, so it is marked `low` there too.
+        """
         if not self.low and self._allows(size, self._free_bytes_min, _CLIENTS):
             return True
         if self.is_tight and not self._pending_bytes:
@@ -166,19 +183,24 @@ class DiskGuard:
         return False
 
     def takes_command(self, size: int) -> bool:
-        """Account for an entry of the store's leader; False if it must wait. Other brokers may have
-        admitted its writes. Small ones go on for longer, so that keys can still be deleted."""
+        """Count an entry from the key-value store's leader, or return False if it must wait for
+        space.
+
+        Other brokers may have admitted the entry's writes. Small entries are accepted for longer,
+        so that keys can still be deleted.
+        """
         if size <= _TRIM_BYTES_MAX:
             return self._allows(size, self.upkeep_floor(), _UPKEEP)
         return not self._backlog.is_full and self.takes_replicated(size)
 
     def upkeep_floor(self) -> int:
-        """The free bytes at which work stops that frees more than it takes."""
+        """Return the free bytes at which even work that frees space, such as compaction, has to
+        stop."""
         return self._free_bytes_min // 4
 
     def takes_message(self, message: Message, size: int, *, is_new: bool) -> bool:
-        """Account for a leader's append or chunk; False if it must be dropped. `is_new`: it is for
-        a replica that is being copied to this broker."""
+        """Count a leader's append or snapshot chunk, or return False if it must be dropped for lack
+        of space. `is_new` means that the replica is still being copied to this broker."""
         half = self._free_bytes_min // 2
         if not (self.low or is_new) and self._allows(size, half + size, _FOLLOWERS):
             return True
@@ -195,8 +217,8 @@ class DiskGuard:
         return self.takes_replicated(size)
 
     def takes_replicated(self, size: int) -> bool:
-        """Account for a follower's entries, or the files of a replica; False if they must wait.
-        There has to be space for the copy in the write-ahead log too."""
+        """Count a follower's entries or a new replica's files, or return False if they must wait
+        for space. The copy in the write-ahead log has to fit too."""
         if not self.full and self._allows(size, self._free_bytes_min // 2 + size, _FOLLOWERS):
             return True
         if self.low and not self._pending_bytes:
@@ -204,13 +226,14 @@ class DiskGuard:
         return False
 
     def has_inodes_for_replica(self) -> bool:
-        """May the directory of another replica be created?"""
+        """Return whether enough inodes are free to create another replica."""
         if self._inodes.reserve:
             self.check()
         return not self._inodes.is_below(_NEW_REPLICAS)
 
     def has_space_to_roll(self) -> bool:
-        """May a periodic task roll a segment, so that it can be compacted or deleted?"""
+        """Return whether there is space to roll a segment, which periodic tasks do in order to
+        compact or delete it."""
         if self.low:
             self.check()
         has_bytes = self._free_bytes - self._taken_bytes >= self.upkeep_floor() + REPLICA_BYTES
@@ -218,7 +241,8 @@ class DiskGuard:
 
     @property
     def is_tight(self) -> bool:
-        """Is the disk at its minimum, or so close that nothing can be compacted above it?"""
+        """Whether the free space is below the minimum, or so close to it that no compaction fits
+        above it."""
         return self._free_bytes < self._free_bytes_min + self._free_bytes_min // _CLEARLY_MORE
 
     def _allows(self, size: int, floor: int, inode_share: float) -> bool:
@@ -229,6 +253,8 @@ class DiskGuard:
             if not inodes.admits_write(inode_share):
                 return False
         unseen = self._taken_bytes + size
+        # Read the file system again only when the last reading may no longer cover this write.
+        # Bytes count twice, because they go to the write-ahead log and to a segment.
         if unseen > CHECK_BYTES or 2 * (unseen + self._pending_bytes) > self._free_bytes - floor:
             self.check()
             if size + 2 * self._pending_bytes > self._free_bytes - floor:
@@ -248,7 +274,7 @@ class DiskGuard:
             self._taken_bytes += size  # The last check may have come before the write.
 
     def check(self) -> None:
-        """Read the free space from the file systems."""
+        """Read the free space from the file systems, and update `low` and `full`."""
         try:
             self._paths = self._paths or one_per_volume(self._fs, self._folders)
             volumes = {path: volume_of(self._fs, path) for path in self._paths}
@@ -266,6 +292,7 @@ class DiskGuard:
         if inodes.has_unseen_writes:
             self._after_durable(partial(inodes.are_durable, inodes.writes))
         self._checks += 1
+        # Both flags clear at a higher level than they are set at, so that they do not flap.
         margin = self._free_bytes_min // _CLEARLY_MORE if self.low else 0
         lacks_inodes = inodes.is_below(_CLIENTS + (1 / _CLEARLY_MORE if self.low else 0))
         self._set_low(free < self._free_bytes_min + margin or lacks_inodes)
@@ -273,7 +300,8 @@ class DiskGuard:
         self._set_full(free < floor or inodes.is_below(_CLIENTS if self.full else _FOLLOWERS))
 
     def _folders(self) -> Iterator[str]:
-        """Each of them, and each partition's, may be a mount point or a link."""
+        """Yield the broker's folders and every partition's, since each may be a mount point or a
+        link."""
         yield from _FOLDERS
         with suppress(OSError):  # The start reports that.
             for name in self._fs.listdir(PARTITIONS_DIRECTORY):

@@ -14,21 +14,24 @@ from typing import Final
 from raftlog.volumes import Volume
 
 SEGMENT_FILES: Final = 2
-"""A segment has its records and its sidecar."""
+"""A new segment takes this many inodes: one for its records, and one for its `.raft` sidecar."""
 
 
 class InodeBudget:
-    """The inodes of the file system that has the smallest part of its reserve to spare."""
+    """Tracks the free inodes of the broker's file system that has the fewest, relative to its
+    reserve."""
 
     def __init__(self) -> None:
         self.free = self.reserve = 0
-        """Both are 0 if no file system has a limit."""
+        """The numbers of free and of reserved inodes are both 0 if no file system limits its
+        inodes."""
         self.writes = 0
-        """The number of writes that were admitted. The owner counts them."""
+        """This is the number of admitted writes. `DiskGuard` increments it."""
         self.unchecked_until = sys.maxsize
         """Until `writes` reaches this number, the reserve is safe without another reading."""
         self._durable = self._seen = 0
-        """How many of the writes are durable, and were so at the last reading."""
+        """`_durable` counts the admitted writes that are durable, and `_seen` those that were at
+        the last reading of the file systems."""
 
     def update(self, volumes: Iterable[Volume]) -> None:
         """Take a new reading of the file systems."""
@@ -42,18 +45,22 @@ class InodeBudget:
 
     @property
     def has_unseen_writes(self) -> bool:
-        """Are there writes whose files the last reading may lack?"""
+        """Whether some admitted writes may have created files that the last reading of free inodes
+        missed."""
         return bool(self.reserve) and self.writes > self._seen
 
     def are_durable(self, writes: int) -> None:
-        """The files of the first so many writes exist, so the next reading includes them."""
+        """Record that the first `writes` admitted writes are durable, so that the next reading
+        includes their files."""
         self._durable = max(self._durable, writes)
 
     def is_below(self, share: float) -> bool:
-        """Would one more segment leave less than this share of the reserve?"""
+        """Return whether one more segment would leave less than `share` times the reserve of inodes
+        free."""
         return bool(self.reserve) and self.free - SEGMENT_FILES < self.reserve * share
 
     def admits_write(self, share: float) -> bool:
-        """Does this share of the reserve stay free, even if every write begins a segment?"""
+        """Return whether `share` times the reserve of inodes stays free after one more write, even
+        if every write since the last reading begins a segment."""
         unseen = SEGMENT_FILES * (self.writes + 1 - self._seen)
         return not self.reserve or self.free - unseen >= self.reserve * share

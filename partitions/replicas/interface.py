@@ -30,15 +30,16 @@ class AppendOutcome(NamedTuple):
     """The result of appending a batch."""
 
     error: ErrorCode
-    """NONE, or the reason for an unknown result (NOT_LEADER_OR_FOLLOWER after a step-down,
-    NOT_ENOUGH_REPLICAS_AFTER_APPEND)."""
+    """This is NONE, or the reason why the batch's fate is unknown: NOT_LEADER_OR_FOLLOWER after the
+    leader stepped down, or NOT_ENOUGH_REPLICAS_AFTER_APPEND."""
     base_offset: int
-    """Offset of the first record; NO_OFFSET unless `error` is NONE."""
+    """This is the offset of the batch's first record, or NO_OFFSET after an error."""
     log_append_time: int
-    """Wall-clock ms when the topic stamps append time, else NO_TIMESTAMP."""
+    """This is the wall-clock time in ms if the broker has stamped the batch (LogAppendTime), and
+    otherwise NO_TIMESTAMP."""
     log_start_offset: int
     message: str | None = None
-    """One sentence for the client if there is an error."""
+    """After an error, this sentence explains it to the client."""
 
 
 class TrimOutcome(NamedTuple):
@@ -46,11 +47,11 @@ class TrimOutcome(NamedTuple):
 
     error: ErrorCode
     low_watermark: int
-    """The log start offset now; NO_OFFSET when `error` is set."""
+    """This is the log start offset after the deletion, or NO_OFFSET after an error."""
 
 
 class TimestampedOffset(NamedTuple):
-    """A record found by its timestamp (ms)."""
+    """The offset and the timestamp (in ms) of a record that a search by time has found."""
 
     timestamp: int
     offset: int
@@ -69,13 +70,15 @@ class ActiveProducer(NamedTuple):
     producer_id: int
     epoch: int
     last_sequence: int
-    """Sequence of its last batch; NO_SEQUENCE before the first one of this epoch."""
+    """This is the last sequence number of the producer's last batch, or NO_SEQUENCE if it has
+    written none in this epoch."""
     last_timestamp: int
-    """Timestamp of its last batch, ms."""
+    """This is the timestamp of the producer's last batch, in ms."""
     coordinator_epoch: int = 0
-    """Leader epoch of the coordinator that ended its last transaction; 0 if there is none."""
+    """This is the epoch of the coordinator that ended the producer's last transaction, or 0 if none
+    has."""
     transaction_start: int = NO_OFFSET
-    """First offset of its open transaction; NO_OFFSET if there is none."""
+    """This is the first offset of the producer's open transaction, or NO_OFFSET if it has none."""
 
 
 class ReplicaOnDisk(NamedTuple):
@@ -84,37 +87,39 @@ class ReplicaOnDisk(NamedTuple):
     topic: str
     partition: int
     size_bytes: int
-    """Size of its segment files."""
+    """This is the total size of the replica's segment files."""
     offset_lag: int
-    """Offsets between its log end and the high watermark; NO_OFFSET if it is offline."""
+    """The replica's log ends this many offsets below the high watermark. It is NO_OFFSET for an
+    offline replica."""
 
 
 class DiskUsage(NamedTuple):
     """Disk usage of this broker's data directory."""
 
     total_bytes: int
-    """Size of its file system."""
+    """This is the size of the file system that holds the partitions."""
     usable_bytes: int
-    """Free bytes for this process."""
+    """This many bytes of the file system are free for the broker's process to use."""
     replicas: tuple[ReplicaOnDisk, ...]
 
 
 class DelayHooks(Protocol):
-    """What the replica of a delay topic has in addition (`partitions.delays`)."""
+    """The additional behaviour of a delay topic's replica, which `partitions.delays` implements."""
 
     def rules(self) -> TopicConfig:
-        """Return the settings by which producers' records are checked: also the target's."""
+        """Return the settings by which producers' records are validated. They include those of the
+        target topic, to which the records are delivered."""
 
     def stamp(self, batch: memoryview, writer: PartitionWriter) -> int:
         """Write the leader's clock into a new batch, and return it. Raises KafkaError if the delay
         topic keeps too many refused records."""
 
     def kept_from(self) -> int:
-        """Retention must not remove this offset or later ones. If kept records are the reason,
-        they begin to move."""
+        """Return the first offset that retention must keep. If records that the target has refused
+        are the reason, begin to move them."""
 
     def close(self) -> None:
-        """The replica is deleted or offline."""
+        """Stop the delay topic's work, because the replica was deleted or has gone offline."""
 
 
 class Replica(Protocol):
@@ -126,59 +131,64 @@ class Replica(Protocol):
 
     @property
     def topic_id(self) -> bytes:
-        """The topic's id, 16 bytes."""
+        """The 16-byte id of the replica's topic."""
 
     @property
     def partition(self) -> int:
-        """Number of the partition in its topic."""
+        """The number of the partition within its topic."""
 
     @property
     def group(self) -> int:
-        """The partition's Raft group."""
+        """The id of the partition's Raft group."""
 
     @property
     def is_leader(self) -> bool:
-        """Is this the confirmed leader? Then its no-op is committed, and it may serve clients."""
+        """Whether this replica is the confirmed leader: its term's first entry is committed, so it
+        may serve clients."""
 
     @property
     def leader_epoch(self) -> int:
-        """The confirmed term; meaningful while `is_leader`."""
+        """Kafka's leader epoch, which is the Raft term of this leadership. It is meaningful only
+        while `is_leader`."""
 
     @property
     def followed_epoch(self) -> int | None:
         """The term of the leader that this replica follows; None if it leads or knows no leader."""
 
     def followers_with(self, offset: int) -> list[int]:
-        """Leader only: nodes of the other online replicas that have the log up to `offset`, the
-        most up-to-date first."""
+        """Return the broker ids of the in-sync followers that have the log up to `offset`, the most
+        up-to-date first. Call this only on the leader."""
 
     @property
     def config(self) -> TopicConfig:
-        """The topic's settings in force."""
+        """The topic's effective settings, with the broker's defaults filled in."""
 
     @property
     def max_message_bytes(self) -> int:
-        """Largest batch accepted: the topic's effective `max.message.bytes`."""
+        """The size of the largest batch that the topic accepts: its effective
+        `max.message.bytes`."""
 
     @property
     def high_watermark(self) -> int:
-        """End offset of the committed prefix, which clients may read."""
+        """The offset after the last committed record. Clients may read everything below it."""
 
     @property
     def last_stable_offset(self) -> int:
-        """First offset of the oldest open transaction, at most the high watermark."""
+        """The first offset of the oldest open transaction, or the high watermark if that is
+        lower."""
 
     @property
     def log_start_offset(self) -> int:
-        """First offset that has not been deleted."""
+        """The first offset that has not been deleted."""
 
     @property
     def local_start_offset(self) -> int:
-        """First offset that is on this broker's disk. Those before it are in object storage."""
+        """The first offset on this broker's disk. Earlier records are only in the object store."""
 
     @property
     def tiered_end_offset(self) -> int:
-        """The offset after the last record that was uploaded; 0 if there is none."""
+        """The offset after the last record that was uploaded to the object store, or 0 if none
+        was."""
 
     @property
     def end_offset(self) -> int:
@@ -193,13 +203,17 @@ class Replica(Protocol):
         on_done: Callable[[AppendOutcome], None],
         writer: PartitionWriter = PartitionWriter.PRODUCER,
     ) -> AppendOutcome | None:
-        """Stamp and append one validated batch.
+        """Assign offsets to one validated batch, and append it.
 
-        `batch` is writable, is stamped in place and is valid only during this call. acks=-1, and
-        acks=1 of the only replica: returns None, and `on_done` runs once, later, when the batch is
-        committed or its result is unknown. Otherwise returns the outcome, and `on_done` never runs.
-        Raises KafkaError if nothing was appended: NOT_LEADER_OR_FOLLOWER, NOT_ENOUGH_REPLICAS,
-        OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, KAFKA_STORAGE_ERROR, ...
+        `batch` must be writable: it is stamped in place, and is used only during this call.
+
+        With acks=-1, or acks=1 on a partition's only replica, return None. `on_done` then runs
+        once, later, when the batch is committed or its result is unknown. With other acks, return
+        the outcome, and never call `on_done`.
+
+        Raises KafkaError if nothing was appended, for example NOT_LEADER_OR_FOLLOWER,
+        NOT_ENOUGH_REPLICAS, OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH or
+        KAFKA_STORAGE_ERROR.
         """
 
     def end_transaction(
@@ -213,44 +227,49 @@ class Replica(Protocol):
         """
 
     def in_transaction(self, producer_id: int, epoch: int) -> bool:
-        """Has this producer an open transaction here?"""
+        """Return whether the producer has an open transaction in this partition, in this epoch."""
 
     def last_batch_of(self, producer_id: int) -> int:
-        """Offset of the producer's last batch or marker, NO_OFFSET if it is unknown. It changes
-        whenever a transaction ends here."""
+        """Return the offset of the producer's last batch or marker, or NO_OFFSET if the producer is
+        unknown. The offset changes whenever one of its transactions ends in this partition."""
 
     def last_sequence_of(self, producer_id: int) -> int:
-        """Sequence of the producer's last record in its present epoch; -1 if there is none."""
+        """Return the sequence number of the producer's last record in its present epoch, or -1 if
+        there is none."""
 
     def confirm(self, on_done: Callable[[bool], None]) -> None:
-        """Ask a majority whether this replica still leads (ReadIndex); `on_done` runs once, later.
+        """Ask a majority whether this replica still leads (ReadIndex), and call `on_done` once,
+        later.
 
-        True: no other leader had committed anything at the time of the call, so everything
-        acknowledged before is below the high watermark. False: unknown.
+        True means that no other leader had committed anything at the time of the call, so
+        everything acknowledged before is below the high watermark. False means that this is
+        unknown.
         """
 
     def knows_producer(self, producer_id: int) -> bool:
         """Does the replica remember a batch of this idempotent producer?"""
 
     def active_producers(self) -> list[ActiveProducer]:
-        """The idempotent producers that the replica remembers, unordered."""
+        """Return the idempotent producers that the replica remembers, in no particular order."""
 
     def nowait(self) -> AbstractContextManager[None]:
-        """In this block, reads and look-ups raise `raftlog.errors.WouldBlock` instead of waiting
-        for the disk. The event loop reads only there."""
+        """Return a context in which reads and look-ups raise `raftlog.errors.WouldBlock` instead of
+        waiting for the disk. Code on the event loop must read only inside it."""
 
     def read(
         self, offset: int, max_bytes: int, end_offset: int | None = None, *, at_least_one: bool
     ) -> Buffer:
-        """Committed batches from the one that contains `offset` on, to `end_offset` if given; empty
-        if there are none.
+        """Return committed batches, from the one that contains `offset` up to `end_offset` if
+        given.
 
-        At most `max_bytes`, but with `at_least_one` the first batch whatever its size. Raises
-        KafkaError OFFSET_OUT_OF_RANGE outside log_start_offset..high_watermark.
+        The result is empty if there are none. It has at most `max_bytes`, except that
+        `at_least_one` returns the first batch whatever its size. Raises KafkaError
+        OFFSET_OUT_OF_RANGE if `offset` is outside log_start_offset..high_watermark.
         """
 
     def aborted_transactions(self, offset: int, batches: Buffer) -> Sequence[AbortedTransaction]:
-        """The aborted transactions with records in `batches`, which were read from `offset` on."""
+        """Return the aborted transactions that have records in `batches`, which `read` has returned
+        for `offset`."""
 
     def watch(self, callback: Callable[[], None]) -> Callable[[], None]:
         """Run `callback` once when the high watermark moves or leadership changes.
@@ -261,17 +280,17 @@ class Replica(Protocol):
     def offset_for_timestamp(
         self, timestamp_ms: int, search: TimeSearch | None = None
     ) -> TimestampedOffset | None:
-        """The first visible record at or after `timestamp_ms`. Under `nowait`, every attempt needs
-        the same `search`."""
+        """Find the first committed record with a timestamp at or after `timestamp_ms`, or return
+        None. Under `nowait`, pass the same `search` to every retry, since it holds the progress."""
 
     def max_timestamp(self, search: TimeSearch | None = None) -> TimestampedOffset | None:
-        """The visible record with the largest timestamp (KIP-734)."""
+        """Find the committed record with the largest timestamp (KIP-734), or return None."""
 
     def end_of_epoch(self, epoch: int) -> EpochEnd | None:
-        """The largest epoch <= `epoch` and where it ends (KIP-101); None before the first.
+        """Return the largest leader epoch up to `epoch`, and the offset where it ends (KIP-101).
 
-        The end of the current epoch is the high watermark, so that no client gets an offset that
-        may still be truncated.
+        The result is None if the log has no such epoch. The current epoch ends at the high
+        watermark, so that no client gets an offset that may still be truncated.
         """
 
     def epoch_at(self, offset: int) -> int:
@@ -280,27 +299,34 @@ class Replica(Protocol):
 
     @property
     def histories(self) -> list[LogHistory]:
-        """Where the log begins, and where it went on after each rewind."""
+        """The log's histories: one from its beginning, and one more for each time that a forced
+        recovery or a restore has rewound it."""
 
     delay_partition: DelayHooks | None
 
     def close_for(self, duration_us: int) -> None:
-        """Refuse batches for this time, or until the topic is a delay topic."""
+        """Refuse batches for `duration_us`, or until the topic has become a delay topic."""
 
     def append_delivered(
         self, batches: Sequence[memoryview], on_done: Callable[[AppendOutcome], None]
     ) -> int:
-        """Append those of a delay topic's batches whose numbers are above its last sequence.
-        Returns the new last sequence; `on_done` runs later, when that is committed. Raises
-        KafkaError. A batch with the number 0 can be refused like a new one, but is never
-        appended."""
+        """Append the batches that a delay topic delivers to this partition, skipping duplicates.
+
+        A batch is new if its sequence number is above the last one that this partition has from
+        that source. Return the new last sequence number; `on_done` runs later, when it is
+        committed. Raises KafkaError. A batch with the number 0 is a probe: it can be refused like a
+        new one, but is never appended.
+        """
 
     def append_imported(
         self, batches: Sequence[bytearray], on_done: Callable[[AppendOutcome], None]
     ) -> None:
-        """Append batches without producers, which continue the log (`partitions.records.imported`).
-        `on_done` runs once, later, when the whole log up to them is committed. Raises KafkaError,
-        maybe after it has appended some."""
+        """Append copied batches, which have no producer and continue the log's offsets
+        (`partitions.records.imported`).
+
+        `on_done` runs once, later, when the whole log up to the last of them is committed. Raises
+        KafkaError, possibly after some have been appended.
+        """
 
     def delete_records(self, offset: int, on_done: Callable[[TrimOutcome], None]) -> None:
         """Move the log start up to `offset`; `on_done` runs once, later, at the trim's commit.

@@ -1,13 +1,16 @@
-"""Finds the followers that are outside of Kafka's `isr`, for the partitions that are led here.
+"""Computes the ISR that clients see, for the partitions that this broker leads.
 
-A follower leaves when it is not reliable (`reliability`). Its limit of lag is an entry that was
-committed `replica.lag.time.max.ms` ago, or any entry if it has just returned. It enters again only
-when it has caught up, so one that is always near the limit does not come and go. The leader is
-always inside. The leader table takes the result to all brokers. No commit depends on it.
+No commit depends on the ISR. The leader is always in it, and the leader table takes the result to
+all brokers.
 
-Writes do nothing for this. A periodic look visits the groups that are awake: a leader hibernates
-only when its connected followers have everything. The others are visited once when a broker goes,
-and when it returns.
+A follower leaves the ISR when it is not reliable (`reliability`). It lags too much if it lacks an
+entry that was committed `replica.lag.time.max.ms` ago, or any committed entry if it has just
+reconnected. It enters again only when it has caught up, so a follower that is always near the limit
+does not flap.
+
+The write path does no work for this. A periodic check visits the Raft groups that are awake, which
+is enough because a leader hibernates only when its connected followers have everything. Hibernating
+groups are visited once when a broker disconnects, and once when it returns.
 """
 
 from __future__ import annotations
@@ -28,14 +31,16 @@ from raftlog.types import ReplicaId
 
 LOOK_US: Final = 250_000
 PAUSE_PER_GROUP_US: Final = 200
-"""Looks at many groups are further apart, which bounds their share of the processor."""
+"""The pause between two checks of the ISR grows by this much for each visited partition, which
+bounds their share of the CPU."""
 FIRST_ANSWER_US: Final = 1_000_000
-"""A new leader gives a follower that has lately returned this long to show what it has."""
+"""A new leader waits this long for a recently reconnected follower to respond, before it takes the
+follower out of the ISR."""
 DEADLINES_MAX: Final = 16
 
 
 class _Deadline(NamedTuple):
-    """A follower has to have this entry by this time."""
+    """A follower stays in the ISR only if it has the entry with this index by `due_us`."""
 
     entry: int
     due_us: int
@@ -52,40 +57,44 @@ class IsrTracker:
         notices: LeaderNotices,
         lag_max_us: int,
     ) -> None:
-        """`replica(group)` is this broker's replica of a partition, if it has one."""
+        """`replica(group)` returns this broker's replica of a partition, or None if it has none."""
         self._engine, self._reach = engine, engine.reachability
         self._replica = replica
         self._notices = notices
         self._lag_max_us = lag_max_us
         self._watched: dict[int, dict[int, list[_Deadline]]] = {}
-        """The groups with a connected follower that lacks entries, with deadlines by node."""
+        """This maps each Raft group in which a connected follower lacks entries to the deadlines of
+        those followers, by broker id."""
         self._dormant: set[int] = set()
-        """The groups with a follower that cannot enter before `PeerReachability` changes."""
+        """These Raft groups have a follower that cannot enter the ISR before `PeerReachability`
+        changes."""
         self._reach_version = self._reach.version
         self._heard: set[tuple[ReplicaId, NodeStatus]] = set()
-        """The peers that were heard at the last look, with what they had announced."""
+        """These peers were responding at the last check, each with the status that it had
+        announced."""
         self._connected_us: dict[int, int] = {}
         self._looked_us = self._looked_before_us = self._pause_us = 0
         self._task = PeriodicTask(engine.reactor, "in-sync replicas", self._look)
         self._sweep = Sweep(engine.reactor, "in-sync replicas", self._visit, self._look_later)
 
     def start(self) -> None:
-        """Begin the periodic looks."""
+        """Begin to check the ISRs periodically."""
         self._task.after(LOOK_US)
 
     def connected(self, node: int) -> None:
-        """Note that a broker has returned, or is met for the first time."""
+        """Record the time at which broker `node` has connected, for the first time or again."""
         self._connected_us[node] = self._engine.reactor.now_us()
 
     def look_now(self) -> None:
-        """A broker has gone, or announced a change. Whoever has stopped one may ask at once."""
+        """Check the ISRs without delay, because a broker has disconnected or announced a new
+        status. Whoever has stopped a broker may ask for the ISR right away."""
         self._pause_us = 0
         if self._task.is_due:
             self._task.after(0)
 
     def members(self, group: Group) -> list[ReplicaId]:
-        """The voters in the ISR of a group that is led here, without those that the next look
-        will find gone."""
+        """Return the voters in the ISR of a Raft group that this broker leads. Voters that have
+        disconnected or failed since the last check are already left out."""
         outside = self._notices.table.out_of_sync(group.id)
         return [
             voter
@@ -95,8 +104,12 @@ class IsrTracker:
         ]
 
     def expel_lacking(self, group: Group, index: int) -> None:
-        """A write has waited for the whole lag time. A look would find that a moment later, when
-        the producer may have sent it again."""
+        """Take the followers that lack entry `index` out of the ISR, after a write has waited for
+        them for the whole lag time.
+
+        The periodic check would do so a moment later, but by then the producer may have sent the
+        batch again.
+        """
         replica = self._replica(group.id)
         if replica is not None:
             deadlines = self._watched.setdefault(group.id, {})
@@ -106,7 +119,8 @@ class IsrTracker:
             self._visit(replica)
 
     def leadership(self, replica: PartitionReplica) -> None:
-        """Judge the followers of a new leadership before it is announced, or forget an old one."""
+        """Compute the ISR of a new leadership before it is announced, or forget the state of a lost
+        one."""
         self._watched.pop(replica.group, None)
         self._dormant.discard(replica.group)
         if replica.is_leader:
@@ -130,7 +144,8 @@ class IsrTracker:
         self._sweep.begin(led)
 
     def _followed_by_changed_peers(self) -> set[int]:
-        """The groups with a follower whose broker has gone, or has announced a change."""
+        """Return the Raft groups with a follower whose broker has connected, disconnected or
+        changed its status since the last check."""
         reach, before = self._reach, self._heard
         peers = [peer.replica for peer in reach.peers.values() if reach.hears(peer.replica)]
         self._heard = {(peer, reach.status(peer.node)) for peer in peers}
@@ -163,7 +178,8 @@ class IsrTracker:
         group: Group,
         progress: Progress,
     ) -> bool:
-        """The ISR's limit of lag. A follower that lacks entries is watched from now on."""
+        """Return whether a follower lags little enough to be in the ISR. If it lacks committed
+        entries, watch it from now on."""
         if progress.match >= group.node.commit:
             return True
         follower, now_us = progress.replica, engine.reactor.now_us()
@@ -182,7 +198,8 @@ class IsrTracker:
         return is_inside
 
     def _has_caught_up(self, progress: Progress, now_us: int) -> bool:
-        """Under load, the slowest follower may never have the very last commit."""
+        """Return whether a follower has had all entries recently, since it last connected. Under
+        load, the slowest follower may never have the very last commit."""
         lately_us = now_us - min(LAG_MAX_US, self._lag_max_us // 2)
         returned_us = self._connected_us.get(progress.replica.node, 0)
         return progress.caught_up_us >= max(lately_us, returned_us)

@@ -1,9 +1,9 @@
-"""Transfers leaderships at request, from whichever broker leads.
+"""Transfers leaderships on request, by a call to whichever broker leads.
 
     hand_over  [[group, node], ...]  ->  [[error or null, sentence or null], ...]
 
 The leader starts the possible transfers and answers at once. The result is visible in the leader
-table; a transfer that fails is aborted after an election time-out, and the leader continues.
+table; a transfer that fails is aborted after an election timeout, and the leader continues.
 Replicas that are disconnected, offline or far behind do not get leaderships.
 """
 
@@ -22,12 +22,13 @@ from raftlog.types import ReplicaId
 
 HAND_OVER = "hand_over"
 MOVES_PER_CALL_MAX = 1_000
-"""Limits the size of a call and its answer, and the transfers started in one pass."""
+"""One call requests at most this many transfers. That bounds the size of the messages, and the work
+in one pass of the event loop."""
 CALL_TIMEOUT_US = 5_000_000
 
 
 class LeadershipTransfer(NamedTuple):
-    """A leadership to transfer to another node."""
+    """A request to make the broker `node` the leader of the Raft group `group`."""
 
     group: int
     node: int
@@ -47,7 +48,8 @@ class Refusal(NamedTuple):
 
 
 Begun = tuple[Refusal | None, ...]
-"""One result per transfer, in order; None if it was started."""
+"""This has a result for each requested transfer, in order: None if it was started, or else the
+refusal."""
 
 
 class LeadershipTransfers:
@@ -115,7 +117,7 @@ class LeadershipTransfers:
 
 
 def _begun(answer: RpcAnswer, leader: int, count: int) -> Begun:
-    """The results of `count` transfers from the leader's answer."""
+    """Convert the leader's answer into a result for each of the `count` requested transfers."""
     if answer.error == UNREACHABLE:
         return _all(count, _unreachable(leader))
     if answer.error is not None or len(answer.value) != count:

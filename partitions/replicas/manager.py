@@ -1,9 +1,18 @@
 """Creates and removes this broker's replicas to match the metadata image.
 
-A partition whose assignment contains this broker's (node, directory) gets a replica: its files are
-created, its creation is made durable in the write-ahead log, and only then its Raft group starts.
-The groups of a deleted topic are stopped, then their files are removed. Peers cannot create or
-remove replicas.
+A partition whose assignment contains this broker's (node, directory) gets a replica. Peers cannot
+create or remove replicas. A replica is in one of four states:
+
+| State     | Kept in                        | Meaning                                      |
+|-----------|--------------------------------|----------------------------------------------|
+| postponed | `postponed`                    | its files wait for disk space                |
+| created   | `replicas`                     | it has files; its creation is not durable    |
+| running   | `replicas` and `_by_partition` | its Raft group runs                          |
+| offline   | `offline`                      | its files are damaged or out of reach        |
+
+The write-ahead log decides which replicas exist. A Raft group starts only when its creation is
+durable there, and its files are deleted only when its removal is. So a crash in between leaves at
+most an orphaned directory, which the next start removes.
 """
 
 from __future__ import annotations
@@ -69,7 +78,8 @@ _UNMOUNTED = (
 _NEARLY_FULL = "the disk is nearly full (log.dirs.free.bytes.min)"
 _FEW_INODES = "the disk has too few free inodes (`df -i`)"
 LOG_CONFIGS_KEPT = 256
-"""Partitions with the same settings share one object."""
+"""This many distinct `LogConfig` objects are cached, so that partitions with equal settings share
+one."""
 
 
 class ReplicaSettings(NamedTuple):
@@ -78,10 +88,10 @@ class ReplicaSettings(NamedTuple):
     directory: str = "log.dirs"
     """The data directory's name, for messages."""
     free_bytes_min: int = 0
-    """Space kept free on its disk; see `full_disk`."""
+    """This much space is kept free on the data directory's disk; see `full_disk`."""
     producer_expiration_ms: int = 24 * 3600 * 1000
     rebalance_interval_us: int = 0
-    """Interval of transfers to preferred replicas; 0 to disable them."""
+    """Leaderships return to their preferred replicas at this interval; 0 disables that."""
     catch_up: CatchUpSettings = CatchUpSettings()
     table_cache_bytes: int = CACHE_BYTES
     reads: ReadLimits = ReadLimits()
@@ -90,7 +100,8 @@ class ReplicaSettings(NamedTuple):
 
 
 class ReplicaManager:
-    """All partition replicas of a broker, by group and by (topic id, partition)."""
+    """Owns all partition replicas of a broker, and finds them by Raft group or by topic id and
+    partition."""
 
     def __init__(
         self,
@@ -109,11 +120,18 @@ class ReplicaManager:
         fail: Callable[[str], None],
         first_term: int = 0,
     ) -> None:
-        """`led(group, term, leads)` is called for every leadership confirmed here, and when one
-        ended without a successor. `on_leadership(replica)` is called when a leadership was
-        confirmed here, and when it was lost. `is_current()`: does the image include everything from
-        before the start of this process? `fail(reason)` ends the broker. New groups begin with
-        `first_term`, or a later one."""
+        """Set up the manager, with these callbacks into the broker:
+
+        - `led(group, term, leads)` is called for every leadership that is confirmed here, and when
+          one ends without a successor.
+        - `on_leadership(replica)` is called when a leadership is confirmed here, and when it is
+          lost.
+        - `is_current()` tells whether the image includes everything that was committed before this
+          process started.
+        - `fail(reason)` ends the broker.
+
+        New Raft groups begin with `first_term`, or a later one.
+        """
         self._first_term = first_term
         self._engine = engine
         self._fs = fs
@@ -150,37 +168,42 @@ class ReplicaManager:
         self._led = led
         self._on_leadership = on_leadership
         self._opened: dict[int, PartitionReplica] = {}
-        """Recovered replicas whose group is not running yet."""
+        """While the broker starts, this holds the recovered replicas whose Raft group is not
+        running yet."""
         self._logged: Callable[[str], TopicConfig] | None = None
         self._starting_configs: dict[str, tuple[TopicConfig, TopicConfig, LogConfig]] = {}
-        """By topic: the last result of `_starting_log_config`, after what it was made of."""
+        """This caches the result of `_starting_log_config` for each topic, behind the two settings
+        that it was computed from."""
         self._unmounted: set[int] = set()
         """The replicas that are offline because the disk of the partitions is missing."""
         self._were_offline: set[int] = set()
         self.replicas: dict[int, PartitionReplica] = {}
         self._by_partition: dict[tuple[bytes, int], PartitionReplica] = {}
         self.offline: dict[int, OfflineReplica] = {}
-        """Offline replicas by group; they are in neither of the two above."""
+        """These are the offline replicas, by Raft group. They are not in `replicas`."""
         self.postponed: dict[int, PostponedReplica] = {}
-        """Replicas by group whose files are not created yet because there is no disk space."""
+        """These replicas, by Raft group, have no files yet because the disk has no space for
+        them."""
         self.on_assignment: Callable[[PartitionReplica, Partition | None], None] = (
             lambda replica, partition: None
         )
-        """Called when the assignment of a partition that is led here has changed, and for every
-        partition after `on_leadership`."""
+        """This callback runs when the assignment of a partition that is led here has changed, and
+        after every call of `on_leadership`."""
         self.on_delay_replica: Callable[[PartitionReplica], None] = lambda replica: None
-        """Called for each running replica of a delay topic, maybe more than once."""
+        """This callback runs for each running replica of a delay topic, possibly more than once."""
         self._is_current, self._was_current = is_current, False
         self._removing: Counter[int] = Counter()
-        """Groups whose directories are not removed yet. They cannot be created again before."""
+        """This counts the pending deletions of each Raft group's directory. The group's replica
+        cannot be created again until they are done."""
         self._turns = CreationTurns(engine, reactor, self._consider_again)
         self._retention = Sweep(reactor, "retention", self._retain)
         self._guard.on_space = self._make_up
         self.former_traffic = ReplicaTraffic()
-        """Traffic of replicas that this broker no longer has."""
+        """This sums the traffic of deleted and offline replicas, so that the broker's totals never
+        fall."""
 
     def replica(self, topic_id: bytes, partition: int) -> PartitionReplica | None:
-        """This broker's replica, or None."""
+        """Return this broker's running replica of a partition, or None if it has none."""
         return self._by_partition.get((topic_id, partition))
 
     def is_offline(self, group: int, replica: ReplicaId | None = None) -> bool:
@@ -196,31 +219,35 @@ class ReplicaManager:
         return self._engine.reachability.is_offline(replica or self._me, group)
 
     def is_connected(self, replica: ReplicaId) -> bool:
-        """Is this broker connected to `replica`'s broker (or the same)?"""
+        """Return whether `replica` is on this broker, or on one that is connected and
+        responding."""
         return self._engine.reachability.hears(replica)
 
     def unheard(self, groups: Iterable[int], now_us: int) -> set[int]:
-        """The groups led here that may have another leader by now."""
+        """Return those of the led `groups` whose followers have been silent for so long that they
+        may have elected another leader."""
         reach, running = self._engine.reachability, self.replicas
         if reach.hears_all(now_us):
             return set()
         return reach.unheard([running[it].group_handle for it in groups if it in running], now_us)
 
     def disk_usage(self) -> DiskUsage:
-        """The disk usage here. Raises OSError if the file system cannot be read."""
+        """Return the disk usage of this broker's replicas. Raises OSError if the file system cannot
+        be read."""
         return disk_usage(self._fs, self.replicas.values(), self.offline.values())
 
     def disk_space(self) -> DiskSpace:
-        """The file system with the fewest free bytes. Raises OSError if it cannot be read."""
+        """Return the space on the file system with the fewest free bytes. Raises OSError if it
+        cannot be read."""
         return self._guard.space()
 
     @property
     def offline_version(self) -> int:
-        """Changes whenever a result of `is_offline` or `is_connected` changes."""
+        """A counter that changes whenever a result of `is_offline` or `is_connected` changes."""
         return self._engine.reachability.version
 
     def prepare(self) -> None:
-        """Create the directory of partitions."""
+        """Durably create the folder that holds the partitions' directories."""
         self._fs.mkdir(PARTITIONS_DIRECTORY)
         self._fs.sync_directory("")
 
@@ -230,7 +257,7 @@ class ReplicaManager:
         self.preferred.start()
 
     def watch_disk(self, changed: Callable[[], None]) -> None:
-        """Call `changed` when `disk_nearly_full` changes, or `disk.full`."""
+        """Call `changed` whenever `disk_nearly_full` or `disk.full` changes."""
         self._guard.on_low = changed
 
     @property
@@ -245,12 +272,13 @@ class ReplicaManager:
 
     @property
     def is_unmounted(self) -> bool:
-        """Are replicas offline because the start has found the directory of none?"""
+        """Whether replicas are offline because the partitions' disk seemed unmounted when the
+        broker started."""
         return bool(self._unmounted)
 
     @property
     def disk(self) -> DiskGuard:
-        """The guard of the free space."""
+        """The guard that tracks the disk's free space, and refuses writes when it runs out."""
         return self._guard
 
     def _has_space(self, group: Group, message: Message, size: int) -> bool:
@@ -260,19 +288,21 @@ class ReplicaManager:
 
     @property
     def files(self) -> FileCache:
-        """The files of all logs."""
+        """The cache of open files that the logs of all replicas share."""
         return self._files
 
     def is_running(self, replica: PartitionReplica) -> bool:
-        """False if it is not running yet, was deleted, or is offline."""
+        """Return whether the replica's Raft group runs: it has started, and the replica is neither
+        deleted nor offline."""
         return self._by_partition.get((replica.topic_id, replica.partition)) is replica
 
     def is_steady(self, replica: PartitionReplica) -> bool:
-        """False if it is not running, or gets a snapshot."""
+        """Return whether the replica is running and is not receiving a snapshot, which would
+        replace its files."""
         return self.is_running(replica) and replica.group_handle.pause.is_running
 
     def running(self) -> list[PartitionReplica]:
-        """The replicas whose group is running."""
+        """Return the replicas whose Raft group is running."""
         return list(self._by_partition.values())
 
     def _running_groups(self) -> list[Group]:
@@ -282,8 +312,11 @@ class ReplicaManager:
 
     @contextmanager
     def starting(self, logged: Callable[[str], TopicConfig]) -> Iterator[None]:
-        """Encloses the opening of all groups. `logged(topic)` has the settings as far as the
-        metadata log has been replayed; see `metadata.cluster.logged_settings`."""
+        """Enclose the opening of all Raft groups when the broker starts.
+
+        `logged(topic)` returns a topic's settings as far as the metadata log has been replayed; see
+        `metadata.cluster.logged_settings`.
+        """
         self._logged = logged
         with self._files.fs.truncating_late():
             yield
@@ -291,8 +324,12 @@ class ReplicaManager:
         self._starting_configs.clear()
 
     def _starting_log_config(self, topic: str, config: TopicConfig) -> LogConfig:
-        """`config` is the image's. Only the size of segments and indexes comes from later entries.
-        `reconcile` ends that."""
+        """Return the settings of a topic's logs while the broker starts, until `reconcile` replaces
+        them.
+
+        They are those of `config`, which is from the image. Only the sizes of segments and indexes
+        come from later entries of the metadata log.
+        """
         assert self._logged is not None
         logged = self._logged(topic)
         known = self._starting_configs.get(topic)
@@ -313,7 +350,8 @@ class ReplicaManager:
         )
 
     def open(self, engine: Engine, known: Known) -> dict[int, PartitionLog]:
-        """Open the logs of all known groups, except postponed replicas."""
+        """Open the log of every partition that the write-ahead log knows, and return them by Raft
+        group. Replicas that are offline or have to be postponed are left out."""
         image, directories = self._image(), self.reopener(known)
         self._unmounted = set(known if directories.is_unmounted else ())
         if not directories.is_unmounted:
@@ -331,6 +369,7 @@ class ReplicaManager:
             except CorruptLog as error:
                 reason = str(error)
             except OSError as error:
+                # Only a replica that has never stored anything can safely be left out for now.
                 if not lacks_space(error) or not was_never_written(each):
                     raise
                 config = config_of(creation.topic)
@@ -342,8 +381,8 @@ class ReplicaManager:
         return {group: replica.log for group, replica in self._opened.items()}
 
     def replay(self, group: int, entries: list[Entry]) -> None:
-        """Append replayed entries; an entry that does not continue the log takes its group
-        offline."""
+        """Append entries from the write-ahead log to a partition's log. If one does not continue
+        that log, take the replica offline."""
         if group in self.offline:
             return
         replica = self._opened[group]
@@ -354,7 +393,7 @@ class ReplicaManager:
             self.lost(group, str(error))
 
     def lost(self, group: int, reason: str) -> None:
-        """The replay cannot complete this log: take its group offline."""
+        """Take a replica offline whose log the replay of the write-ahead log cannot complete."""
         if group not in self.offline:
             replica = self._opened[group]
             replica.log.close()
@@ -411,18 +450,21 @@ class ReplicaManager:
 
     @property
     def may_compact(self) -> bool:
-        """Can all brokers of the cluster read compacted files?"""
+        """Whether the cluster's feature level allows compaction, so that all brokers can read
+        compacted files."""
         return self._image().feature_level >= COMPACTION
 
     @property
     def has_leader_clock(self) -> bool:
-        """Can all brokers of the cluster read clock entries, and times in sidecars?"""
+        """Whether the cluster's feature level allows entries with the leader's clock, and times in
+        `.raft` sidecar files."""
         return self._image().feature_level >= LEADER_CLOCK
 
     # --- image
 
     def image_changed(self, image: MetadataImage, delta: ImageDelta) -> None:
-        """Create, remove and configure replicas."""
+        """Create, remove and reconfigure replicas after a change of the cluster's metadata."""
+        # Nothing was created while the image was outdated, so compare everything once.
         if self._is_current() and not self._was_current:
             self._was_current = True
             self.reconcile(image)
@@ -439,7 +481,7 @@ class ReplicaManager:
             self._configure(image, name)
 
     def reconfigure(self, image: MetadataImage, settings: ReplicaSettings) -> None:
-        """This broker's settings have changed, and with them the defaults of topics."""
+        """Apply this broker's changed settings, which include the defaults of all topics."""
         self._settings = settings
         self._files.tables.limit_bytes = settings.table_cache_bytes
         self._guard.set_minimum(settings.free_bytes_min)
@@ -451,8 +493,11 @@ class ReplicaManager:
             self._configure(image, topic.name)
 
     def reconcile(self, image: MetadataImage) -> None:
-        """Compare everything with `image`: after a start, or when changes were missed."""
+        """Bring all replicas in line with `image`, after a start or when changes of the metadata
+        were missed."""
         held = [*self.replicas, *self.offline, *self.postponed]
+        # Group ids only grow. One below `next_group_id` that the image lacks was deleted. A higher
+        # one is newer than this image, so its replica must be kept.
         for group in [g for g in held if g < image.next_group_id and not image.group(g)]:
             self._remove(group)
         for topic in image.topics.values():
@@ -481,6 +526,8 @@ class ReplicaManager:
             creation = creation._replace(restored=offsets)
         if not is_initial_voter:
             creation = creation._replace(voters=(), joined_after=partition.settled_term)
+        # A replica that joins may replace a deleted one of this broker, whose votes are forgotten.
+        # It starts in the term after the last completed reassignment, with that term's vote spent.
         first_vote = HardState(partition.settled_term + 1, self._me)
         first_term = max(partition.first_term, self._first_term)
         hard_state = HardState(first_term, None) if is_initial_voter else first_vote
@@ -500,8 +547,11 @@ class ReplicaManager:
             self._create(group, wanted)
 
     def _check_topic(self, group: int, topic: Topic) -> None:
-        """Group ids are only given out twice if the metadata has gone back in time unannounced.
-        The replica of the forgotten topic then keeps its files, but must not serve the new one."""
+        """Make sure that the replica in this Raft group belongs to `topic`, and otherwise stop it.
+
+        Group ids are given out twice only if the metadata has gone back in time unannounced. The
+        replica of the forgotten topic then keeps its files, but must not serve the new one.
+        """
         replica, postponed = self.replicas.get(group), self.postponed.get(group)
         if postponed is not None and postponed.creation.topic_id != topic.topic_id:
             self._delete(group)
@@ -516,15 +566,19 @@ class ReplicaManager:
             replica.group_handle.take_offline(OfflineReason(text, OfflineCause.DIVERGED))
 
     def replace_rewound(self, group: int) -> None:
-        """Begin anew with a replica that is durably offline because it was ahead of a restored
-        cluster. The files go first: until the log records the new replica, each start repeats this.
+        """Replace a replica with an empty one, if it is durably offline for being ahead of a
+        restored cluster.
+
+        The files are deleted first. Until the write-ahead log records the new replica, each start
+        repeats the replacement.
         """
         offline = self.offline.get(group)
         if offline is not None:
             self.remover.add_directory(offline.path, partial(self._restart, offline))
 
     def _restart(self, offline: OfflineReplica) -> None:
-        """The new replica does not vote before it has an entry of the present leader."""
+        """Create an empty replica in place of a rewound one whose files are deleted. It does not
+        vote before it has an entry of the present leader."""
         group, wal = offline.group, self._engine.wal
         if self.offline.get(group) is not offline:
             return  # deleted in the meantime
@@ -535,8 +589,11 @@ class ReplicaManager:
         self._create(group, PostponedReplica(creation, config, hard_state))
 
     def _reassigned(self, group: int, partition: Partition) -> None:
-        """The assignment of a partition may have changed that this broker has a replica of."""
+        """React to a possible change in the assignment of a partition that has a replica on this
+        broker."""
         replica = self.replicas.get(group)
+        # The replica is deleted only when the reassignment is complete (`former` is empty). Until
+        # then, the Raft group may still need its log and its vote.
         if self._me not in partition.replicas and not partition.former:
             if self._was_current:  # or the replica may have been assigned again since
                 self._remove(group)
@@ -547,8 +604,11 @@ class ReplicaManager:
                 self._remove(group)  # it was removed while it was offline; make a new one
 
     def has_joined(self, group: int, assignment_epoch: int) -> bool:
-        """Does this broker have a running replica for this or a later assignment, and may that
-        catch up now? It is not deleted then, unless a still later one is completed without it."""
+        """Return whether a leader may add this broker's replica to the Raft group now.
+
+        The replica must be running for this assignment or a later one, and get a catch-up slot. It
+        is then not deleted, unless a still later assignment is completed without it.
+        """
         found = self._image().group(group)
         running = group in self.replicas and group in self._engine.groups
         if not running or found is None or found[2].assignment_epoch < assignment_epoch:
@@ -560,8 +620,8 @@ class ReplicaManager:
         return None if found is None else found[2].replicas[0]
 
     def _create(self, group: int, wanted: PostponedReplica) -> bool:
-        """Create the replica's files, and start it when its creation is durable; False if it has
-        to wait for its disk."""
+        """Create a replica's files, and start it when its creation is durable. Return False if the
+        replica is postponed because of the disk."""
         creation, config, hard_state = wanted
         if self.is_unmounted:
             self._postpone(group, wanted, _UNMOUNTED)
@@ -618,6 +678,8 @@ class ReplicaManager:
         if self.replicas.get(group) is not replica:
             return  # deleted in the meantime
         self._run(group, replica, hard_state)
+        # The first voter that is not draining campaigns at once, so that a new partition need not
+        # wait for an election timeout.
         drains = self._engine.reachability.drains
         if next((v for v in creation.voters if not drains(v.node)), None) == self._me:
             replica.group_handle.campaign(self._reactor.now_us())
@@ -631,7 +693,8 @@ class ReplicaManager:
         self._open_delay_topic(replica)
 
     def _open_delay_topic(self, replica: PartitionReplica) -> None:
-        """An outdated image may have a former target, or a former delay topic of the same name."""
+        """Start a delay topic's work on this replica, but only once the image is current. An
+        outdated image may name a former target, or a former delay topic of the same name."""
         if replica.config.kind is DELAY_TOPIC and self._was_current:
             self.on_delay_replica(replica)
 
@@ -640,7 +703,8 @@ class ReplicaManager:
             self._delete(group)
 
     def _removed(self, group: int) -> None:
-        """Its directory is gone. The partition may have been assigned to this broker again."""
+        """Note that a replica's directory is deleted, and create the replica anew if the partition
+        has been assigned to this broker again."""
         self._removing[group] -= 1
         if not self._removing[group]:
             del self._removing[group]
@@ -675,7 +739,8 @@ class ReplicaManager:
         self._delete_later(group, replica.log.path)
 
     def _delete_later(self, group: int, path: str) -> None:
-        """Remove a directory in the background, when the group's removal is durable."""
+        """Remove a directory in the background, once the Raft group's removal is durable. In the
+        other order, a crash would leave a known group without its files."""
         self._removing[group] += 1
         done = partial(self._removed, group)
         self._engine.after_durable(partial(self.remover.add_directory, path, done))
@@ -685,8 +750,8 @@ class ReplicaManager:
         self._engine.checkpoint(replica.group_handle)
 
     def remove_again(self, replica: PartitionReplica) -> None:
-        """A compaction has ended. If the topic was deleted meanwhile, it may have written files
-        while its directory was removed."""
+        """Delete a removed replica's directory once more, after a compaction that was still
+        running. That compaction may have written files while the directory was being deleted."""
         group = replica.group
         if not (group in self.replicas or group in self.offline or group in self.postponed):
             self._delete_later(group, replica.log.path)
@@ -819,7 +884,8 @@ def _with_layout(config: LogConfig, other: LogConfig) -> LogConfig:
 
 
 def _segment_ms(config: TopicConfig) -> int:
-    """Only closed segments are compacted, so they must not be older than the longest delay."""
+    """Return the age at which segments roll. Only closed segments are compacted, so in a compacted
+    topic it is at most `max.compaction.lag.ms`."""
     if config.compacts:
         return min(config.segment_ms, config.max_compaction_lag_ms)
     return config.segment_ms

@@ -1,10 +1,11 @@
-"""`min.insync.replicas` above Raft's majority: acks=all then waits for that many replicas.
+"""Enforces a `min.insync.replicas` above Raft's majority: acks=all then waits for that many
+replicas.
 
-A minimum up to the majority is always met: a commit is durable on a majority. Above it, a write is
-refused before its append while the ISR is too small. A committed entry is acknowledged when enough
-replicas have stored it durably, or refused with NOT_ENOUGH_REPLICAS_AFTER_APPEND when too few of
-them are connected, or have it in time. The ISR is too small by then, so that a producer's retries
-add no further copies.
+A minimum up to the majority is always met, because a commit is durable on a majority. With a higher
+minimum, a write is refused before its append while the ISR is too small. A committed entry is
+acknowledged when enough replicas have stored it durably. It fails with
+NOT_ENOUGH_REPLICAS_AFTER_APPEND when too few replicas are connected, or too few store it in time.
+The ISR is too small by then, so a producer's retries add no further copies.
 """
 
 from __future__ import annotations
@@ -26,8 +27,9 @@ LAG_TIME_US = 30_000_000
 
 
 def with_reachable_minimum(config: TopicConfig, topic: Topic | None) -> TopicConfig:
-    """A minimum above the replication factor means all replicas, as in Kafka. During a reassignment
-    the former replicas count."""
+    """Return the settings with `min.insync.replicas` lowered to the replication factor, so that
+    a higher value means all replicas, as in Kafka. During a reassignment, the former replicas
+    count."""
     if topic is None:
         return config
     factor = 1
@@ -42,14 +44,15 @@ class Isr(Protocol):
     """The in-sync replicas of the groups that are led here."""
 
     def members(self, group: Group) -> list[ReplicaId]:
-        """The voters that are in sync now, the leader among them."""
+        """Return the voters that are in sync now, including the leader."""
 
     def expel_lacking(self, group: Group, index: int) -> None:
-        """Take out the followers that lack this entry, which is overdue."""
+        """Take the followers that lack the overdue entry `index` out of the ISR."""
 
 
 class InsyncGate:
-    """Waits for the in-sync replicas of groups."""
+    """Refuses or delays the acknowledgement of writes until `min.insync.replicas` replicas have
+    them."""
 
     __slots__ = ("_isr", "_lag_max_us", "_reactor", "_serves")
 
@@ -60,15 +63,16 @@ class InsyncGate:
         isr: Isr,
         lag_max_us: int = LAG_TIME_US,
     ) -> None:
-        """`serves(replica, group)`: is the replica online, and connected or local?"""
+        """`serves(replica, group)` tells whether a replica is online, and on this broker or a
+        connected one."""
         self._reactor = reactor
         self._serves = serves
         self._isr = isr
         self._lag_max_us = lag_max_us
 
     def check(self, group: Group, wanted: int) -> None:
-        """Raise NOT_ENOUGH_REPLICAS if `wanted` is above the majority, and the ISR is smaller;
-        called before the append."""
+        """Check before an append that enough replicas are in sync. Raises NOT_ENOUGH_REPLICAS if
+        `wanted` is above the majority, and the ISR is smaller."""
         if not above_majority(group, wanted):
             return
         size = len(self._isr.members(group))
@@ -79,8 +83,8 @@ class InsyncGate:
     def wait(
         self, group: Group, index: int, wanted: int, done: Callable[[ErrorCode], None]
     ) -> None:
-        """Call `done` when `wanted` voters have the committed entry `index`, or when they
-        cannot."""
+        """Call `done` with NONE when `wanted` voters have stored the committed entry `index`, or
+        with an error when they cannot do so in time."""
         self._check(group, index, wanted, self._reactor.now_us() + self._lag_max_us, done)
 
     def _check(
@@ -93,7 +97,8 @@ class InsyncGate:
             done(outcome)
 
     def _outcome(self, group: Group, index: int, wanted: int, late_us: int) -> ErrorCode | None:
-        """The result, or None while it is pending."""
+        """Return the error code for a write that waits for `wanted` replicas, or None if it has to
+        wait on."""
         if group.closed or group.node.role is not Role.LEADER:
             return ErrorCode.NOT_LEADER_OR_FOLLOWER
         if self._holders(group, index) >= wanted:
@@ -106,7 +111,8 @@ class InsyncGate:
         return None
 
     def held(self, group: Group) -> list[tuple[int, int]]:
-        """(last durable entry, node) of the followers in the ISR, the highest first."""
+        """Return (index of the last durable entry, broker id) for each follower in the ISR, the
+        highest index first."""
         node = group.node
         return sorted(
             [
@@ -131,11 +137,12 @@ class InsyncGate:
 
 
 def has_one_voter(group: Group) -> bool:
-    """Is this replica the only voter? Then a commit needs only its own fsync."""
+    """Return whether the Raft group has a single voter, so that a commit needs only the leader's
+    own fsync."""
     configuration = group.node.configuration
     return len(configuration.voters) == 1 and not configuration.outgoing
 
 
 def above_majority(group: Group, wanted: int) -> bool:
-    """Is `wanted` larger than the majority?"""
+    """Return whether `wanted` replicas are more than a majority of the Raft group's voters."""
     return wanted > len(group.node.configuration.voters) // 2 + 1

@@ -1,7 +1,9 @@
-"""Tells the folder of the partitions from the empty mount point of its disk.
+"""Detects that the disk of the `partitions` folder is not mounted, and only its mount point is
+there.
 
-The folder has a marker file. Once that is durable, a second one beside the folder says so. Both are
-empty, and earlier releases ignore them.
+The folder has a marker file. Once that is durable, a second marker is created beside the folder. So
+the outer marker without the inner one means that the disk is missing. Both files are empty, and
+earlier releases ignore them.
 """
 
 from __future__ import annotations
@@ -21,7 +23,8 @@ OUTER_MARKER: Final = f"{PARTITIONS_DIRECTORY}.used"
 
 
 def mark_mounted(fs: FileSystem) -> None:
-    """Create the missing markers durably. If the disk does not allow that, a later start does."""
+    """Durably create the marker files that show that the partitions' disk is mounted. If the disk
+    is full or denies access, a later start creates them."""
     if fs.exists(OUTER_MARKER) and fs.exists(INNER_MARKER):
         return
     try:
@@ -34,7 +37,8 @@ def mark_mounted(fs: FileSystem) -> None:
 
 
 def is_unmounted(fs: FileSystem, replicas: Known) -> bool:
-    """Does the folder lack all that was durable in it?"""
+    """Return whether the partitions' disk seems unmounted: the folder has no partition, although a
+    marker or a checkpoint shows that it had durable contents."""
     if partition_directories(PartitionFileSystem(fs)):
         return False
     lacks_marker = fs.exists(OUTER_MARKER) and not fs.exists(INNER_MARKER)
@@ -42,8 +46,8 @@ def is_unmounted(fs: FileSystem, replicas: Known) -> bool:
 
 
 def refuse_unmounted(fs: FileSystem) -> None:
-    """Raise Inaccessible for a broker without replicas, where no offline one would show that the
-    disk is missing."""
+    """Raise Inaccessible if the partitions' disk is not mounted. This is for a broker without
+    replicas, where no offline replica would reveal the problem."""
     if is_unmounted(fs, {}):
         raise Inaccessible(
             f"{INNER_MARKER} is missing. Is its disk mounted? Mount it, then start again. If the "

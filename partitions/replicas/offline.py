@@ -1,7 +1,8 @@
-"""A partition's replica that is offline on this broker.
+"""Describes and reports replicas that are offline on this broker.
 
-The group was stopped because its log is corrupt or out of reach (`raftlog.engine.offline`). Its
-files are kept unchanged; clients get KAFKA_STORAGE_ERROR and find the next leader.
+An offline replica's Raft group was stopped because its log is corrupt or out of reach
+(`raftlog.engine.offline`). Its files are kept unchanged; clients get KAFKA_STORAGE_ERROR and find
+the next leader.
 """
 
 from __future__ import annotations
@@ -20,23 +21,28 @@ log = structlog.get_logger()
 
 
 class OfflineReplica(NamedTuple):
-    """The remaining facts about an offline replica."""
+    """What the broker remembers of a replica that is offline because its log is corrupt or out of
+    reach."""
 
     group: int
     topic: str
     topic_id: bytes
     partition: int
     path: str
-    """The partition's directory."""
+    """This is the replica's directory, relative to the data directory."""
     size_bytes: int
-    """Size of its segment files when it went offline."""
+    """This was the size of the replica's segment files when it went offline."""
     reason: str
 
 
 @contextmanager
 def offline_if_damaged(group: Group) -> Iterator[None]:
-    """Encloses a periodic task's work on one replica. A fault of its files ends the block, and
-    takes the replica offline. Failed writes and syncs pass, and end the process."""
+    """Take the replica offline if the block finds its files damaged (CorruptLog), and swallow that
+    error.
+
+    Periodic tasks enclose their work on one replica in this. Failed writes and syncs are not
+    caught, and end the process.
+    """
     try:
         yield
     except CorruptLog as error:
@@ -44,8 +50,8 @@ def offline_if_damaged(group: Group) -> Iterator[None]:
 
 
 def report(replica: OfflineReplica, data_directory: str) -> None:
-    """Log one line for the operator, with the data directory, since several brokers may share a
-    terminal."""
+    """Log that a replica is offline, and what the operator can do. The line names the data
+    directory, since several brokers may share a terminal."""
     if cause_of(replica.reason) is OfflineCause.REWOUND:
         log.warning(
             "replica is replaced",
@@ -69,7 +75,7 @@ def report(replica: OfflineReplica, data_directory: str) -> None:
 
 
 def storage_error(topic: str, partition: int) -> KafkaError:
-    """The error for clients that send requests to this broker."""
+    """Return the error for a client's request to a replica that is offline on this broker."""
     return KafkaError(
         ErrorCode.KAFKA_STORAGE_ERROR,
         f"the replica of {topic}-{partition} on this broker is offline; refresh the metadata",
@@ -77,5 +83,6 @@ def storage_error(topic: str, partition: int) -> KafkaError:
 
 
 def read_error(error: ReadFailed) -> KafkaError:
-    """The error for a read that was too slow, or failed for now: clients retry it."""
+    """Return the retriable error for a read from disk that was too slow or has failed
+    temporarily."""
     return KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, f"{error}; try again")

@@ -33,25 +33,28 @@ from raftlog.types import ReplicaId, Role
 log = structlog.get_logger()
 
 MOVES_PER_CHECK_MAX = threshold(100, tiny=(1,))
-"""Transfers at the same time."""
+"""At most this many transfers to preferred replicas run at once."""
 MORE_US = 250_000
-"""Interval to the next check if there are more leaderships to transfer than allowed at once."""
+"""The next check follows after this short time if more leaderships have to move than are allowed at
+once."""
 RETURN_US = 1_000_000
-"""Interval of the checks for brokers that have connected."""
+"""After a broker has connected, the leaderships that should return to it are checked at this
+interval."""
 SETTLE_US = threshold(20_000_000, tiny=(1000000,))
-"""They go on for this long after the last partition was returned: elections may follow."""
+"""The frequent checks for a reconnected broker continue this long after its last partition was
+returned, because more elections may follow."""
 SCAN_US = 200
-"""The search for partitions to return pauses this long for each partition of the broker. A start
-takes longer with more of them, so searches at a fixed interval would cost the square."""
+"""The search for leaderships to return pauses this long for each partition of the broker. A start
+takes longer with more partitions, so searching at a fixed interval would have quadratic cost."""
 LAG_ENTRIES_MAX = 64
 """A preferred replica at most this many entries behind catches up with the appends in flight."""
 CLIENTS_BACK_US = threshold(10_000_000, tiny=(500000,))
-"""Clients reconnect to a failed broker after up to this time (`reconnect.backoff.max.ms` of
-librdkafka). Until then they could not write to partitions that it leads."""
+"""Clients may take this long to reconnect to a broker that had failed (librdkafka's
+`reconnect.backoff.max.ms`). Until then, they could not write to partitions that it leads."""
 
 
 class PreferredLeaders:
-    """Checks the partitions led here."""
+    """Hands the leaderships of this broker over to their partitions' preferred replicas."""
 
     def __init__(
         self,
@@ -74,20 +77,23 @@ class PreferredLeaders:
         self._periodic_turns = TransferTurns(self._successor, self._backoff)
         self._return_turns = TransferTurns(self._successor, self._backoff)
         self._receivers: list[ReplicaId] = []
-        """The brokers that got their partitions back at the last check."""
+        """At the last check, these reconnected brokers were ready to get their leaderships back."""
         self._returned: dict[ReplicaId, int] = {}
-        """When brokers connected that may not have their partitions back yet."""
+        """This maps each broker that may not have its leaderships back yet to the time when it
+        connected."""
         self._settled_us = 0
         self._owed: dict[ReplicaId | None, list[Group]] = {}
-        """As of the last search: the groups that this broker leads, or may lead soon, by their
-        preferred replica."""
+        """This lists the Raft groups that this broker leads or may lead soon, by their preferred
+        replica, as of the last search."""
         self._scan_us = 0
         self._leaderless = 0
         """The number of groups without a leader at the last search."""
         self._is_electing = False
-        """They were many, and fewer than before. Those that stay so hold up nothing."""
+        """This is true while many Raft groups have no leader and their number is falling. Groups
+        that stay leaderless thus do not hold up transfers for ever."""
         self._first_led: dict[Group, int] = {}
-        """When this broker became the first leader of partitions that prefer another."""
+        """This maps each new partition that this broker leads, but that prefers another, to the
+        time of the election."""
         self._returns = PeriodicTask(reactor, "preferred leaders", self._check_returned)
 
     def start(self) -> None:
@@ -96,7 +102,7 @@ class PreferredLeaders:
         self._after(self._interval_us)
 
     def set_interval(self, interval_us: int) -> None:
-        """Change the interval; it starts now."""
+        """Change the interval between checks. The next check comes one new interval from now."""
         if interval_us == self._interval_us:
             return
         self._interval_us = interval_us
@@ -116,7 +122,8 @@ class PreferredLeaders:
         return _transfer(self._periodic_turns, lambda: list(self._groups()))
 
     def connected(self, replica: ReplicaId) -> None:
-        """Another broker has connected: one of the two has started, or was cut off."""
+        """Begin to return leaderships to a broker that has connected, after it or this broker has
+        started or was cut off."""
         self._returns.step(self.campaign)
         self._backoff.review()
         self._backoff.forget(replica.node)
@@ -125,7 +132,8 @@ class PreferredLeaders:
             self._returns.after(RETURN_US)
 
     def elected(self, group: Group) -> None:
-        """This broker's leadership of a partition is confirmed."""
+        """Note that this broker has become a partition's confirmed leader. If the partition is new
+        and prefers another broker, hand it over soon."""
         is_first = group.node.last_index == 1
         if is_first and self._likely_preferred(group) != self._engine.me:
             self._first_led[group] = self._reactor.now_us()
@@ -142,11 +150,13 @@ class PreferredLeaders:
                 group.campaign(now_us)
 
     def _likely_preferred(self, group: Group) -> ReplicaId | None:
-        """After a start, the image lacks the newer partitions until there is a controller."""
+        """Return the Raft group's preferred replica, or else its first voter. After a start, the
+        image lacks the newer partitions until there is a controller."""
         return self._preferred(group.id) or next(iter(group.node.configuration.voters), None)
 
     def _check_returned(self) -> None:
-        """Ends when nothing is owed to these brokers, or when the periodic check takes over."""
+        """Return leaderships to reconnected brokers, and hand over those of new partitions. This
+        repeats until none is left, or until the periodic check takes over."""
         now_us = self._reactor.now_us()
         if self._returned and now_us >= self._scan_us:
             self._scan(now_us)
@@ -199,7 +209,8 @@ class PreferredLeaders:
         self._scan_us = now_us + SCAN_US * len(groups)
 
     def _successor(self, group: Group) -> ReplicaId | None:
-        """The preferred replica, if it is another one and can lead."""
+        """Return the Raft group's preferred replica if it is on another broker and can take over
+        now, or else None."""
         node = group.node
         if not node.confirmed:
             return None
@@ -220,7 +231,8 @@ def _transfer(turns: TransferTurns, search: Callable[[], list[Group]]) -> int:
 
 
 def clients_away_us(engine: Engine, now_us: int, replica: ReplicaId) -> int:
-    """How long clients may still wait before they reconnect to the broker of `replica`."""
+    """Return how much longer clients may take to reconnect to the broker of `replica` after its
+    outage."""
     back_us = engine.reachability.back_us(replica)
     return 0 if back_us is None else max(0, back_us + CLIENTS_BACK_US - now_us)
 
@@ -233,8 +245,8 @@ def obstacle(
     *,
     may_drain: bool = False,
 ) -> str | None:
-    """The reason why `target` cannot take over the group from this leader; None if it can. With
-    `may_drain` it only has to win an election, and may hand over again."""
+    """Return why `target` cannot take over the Raft group from this leader, or None if it can. With
+    `may_drain`, the target only has to win an election, and may hand over again."""
 
     def is_close(engine: Engine, group: Group, progress: Progress) -> bool:
         is_streaming = progress.state is ProgressState.REPLICATE

@@ -2,15 +2,17 @@
 
     has_joined  [[group, assignment epoch], ...]  ->  [whether it may be added, ...]
 
-The controller only records the target. The leader changes the members of the partition's group step
-by step (`raftlog.engine.reconfiguration`), and reports when that is complete. Then the brokers that
-are not assigned any more delete their replicas. A new leader continues where the last one stopped.
+The controller only records the target. The leader changes the members of the partition's Raft group
+step by step (`raftlog.engine.reconfiguration`), and reports when that is complete. Then the brokers
+that are not assigned any more delete their replicas. A new leader continues where the last one
+stopped.
 
-A broker may get a partition back whose replica it has deleted. The leader must never take what the
-former replica has acknowledged for a part of the new one's log:
+A broker may get a partition back whose replica it has deleted. The leader must never assume that
+the new replica has what the former one acknowledged. Two rules ensure that:
 
-- It adds a replica when its broker has confirmed that this is the one for the new assignment.
-- It does so in a later term than the last completed reassignment.
+- The leader adds a replica only after its broker has confirmed that the replica is the one for the
+  new assignment (`has_joined`).
+- It does so in a later term than that of the last completed reassignment.
 """
 
 from __future__ import annotations
@@ -43,10 +45,11 @@ log = structlog.get_logger()
 
 HAS_JOINED = "has_joined"
 QUESTIONS_MAX = 1_000
-"""Limit of the partitions in one call."""
+"""One `has_joined` call asks about at most this many partitions."""
 TIMEOUT_US = 5_000_000
 PAUSE_MIN_US, PAUSE_MAX_US = 20_000, 1_000_000
-"""Pause before something that was not possible is tried again; it doubles."""
+"""A step of a reassignment that was not possible is retried after a pause, which doubles between
+these limits."""
 
 
 _QUESTIONS = Items(tuple_of(group=Int(0), assignment_epoch=Int(0)), QUESTIONS_MAX)
@@ -54,7 +57,7 @@ _ANSWERS = Items(BOOL, QUESTIONS_MAX)
 
 
 class _Question(NamedTuple):
-    """Does `node` have the replica of this assignment?"""
+    """A leader's question whether broker `node` has created its replica for this assignment."""
 
     node: int
     group: int
@@ -69,7 +72,8 @@ def _answer(questions: Sequence[_Question], answer: RpcAnswer) -> None:
 
 
 class Reassignments:
-    """The reassignments of partitions that are led here."""
+    """Runs the reassignments of the partitions that are led here, and answers other leaders'
+    `has_joined` calls."""
 
     def __init__(
         self,
@@ -87,7 +91,8 @@ class Reassignments:
         self._manager = manager
         self._moves: dict[int, _Move] = {}
         self._questions: dict[int, list[_Question]] = {}
-        """By node; sent at the end of a pass."""
+        """These `has_joined` questions, by broker, are sent together at the end of the event loop's
+        pass."""
         manager.on_assignment = self._update
         rpc.serve(HAS_JOINED, _QUESTIONS, self._serve_has_joined)
 
@@ -111,7 +116,8 @@ class Reassignments:
                 self.rpc.call(node, HAS_JOINED, arguments, answered, TIMEOUT_US, _ANSWERS)
 
     def _update(self, replica: PartitionReplica, partition: Partition | None) -> None:
-        """The leadership or the assignment of a partition has changed."""
+        """Start, restart or stop a partition's reassignment, after its leadership or its assignment
+        has changed."""
         move = self._moves.get(replica.group)
         wanted = partition if partition and partition.former and replica.is_leader else None
         if move is not None:
@@ -124,7 +130,7 @@ class Reassignments:
 
 
 class _Move:
-    """One reassignment, in one term of this leader."""
+    """Carries out one partition's reassignment, during one term of this leader."""
 
     def __init__(self, shared: Reassignments, replica: PartitionReplica, target: Partition) -> None:
         self.partition = target
@@ -136,17 +142,21 @@ class _Move:
         self._transfers = TransferBackoff(shared.reactor)
         self._timer: Timer | None = None
         self._task = PeriodicTask(shared.reactor, "reassignment", self._check)
-        """After a step that has failed, the move begins again."""
+        """This task starts the reassignment over after a step has raised an exception."""
         self._asked: set[ReplicaId] = set()
         self._joined: set[ReplicaId] = set()
-        """Future members that have their replica."""
+        """These future members have confirmed that they have created their replica."""
         self._steps = Reconfiguration(
             shared.reactor, lambda: replica.group_handle, self._has_members
         )
         self._task.run()
 
     def _check(self) -> None:
-        """Begin when no later assignment can be complete: brokers delete replicas after that."""
+        """Catch up with the controller's metadata, and then begin.
+
+        The target might otherwise be outdated: a later assignment could be complete, and brokers
+        delete replicas after that.
+        """
         if self._timer is not None:
             self._timer.cancel()
 
@@ -160,7 +170,7 @@ class _Move:
             self._shared.catch_up(self._task.later(checked))
 
     def stop(self) -> None:
-        """The leadership is lost, or there is another target."""
+        """Abandon the reassignment, because the leadership is lost or the target has changed."""
         self._stopped = True
         self._steps.want(())
 
@@ -173,7 +183,8 @@ class _Move:
         self._timer = reactor.call_at(reactor.now_us() + self._backoff.next(), call)
 
     def _missing(self) -> Iterator[ReplicaId]:
-        """Replicas to add that are not confirmed yet."""
+        """Yield the replicas that have to be added, and whose brokers have not confirmed them
+        yet."""
         members = members_of(self._replica.group_handle.node.configuration)
         for each in self.partition.replicas:
             if each not in members and each not in self._joined:
@@ -185,6 +196,7 @@ class _Move:
             self._backoff.reset()
             self._steps.want(self.partition.replicas)
         elif self.term <= self.partition.settled_term:
+            # Acknowledgements of a deleted replica may stem from this term, so none is added in it.
             self._start_term()
             self._later(self._begin)
         else:
@@ -192,13 +204,15 @@ class _Move:
             self._later(self._begin)
 
     def _begin_at_once(self) -> None:
-        """The last new replica may be added: others wait for its slot (`catch_up`)."""
+        """Skip the pause once the last new replica is confirmed, because others wait for its
+        catch-up slot (`catch_up`)."""
         if not self._stopped and self._timer is not None and not any(self._missing()):
             self._timer.cancel()
             self._begin()
 
     def _start_term(self) -> None:
-        """Let the group begin a new term, whoever leads it."""
+        """Make the Raft group begin a new term, by handing the leadership over or, for a single
+        voter, by renewing it."""
         group, shared = self._replica.group_handle, self._shared
         others = [each for each in group.node.configuration.voters if each != group.node.me]
         if not others:
@@ -231,8 +245,12 @@ class _Move:
                 )
 
     def _has_members(self) -> None:
-        """The members are those of the target, as far as this leader knows: a deposed one may not
-        know of later changes, so a majority has to confirm it."""
+        """Confirm this leadership with a majority, now that the Raft group's members match the
+        target.
+
+        Only then is the reassignment reported as complete, because a deposed leader may not know of
+        later changes.
+        """
         if not self._stopped:
             self._replica.confirm(self._task.later(self._confirmed))
 

@@ -1,7 +1,7 @@
-"""Which replicas have caught up, and whether the cluster can do without a broker.
+"""Finds out which replicas lag, and whether the cluster can do without a broker.
 
-Only a group's leader knows how far its followers are. So `Redundancy.lagging` is about the groups
-that this broker leads, and `Redundancy.risks` asks all brokers. Both judge the replicas by
+Only a Raft group's leader knows how far its followers are. So `Redundancy.lagging` covers the
+groups that this broker leads, and `Redundancy.risks` asks all brokers. Both judge the replicas by
 `reliability`.
 """
 
@@ -26,7 +26,7 @@ from raftlog.types import METADATA_GROUP, ReplicaId, Role
 ASK_US: Final = 2_000_000
 OPERATION: Final = "redundancy"
 QUORUMS: Final = {METADATA_GROUP: "__cluster_metadata", STORE_GROUP: "__store"}
-"""The names of the groups that are no partitions."""
+"""Reports show the two Raft groups that are not partitions under these topic names."""
 NODES_MAX: Final = 256
 _NODES: Final = Items(Int(0), NODES_MAX)
 _GROUPS_MAX: Final = 500_000
@@ -35,11 +35,13 @@ _ANSWER: Final = tuple_of(
     waiting=Items(tuple_of(group=Int(0), behind=_NODES), _GROUPS_MAX),
     too_few=Items(Int(0), _GROUPS_MAX),
 )
-"""The groups that can spare the brokers, those that cannot yet, and those that never can."""
+"""A leader's answer lists the Raft groups that can spare the given brokers, those that cannot yet,
+and those that never can."""
 
 
 class RiskCause(Enum):
-    """Why a group needs a broker. The values are for people."""
+    """The reason why a Raft group cannot spare a broker that is to be stopped. The values are shown
+    to users."""
 
     OTHERS_BEHIND = "too few of the other replicas are running and have caught up"
     TOO_FEW_REPLICAS = "too few replicas to spare one"
@@ -51,30 +53,31 @@ class RiskCause(Enum):
 
 
 class StopRisk(NamedTuple):
-    """A partition or a quorum that may take no writes without the broker."""
+    """A partition or a quorum that may become unable to take writes if the broker stops."""
 
     topic: str
     partition: int
     cause: RiskCause
     down: tuple[int, ...] = ()
-    """The brokers of its other replicas that do not answer."""
+    """These brokers have other replicas of the partition, and do not respond."""
     behind: tuple[int, ...] = ()
-    """Those that answer, and whose replicas are not in sync."""
+    """These brokers respond, but their replicas of the partition are not in sync."""
     stopping: tuple[int, ...] = ()
-    """Those that hold the reservation for stopping."""
+    """These brokers hold the controller's reservation for stopping, so they may stop at any
+    moment."""
     leaving: tuple[int, ...] = ()
-    """Those that are shutting down."""
+    """These brokers have other replicas of the partition, and are shutting down."""
     not_storing: tuple[int, ...] = ()
-    """Those whose disks are full, or hang."""
+    """These brokers have other replicas of the partition, and their disks are full or hang."""
 
     @property
     def brokers(self) -> list[int]:
-        """All brokers that are waited for."""
+        """The ids of all brokers that have to recover or catch up before the stop is safe."""
         return sorted({*self.down, *self.behind, *self.stopping, *self.leaving, *self.not_storing})
 
     @property
     def reason(self) -> str:
-        """The cause for people, with the brokers that are missed."""
+        """A sentence for users that explains the risk, and names the brokers that cause it."""
         missed = [f"broker {node} is down" for node in self.down]
         missed += [f"broker {node} has not caught up" for node in self.behind]
         missed += [f"broker {node} has reserved a stop" for node in self.stopping]
@@ -93,12 +96,14 @@ class Lag(NamedTuple):
 
 
 def is_in_sync(engine: Engine, group: Group, replica: ReplicaId) -> bool:
-    """For health and the metrics. As in the ISR, the leader always counts."""
+    """Return whether a replica counts as in sync for health and the metrics. As in the ISR, the
+    leader always does."""
     return replica == group.node.me or find_flaw(engine, group, replica) is None
 
 
 class Redundancy:
-    """Answers for the groups that this broker leads, and asks the other brokers for theirs."""
+    """Judges whether the Raft groups that this broker leads can spare a broker, and asks the other
+    brokers about theirs."""
 
     def __init__(
         self,
@@ -115,7 +120,8 @@ class Redundancy:
         rpc.serve(OPERATION, _NODES, self._serve)
 
     def lagging(self) -> list[Lag]:
-        """Of the groups that this broker leads. See `expected_replicas` for those that move."""
+        """Return the Raft groups led here that have replicas which are not in sync. During a
+        reassignment, `expected_replicas` decides which replicas count."""
         image, found = self._image(), []
         for group in self._led():
             members = expected_replicas(image, group.id, group.node.configuration.voters)
@@ -131,8 +137,12 @@ class Redundancy:
         *,
         machine: Collection[int] = (),
     ) -> None:
-        """Call back with all that may take no writes once these brokers have stopped. `machine`
-        has those of them that cannot stop one at a time; by default all."""
+        """Call `on_done` with the partitions and quorums that may take no writes once the brokers
+        `nodes` have stopped.
+
+        `machine` names those of them that cannot stop one at a time. By default, that is all of
+        them.
+        """
         brokers = sorted(self._image().brokers)
         answers: dict[int, RpcAnswer] = {}
 
@@ -172,8 +182,11 @@ class Redundancy:
         on_answer(RpcAnswer([safe, waiting, too_few]))
 
     def _missed(self, group: Group, minimum: int, nodes: Collection[int]) -> list[int] | None:
-        """The brokers that have to catch up before the group can spare `nodes`; None if it never
-        can. During a change of members, both the old and the new voters need their majority."""
+        """Return the brokers that have to catch up before the Raft group can spare `nodes`.
+
+        An empty list means that it can now, and None that it never can. During a change of members,
+        both the old and the new voters need their majority.
+        """
         configuration = group.node.configuration
         for voters in (configuration.voters, configuration.outgoing):
             others = [each for each in voters if each.node not in nodes]
@@ -197,14 +210,16 @@ class Redundancy:
         return lambda group: of_topic(found[0].name) if (found := image.group(group)) else 0
 
     def _takes_writes(self, node: int, group: Group) -> bool:
-        """A nearly full disk still stores as a follower, but is of no use as the leader."""
+        """Return whether broker `node` could take writes as the Raft group's leader. A nearly full
+        disk still stores entries as a follower, but refuses clients."""
         status = self._engine.reachability.status(node)
         return group.id == METADATA_GROUP or not status.refuses_clients
 
     def _risks(
         self, nodes: Collection[int], machine: Collection[int], answers: dict[int, RpcAnswer]
     ) -> list[StopRisk]:
-        """A group of these brokers is at risk unless its leader has said that it is not."""
+        """Combine the brokers' answers into risks. A Raft group with a replica on `nodes` is at
+        risk unless its leader has answered that it is not."""
         image = self._image()
         is_mixed = any(answer.error == UNSUPPORTED for answer in answers.values())
         unknown = RiskCause.EARLIER_RELEASE if is_mixed else RiskCause.NO_LEADER
@@ -240,8 +255,8 @@ class Redundancy:
     def _needed_among(
         self, silent: Set[int], image: MetadataImage, group: int, nodes: Collection[int]
     ) -> list[int]:
-        """The brokers that have not answered, if the group needs them for its majority. Its leader
-        takes some seconds to notice that a broker has frozen."""
+        """Return the `silent` brokers that the Raft group needs for its majority once `nodes` have
+        stopped. Its leader takes some seconds to notice that a broker has frozen."""
         voters = self._voters(image, group)
         staying = {each.node for each in voters if each.node not in nodes}
         is_needed = len(staying) < len(voters) and 2 * len(staying - silent) <= len(voters)
@@ -255,7 +270,8 @@ class Redundancy:
         return ()
 
     def _explained(self, risk: StopRisk, missed: list[int], up: Set[int]) -> StopRisk:
-        """Leaders only name the brokers that they miss. Each of these has told all others why."""
+        """Add to a risk why each `missed` broker is unreliable. Leaders only name these brokers,
+        but each has announced its status to all others."""
         statuses = {node: self._engine.reachability.status(node) for node in missed if node in up}
         unwell = {node: status for node, status in statuses.items() if status != WELL}
         return risk._replace(
@@ -266,7 +282,7 @@ class Redundancy:
         )
 
     def _holders(self, image: MetadataImage) -> Iterator[tuple[int, set[int]]]:
-        """Each group, with the brokers that vote in it or are about to."""
+        """Yield each Raft group with the brokers that vote in it or are about to."""
         for number in QUORUMS:
             if (group := self._engine.groups.get(number)) is not None:
                 members = group.node.configuration
@@ -279,8 +295,12 @@ class Redundancy:
 def _why_too_few(
     voters: Collection[ReplicaId], minimum: int, nodes: Collection[int], machine: Collection[int]
 ) -> RiskCause:
-    """A group that keeps its majority, or its `minimum` in sync, while one machine stops at a time
-    is not unreplicated, so its risk must not be ignored with those that are."""
+    """Tell whether a Raft group has too few replicas to spare any, or only too few for `nodes` to
+    stop together.
+
+    A group that keeps its majority, or its `minimum` in sync, while one machine stops at a time is
+    not unreplicated. So its risk must not be ignored along with those that are.
+    """
     alone, together = (sum(each.node not in out for each in voters) for out in (machine, nodes))
     majority = len(voters) // 2 + 1
     is_avoidable = any(
@@ -291,7 +311,8 @@ def _why_too_few(
 
 
 def _name(image: MetadataImage, group: int) -> tuple[str, int] | None:
-    """The topic and the partition. A deleted partition has none."""
+    """Return the topic and partition number of a Raft group, or None if the partition was
+    deleted."""
     if group in QUORUMS:
         return QUORUMS[group], 0
     assigned = image.group(group)

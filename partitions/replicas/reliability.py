@@ -1,4 +1,4 @@
-"""Whether a leader can rely on a replica.
+"""Decides whether a leader can rely on a replica.
 
 The ISR, health, the metrics, `can-stop`, leader transfers and the balancer all ask `find_flaw`.
 They only differ in the lag that they allow. No commit depends on the answer.
@@ -15,14 +15,14 @@ from raftlog.engine import Engine, Group
 from raftlog.types import METADATA_GROUP, ReplicaId
 
 LAG_MAX_US: Final = 2_000_000
-"""For `is_recent`, a replica has every entry that was committed so long ago."""
+"""`is_recent` accepts a follower that was fully caught up at most this long ago."""
 
 LagLimit = Callable[[Engine, Group, Progress], bool]
-"""Is a follower close enough to its leader?"""
+"""A lag limit is a function that tells whether a follower is close enough to its leader."""
 
 
 class Flaw(Enum):
-    """Why a replica cannot be relied on. The values are for people."""
+    """The reason why a leader cannot rely on a replica. The values are shown to users."""
 
     DISCONNECTED = "it is not connected, or does not respond"
     OFFLINE = "it is offline"
@@ -33,7 +33,8 @@ class Flaw(Enum):
 
 
 def is_recent(engine: Engine, group: Group, progress: Progress) -> bool:
-    """The limit of health, `can-stop` and the balancer; see LAG_MAX_US."""
+    """Return whether a follower has all committed entries, or was caught up within `LAG_MAX_US`.
+    Health, `can-stop` and the balancer use this lag limit."""
     if progress.state is not ProgressState.REPLICATE:
         return False
     lately_us = max(0, engine.reactor.now_us() - LAG_MAX_US)
@@ -49,8 +50,10 @@ def find_flaw(
     *,
     needs_space: bool = True,
 ) -> Flaw | None:
-    """What keeps the group's leader from relying on `replica`, which may be its own; None if
-    nothing does. `is_close` is only asked if there is no other flaw.
+    """Return why the Raft group's leader cannot rely on `replica`, or None if it can.
+
+    `replica` may be the leader's own. The lag limit `is_close` is consulted only if there is no
+    other flaw.
 
     A full disk still stores votes and changes of members, which are all that a caller without
     `needs_space` wants of it. It also stores the metadata.

@@ -24,7 +24,8 @@ _BASE = re.compile(r"/(\d{20})\.")
 
 
 class PartitionReopener:
-    """A `Reopener` for the partitions among `known`."""
+    """Gives `raftlog.engine.returning` access to the logs of offline partitions, as a
+    `Reopener`."""
 
     def __init__(
         self,
@@ -32,14 +33,18 @@ class PartitionReopener:
         known: Mapping[int, RecoveredGroup],
         config: Callable[[str], LogConfig],
     ) -> None:
-        """`config(topic)` has the settings of a topic's logs."""
+        """`config(topic)` returns the settings of a topic's logs."""
         self.fs = fs
         self._config = config
         self.is_unmounted = is_unmounted(fs, known)
 
     def check_mounted(self) -> None:
-        """Raise Inaccessible if the directories of all partitions are missing. Logs without a
-        checkpoint would be created again below the mount point, and be hidden by the cure."""
+        """Raise Inaccessible if the directories of all partitions are missing, as with an unmounted
+        disk.
+
+        Logs without a checkpoint would otherwise be created again below the mount point, and
+        mounting the disk would hide them.
+        """
         if self.is_unmounted:
             raise Inaccessible(
                 f"{PARTITIONS_DIRECTORY}/ has none of its directories: No such file or directory. "
@@ -47,7 +52,8 @@ class PartitionReopener:
             )
 
     def path(self, group: int, known: RecoveredGroup) -> str:
-        """See `Reopener`."""
+        """Return the directory of a Raft group's replica. Raises CorruptLog if a forced recovery
+        has retired the replica, or if its disk is not mounted."""
         creation = Creation.decode(known.creation)
         if (
             known.offline
@@ -60,7 +66,8 @@ class PartitionReopener:
 
     @cached_property
     def _retired(self) -> set[str]:
-        """Earlier releases did not mark a replica as retired if it was offline already."""
+        """The partitions whose replicas a forced recovery has retired, according to `recovery.log`.
+        Earlier releases did not mark a replica as retired if it was offline already."""
         if not self.fs.exists(RECOVERY_LOG):
             return set()
         with closing(self.fs.open(RECOVERY_LOG)) as file:
@@ -72,15 +79,19 @@ class PartitionReopener:
         return names
 
     def reopen(self, fs: FileSystem, group: int, known: RecoveredGroup, *, whole: bool) -> GroupLog:
-        """See `Reopener`."""
+        """Open a partition's log on `fs` at its checkpoint, or with `whole` up to its last intact
+        entry."""
         creation = Creation.decode(known.creation)
         config = self._config(creation.topic)
         files = FileCache(fs, FileLimits(pinned=OPEN_FILES_MAX))
         return creation.open_log(fs, group, known, config, files, whole=whole)
 
     def verify(self, log: GroupLog, reason: str) -> None:
-        """The file that the reason names is read first, so that a start does not read a large log
-        each time to find the same damage."""
+        """Read the whole log, and raise CorruptLog if it is damaged.
+
+        The file that `reason` names is read first, so that not every start reads a large log only
+        to find the same damage.
+        """
         assert isinstance(log, PartitionLog)
         if named := _BASE.search(reason):
             verify(log, int(named[1]), log.file_at(int(named[1])).end_offset)

@@ -141,7 +141,8 @@ class PartitionReplica:
         self.delay_partition: DelayHooks | None = None
         self.group_handle: Group
         self._admitted: tuple[PartitionWriter, ...] = ()
-        """These writers need no look at the table until the settings or the state change."""
+        """These writers have passed the checks of the topic's kind and state, and skip them until
+        either changes."""
         self._closed_until_us = 0
         self._reactor = reactor
         self._insync = insync
@@ -154,7 +155,7 @@ class PartitionReplica:
 
     @property
     def group(self) -> int:
-        """The Raft group."""
+        """The id of the partition's Raft group."""
         return self.group_handle.id
 
     @property
@@ -167,8 +168,8 @@ class PartitionReplica:
         return [node for index, node in held if self._end_at(index) >= offset]
 
     def _end_at(self, index: int) -> int:
-        """The end offset of a log whose last entry is `index`; NO_OFFSET if it is far behind this
-        one."""
+        """Return the end offset of a follower's log whose last entry is `index`, or NO_OFFSET if
+        that is far behind this log."""
         try:
             with self.log.nowait():
                 return self.log.end_offset(index)
@@ -190,7 +191,7 @@ class PartitionReplica:
 
     @property
     def log_start_offset(self) -> int:
-        """First offset that is not deleted."""
+        """The first offset that has not been deleted."""
         return self.log.log_start_offset
 
     @property
@@ -209,7 +210,8 @@ class PartitionReplica:
 
     @property
     def state(self) -> TopicState:
-        """The topic's state, unless this replica knows better."""
+        """The state that decides who may append. It is the one in the topic's settings, except
+        while this replica is becoming a delay topic, or has finished its restore."""
         if self.delay_partition is None:
             if self.config.kind is DELAY_TOPIC:
                 return OPENING
@@ -219,7 +221,8 @@ class PartitionReplica:
         return OPEN if state is RESTORING and not self.log.is_restoring else state
 
     def kept_from(self) -> int:
-        """Retention must not remove this offset or later ones."""
+        """Return the first offset that retention must keep, according to the topic's kind and
+        state."""
         rules = self.config.kind.retention, self.state.retention
         if Retention.NOTHING in rules:
             return 0
@@ -228,8 +231,11 @@ class PartitionReplica:
         return self.end_offset
 
     def _admit(self, writer: PartitionWriter, acks: int = -1) -> int:
-        """Every batch passes here. Returns on how many replicas it has to be before it is
-        acknowledged, or raises KafkaError."""
+        """Check that `writer` may append now, and return how many replicas must have the batch
+        before it is acknowledged.
+
+        Every client's batch passes here. Raises KafkaError if it is refused.
+        """
         if not self.is_leader or writer not in self._admitted:
             self._check_leader()
             state = self.state
@@ -255,6 +261,8 @@ class PartitionReplica:
         wanted = self._admit(writer, acks)
         # With only one replica, clients may read a record as soon as it is acknowledged.
         waits = acks == -1 or (acks == 1 and has_one_voter(self.group_handle))
+        # Duplicates are detected before the disk is checked, so that the retry of a stored batch
+        # succeeds even on a nearly full disk.
         if header.producer_id >= 0:
             duplicate = self._check_sequence(header)
             if duplicate is not None:
@@ -284,6 +292,7 @@ class PartitionReplica:
         numbers = [step_of(each.producer_epoch, each.base_sequence) for each in headers]
         producer_id = headers[0].producer_id
         last_sequence = self.log.producers.delivered(producer_id)
+        # The numbers ascend, so the batches that were delivered before form a prefix.
         new = batches[bisect_right(numbers, last_sequence) :]
         if offered := (batches if numbers == [0] else new):
             self._guard.take(sum(map(len, offered)))
@@ -298,14 +307,15 @@ class PartitionReplica:
             self._write(batch, header, NO_TIMESTAMP, wanted, None)
             self.traffic.came(header.records_count, len(batch))
         outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
+        # Even if all were duplicates, wait: their first copies may not be committed yet.
         self._answer_when_committed(self.last_batch_of(producer_id) + 1, wanted, outcome, on_done)
         return max(last_sequence, numbers[-1])
 
     def write_state_control(
         self, kind: int, data: bytes, on_done: Callable[[bool], None] | None
     ) -> None:
-        """Propose a control entry. `on_done` runs once, later: True if it is committed. Raises
-        KafkaError."""
+        """Propose a control entry that records state of a delay topic. `on_done` runs once, later,
+        with True if the entry is committed. Raises KafkaError if it cannot be proposed."""
         self._check_leader()
         if self._guard.low and not self._guard.has_space_to_roll():
             raise KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "the disk of its leader is full")
@@ -344,6 +354,8 @@ class PartitionReplica:
         if on_done is not None:
             done = self._when_committed(group.node.last_index + 1, wanted, outcome, on_done)
         self._propose(EntryKind.DATA, header.last_offset_delta + 1, bytes(batch), done)
+        # The producer's state advances now, not at the commit, so that its next batch finds the
+        # right sequence. It advances only after the proposal, which may be refused.
         if header.producer_id >= 0:
             self.log.producers.append(header, base, coordinator_epoch)
         return outcome
@@ -351,6 +363,8 @@ class PartitionReplica:
     def end_transaction(self, end: TransactionEnd, on_done: OnAppend) -> None:
         wanted = self._admit(PartitionWriter.MARKER)
         if not self.config.state.writes_markers or not self.log.producers.check_end(end):
+            # No new marker is needed. Still wait until the producer's last write is committed,
+            # since that may be the marker of an earlier attempt.
             outcome = AppendOutcome(ErrorCode.NONE, NO_OFFSET, NO_TIMESTAMP, NO_OFFSET)
             self._answer_when_committed(
                 self.last_batch_of(end.producer_id) + 1, wanted, outcome, on_done
@@ -424,8 +438,11 @@ class PartitionReplica:
     def _answer_duplicate(
         self, duplicate: Duplicate, wanted: int, on_done: OnAppend | None
     ) -> AppendOutcome | None:
-        """A duplicate batch: answer as the first time, with `on_done` when that is committed. As in
-        Kafka, the append time is the stored batch's largest timestamp, of whichever type."""
+        """Answer a duplicate batch with the offset of the original, through `on_done` when the
+        original is committed.
+
+        As in Kafka, the append time is the stored batch's largest timestamp, of whichever type.
+        """
         outcome = AppendOutcome(
             ErrorCode.NONE, duplicate.base_offset, duplicate.timestamp, self.log.log_start_offset
         )
@@ -448,7 +465,8 @@ class PartitionReplica:
     def _when_committed(
         self, index: int, wanted: int, outcome: AppendOutcome, on_done: OnAppend
     ) -> Callable[[Outcome], None]:
-        """The callback that answers a batch when it is committed and on `wanted` replicas."""
+        """Return the callback for entry `index` that calls `on_done` once the entry is committed
+        and on `wanted` replicas."""
         if wanted > 1 and above_majority(self.group_handle, wanted):
             return partial(self._committed_not_insync, index, wanted, outcome, on_done)
         return partial(self._appended, outcome, on_done)
@@ -461,7 +479,8 @@ class PartitionReplica:
         on_done: OnAppend,
         result: Outcome,
     ) -> None:
-        """The outcome of a committed batch on fewer replicas than `min.insync.replicas`."""
+        """After a batch's commit, go on waiting until `wanted` replicas have it
+        (`min.insync.replicas`)."""
         if result is not Outcome.DONE:
             self._appended(outcome, on_done, result)
             return
@@ -503,11 +522,13 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_trim(offset), done)
 
     def trim_to(self, offset: int) -> None:
-        """Propose a new log start for retention; ignored if this replica cannot."""
+        """Propose a new log start offset for retention. Nothing happens if this replica cannot
+        propose now."""
         self._offer(encode_trim(offset))
 
     def expire_producers(self, now_ms: int) -> None:
-        """Propose a clock entry if one is due; ignored if this replica cannot."""
+        """Propose an entry with the leader's clock, by which all replicas expire idle producers, if
+        one is due. Nothing happens if this replica cannot propose now."""
         log = self.log
         if log.producers.may_expire():
             clock = log.states.expiry.wanted(now_ms, log.end, log.config.producer_expiration_ms)
@@ -515,8 +536,12 @@ class PartitionReplica:
                 self._offer(encode_clock(clock))
 
     def _offer(self, control: bytes) -> None:
-        """Propose a CONTROL entry that the next check would propose again, unless one of its kind
-        is under way. A delay topic may ask for a trim only once."""
+        """Propose a control entry if possible, and ignore a refusal, since the next periodic check
+        repeats it.
+
+        The entry is skipped if one of its kind is uncommitted, except in a delay topic, which may
+        request a trim only once.
+        """
         pending = self.log.states.controls
         if self.is_leader and (
             self.delay_partition is not None or not pending.has_kind_of(control)
@@ -525,7 +550,8 @@ class PartitionReplica:
                 self.group_handle.propose(EntryKind.CONTROL, 0, control)
 
     def trim_here(self, offset: int) -> None:
-        """Delete this replica's records below `offset`, which are all committed."""
+        """Delete the records below `offset` on this replica alone, without a Raft entry. They must
+        all be committed."""
         if self.group_handle.pause.is_running:
             before = self.log.snapshot()
             self.log.apply_trim(offset, self.group_handle.node.commit)
@@ -543,18 +569,21 @@ class PartitionReplica:
 
     @property
     def is_restoring(self) -> bool:
-        """Does the log not yet name all the segments that it was created above?"""
+        """Whether this log of a restored topic has yet to record some of the remote segments that
+        precede its first local offset."""
         return self.log.is_restoring
 
     def next_upload(self) -> SegmentUpload | None:
-        """What continues the remote tier, if it is ready. A read like any other under `nowait`."""
+        """Return the next segment to upload to the object store, or None if none is ready. Under
+        `nowait`, this may raise WouldBlock like any read."""
         try:
             return self.uploads.next_upload(self.last_stable_offset)
         except CorruptLog as error:
             raise self._distrusted(error) from error
 
     def upload_again(self, segment: RemoteSegment) -> SegmentUpload | None:
-        """The same for a named segment, if all its records are local."""
+        """Plan a new upload of a segment that was uploaded before. Return None unless all its
+        records are still on this broker's disk."""
         try:
             return self.uploads.upload_again(segment)
         except CorruptLog as error:
@@ -563,8 +592,12 @@ class PartitionReplica:
     def name_uploaded(
         self, segments: Sequence[RemoteSegment], on_done: Callable[[bool], None]
     ) -> None:
-        """Propose that the log name these segments, whose objects are durable. `on_done` runs once,
-        later: True if they are committed and named. Raises KafkaError."""
+        """Propose an entry that records these uploaded segments in the log. Their objects must be
+        durable.
+
+        `on_done` runs once, later, with True if the entry is committed and the log now lists the
+        segments. Raises KafkaError.
+        """
         self._check_leader()
         last = segments[-1]
 
@@ -575,8 +608,9 @@ class PartitionReplica:
         self._propose(EntryKind.CONTROL, 0, encode_tiering(control), done)
 
     def commit_log_start(self, on_done: Callable[[bool], None]) -> None:
-        """Propose this replica's log start for all: `trim_here` may have moved it. `on_done` runs
-        once, later: True if that is committed. Raises KafkaError."""
+        """Propose this replica's log start offset to all replicas, since `trim_here` may have
+        moved it only here. `on_done` runs once, later, with True if that is committed. Raises
+        KafkaError."""
         self._check_leader()
         payload = encode_trim(self.log.log_start_offset)
         self._propose(EntryKind.CONTROL, 0, payload, lambda result: on_done(result is Outcome.DONE))
@@ -589,7 +623,8 @@ class PartitionReplica:
                 self.group_handle.propose(EntryKind.CONTROL, 0, encode_tiering(LocalTrim(offset)))
 
     def trim_local_here(self, offset: int) -> None:
-        """The same for this replica alone, without an entry."""
+        """Remove this replica's local copies of the uploaded records below `offset`, without a Raft
+        entry."""
         if self.group_handle.pause.is_running:
             before = self.log.snapshot()
             self.log.apply_local_trim(offset, self.group_handle.node.commit)
@@ -605,11 +640,12 @@ class PartitionReplica:
     # --- compaction
 
     def compactable(self, newest_ms: int) -> Compactable:
-        """What a compaction would read now: stable records in sealed segments without timestamps
-        after `newest_ms`.
+        """Return what a compaction would read now: the stable records in sealed segments that have
+        no timestamp after `newest_ms`.
 
-        Reachable followers get the entries that they still need, rather than a snapshot; but if one
-        stays behind, the log must not grow without limit.
+        A leader leaves out the entries that reachable followers still need, so that they get those
+        rather than a snapshot. It stops waiting for them when the dirty bytes pass a limit, or one
+        slow follower would let the log grow without bound.
         """
         self.release_snapshot()
         node, stable = self.group_handle.node, self.last_stable_offset
@@ -630,13 +666,14 @@ class PartitionReplica:
         return adopted
 
     def release_snapshot(self) -> None:
-        """Let the files of the snapshot go, if no follower receives it."""
+        """Release the files of the log's Raft snapshot for deletion, unless a follower is receiving
+        it."""
         states = [each.state for each in self.group_handle.node.progress.values()]
         if ProgressState.SNAPSHOT not in states:
             self.log.snapshot_sent()
 
     def retire(self) -> None:
-        """The topic was deleted: stop serving and notify watchers."""
+        """Stop serving and wake all watchers, because the replica is being deleted."""
         self._close_delay_topic()
         self._resign()
         self._watchers.wake()
@@ -687,7 +724,8 @@ class PartitionReplica:
         return records
 
     def _distrusted(self, error: CorruptLog) -> KafkaError:
-        """A read found corrupt data: go offline, and redirect the client to another replica."""
+        """Take the replica offline after a read found corrupt data, and return the error that sends
+        the client to another replica."""
         self.group_handle.take_offline(str(error))
         return storage_error(self.topic, self.partition)
 
@@ -742,10 +780,12 @@ class PartitionReplica:
     # --- engine.Application
 
     def appended(self, entries: Sequence[Entry]) -> None:
-        """The log keeps its own states."""
+        """Do nothing about appended entries: the log updates its producer and transaction state
+        itself."""
 
     def truncated(self, first: int) -> None:
-        """The log keeps its own states."""
+        """Do nothing about a truncation: the log rolls back its producer and transaction state
+        itself."""
 
     def committed(self, index: int, offset: int) -> None:
         """Move the high watermark and carry out committed trims."""
@@ -757,7 +797,8 @@ class PartitionReplica:
         self._watchers.wake()
 
     def _note_snapshot(self, before: SnapshotMeta) -> None:
-        """Tell the core which entries a trim or a compaction has removed."""
+        """Tell the Raft core if a trim or a compaction has moved the log's snapshot on from
+        `before`."""
         after = self.log.snapshot()
         if after is not before:
             self.group_handle.node.snapshot_taken(after)
@@ -774,10 +815,13 @@ class PartitionReplica:
         self._watchers.wake()
 
     def _abort_rewound_transactions(self) -> None:
-        """A transaction that was open at a rewind may have lost its marker, or some of its records.
-        It would hold back `read_committed` for ever, or share the outcome of its producer's next
-        one. So it is aborted before anything else is written, in an epoch that fences the
-        producer."""
+        """Abort the transactions that were open when a forced recovery or a restore rewound the
+        log.
+
+        Such a transaction may have lost its marker, or some of its records. It would hold back
+        `read_committed` for ever, or share the outcome of its producer's next one. So it is aborted
+        before anything else is written, in an epoch that fences the producer.
+        """
         transactions = self.log.transactions.open
         rewound_at = last_rewind(self.histories) if transactions else 0
         for producer_id in [each for each, first in transactions.items() if first < rewound_at]:
@@ -788,14 +832,16 @@ class PartitionReplica:
                 self._write_marker(end, 1, None)
 
     def offline(self, reason: str) -> None:
-        """The group is offline: notify watchers later in the pass."""
+        """Stop serving because the Raft group has gone offline. Watchers are woken later in this
+        pass of the event loop."""
         self._close_delay_topic()
         self._resign()
         self._failed(self, reason)
         self._reactor.call_soon(self._watchers.wake)
 
     def read_snapshot(self, cursor: int, max_bytes: int) -> tuple[SnapshotMeta, bytes, bool]:
-        """Part of the manifest and the compacted files."""
+        """Read the next chunk of the Raft snapshot for a follower. The snapshot consists of the
+        log's manifest and its compacted files."""
         return self.log.read_snapshot(cursor, max_bytes)
 
     def receive_snapshot(self, meta: SnapshotMeta) -> SnapshotSink:

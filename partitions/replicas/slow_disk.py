@@ -34,12 +34,14 @@ TOPIC = "slow_disk"
 CHECK_US = 1_000_000
 SLOW_AFTER_US = 10_000_000
 FAST_AFTER_US = 60_000_000
-"""How long syncs must be above the limit, and below half of it, until the state changes."""
+"""A disk counts as slow after its syncs were above the limit for `SLOW_AFTER_US`, and as fast again
+after they were below half of the limit for `FAST_AFTER_US`."""
 STALLS_AFTER_US = SLOW_AFTER_US // 2
 SEGMENTS_GRACE_US = 20_000_000
-"""A sync of segments may have hundreds of megabytes. It counts when writes have waited so long."""
+"""A sync of segments may write hundreds of megabytes, so it counts as overdue only after writes
+have waited this long for it."""
 HEARD_US = 3 * CHECK_US
-"""A notice of another broker counts for this long."""
+"""Another broker's notice that its disk is slow stays valid for this long."""
 
 
 class SyncWatch:
@@ -49,15 +51,17 @@ class SyncWatch:
         self.is_slow = self.is_suspect = self.stalls = self.hangs = False
         self.average_us = 0
         self._overdue_us = 0
-        """The age of the running sync at the last check, if that was above the limit."""
+        """This is how long the running sync had taken at the last check, or 0 if that was within
+        the limit."""
         self._since_us: int | None = None
-        """Since when syncs contradict `is_slow`."""
+        """Since this time, the syncs have contradicted `is_slow`. It is None while they agree."""
         self._seen = HistogramCounts()
 
     def check(
         self, now_us: int, syncs: HistogramCounts, limit_us: int, waiting_us: int = 0
     ) -> bool:
-        """Look at the syncs since the last call, and at the age of the one that is running."""
+        """Judge the syncs since the last call, and return whether the disk counts as slow.
+        `waiting_us` is how long the running sync has taken so far."""
         number, total = syncs.number - self._seen.number, syncs.total - self._seen.total
         self._seen = syncs
         is_same_sync = self._overdue_us > 0 and waiting_us >= self._overdue_us + CHECK_US // 2
@@ -86,12 +90,13 @@ class SyncWatch:
 
 
 def may_hand_over(slow: int, brokers: int) -> bool:
-    """May the slow ones among these brokers hand over their leaderships?"""
+    """Return whether brokers with slow disks may hand over their leaderships, which they may if
+    they are at most half of all brokers."""
     return 2 * slow <= brokers
 
 
 class SlowDisk:
-    """Watches the disk of one broker."""
+    """Watches how fast this broker's disk syncs, and decides when other brokers should lead."""
 
     def __init__(
         self,
@@ -109,12 +114,14 @@ class SlowDisk:
         self._changed = changed
         self._watch = SyncWatch()
         self._heard_us: dict[int, int] = {}
-        """When other brokers last said that their disk is slow."""
+        """This maps each peer to the time when it last reported that its disk is slow."""
         self._stalling: dict[int, bool] = {}
         self._synced_bytes, self._progress_us = 0, reactor.now_us()
-        """The synced bytes of segments, and when they last grew or nobody waited for that."""
+        """These are the total bytes of segments synced, and the last time that the total grew or no
+        write waited for it."""
         self.hands_over = False
-        """Should other brokers lead?"""
+        """This is true while the disk is so slow that other brokers should take over the
+        leaderships."""
         self._task = PeriodicTask(reactor, "slow disk", self._run_once)
         rpc.listen(TOPIC, ANYTHING, self._heard)
 
@@ -127,11 +134,12 @@ class SlowDisk:
 
     @property
     def hangs(self) -> bool:
-        """Has a sync not returned for ten seconds, and none been quick since?"""
+        """Whether a sync has taken ten seconds or more, and none has been quick since."""
         return self._watch.hangs
 
     def stalls(self, node: int) -> bool:
-        """Is the disk of this broker, or of a peer, too slow to store a vote?"""
+        """Return whether the disk of broker `node`, this one or a peer, is too slow to store a vote
+        in time."""
         if node == self._engine.me.node:
             return self._watch.stalls
         return self._stalling.get(node, False) and self._is_suspect(node)
@@ -169,7 +177,8 @@ class SlowDisk:
             self._changed()
 
     def _waiting_us(self, now_us: int) -> int:
-        """The segments may be on another disk than the write-ahead log."""
+        """Return how long writes have been waiting for a sync of the write-ahead log or of the
+        segments, which may be on another disk."""
         write_back = self._engine.write_back
         is_behind = write_back.backlog.is_behind or write_back.refuses
         if not is_behind or write_back.synced_bytes != self._synced_bytes:

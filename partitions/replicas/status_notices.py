@@ -25,7 +25,7 @@ class StatusNotices:
     """Keeps `PeerReachability.status` up to date, for this broker and for its peers."""
 
     def __init__(self, rpc: Rpc, engine: Engine, changed: Callable[[], None]) -> None:
-        """`changed` is called when the status of a peer has changed, or the peer has gone."""
+        """`changed` is called when a peer's status has changed, or the peer has disconnected."""
         self._rpc = rpc
         self._reach = engine.reachability
         self._node = engine.me.node
@@ -33,21 +33,22 @@ class StatusNotices:
         rpc.listen(TOPIC, _STATUS, self._notified)
 
     def stop(self) -> None:
-        """This broker has begun to shut down."""
+        """Announce to the peers that this broker has begun to shut down."""
         self._announce(self._reach.status(self._node)._replace(is_stopping=True))
 
     def set_disk(self, *, hangs: bool, refuses_clients: bool, refuses_leaders: bool) -> None:
-        """Say how this broker's disk is now."""
+        """Announce the state of this broker's disk to the peers, if it has changed."""
         is_stopping = self._reach.status(self._node).is_stopping
         self._announce(NodeStatus(is_stopping, hangs, refuses_clients, refuses_leaders))
 
     def connected(self, node: int) -> None:
-        """Notify `node`, which assumes that this broker is well."""
+        """Send this broker's status to a newly connected peer, unless all is well, which the peer
+        assumes."""
         if (status := self._reach.status(self._node)) != WELL:
             self._rpc.notify(node, TOPIC, list(status))
 
     def disconnected(self, node: int) -> None:
-        """Forget its status; it notifies again when it reconnects."""
+        """Forget a disconnected peer's status. The peer announces it again when it reconnects."""
         self._reach.set_status(node, WELL)
         self._changed()
 

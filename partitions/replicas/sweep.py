@@ -17,11 +17,12 @@ from raftlog.thresholds import threshold
 
 REPLICAS_PER_TURN = threshold(250, tiny=(1, 3))
 PAUSE_US = 1_000
-"""The pause between two runs."""
+"""A sweep leaves the event loop to others for this long between two batches of replicas."""
 
 
 class Sweep:
-    """The replicas that wait for their visit."""
+    """Calls a function for each of many replicas, in batches, so that the event loop stays
+    responsive."""
 
     def __init__(
         self,
@@ -40,8 +41,8 @@ class Sweep:
         self._waiting: deque[PartitionReplica] = deque()
 
     def begin(self, replicas: Iterable[PartitionReplica]) -> None:
-        """Visit the first replicas now. A sweep that is under way goes on instead, or frequent ones
-        would never reach the last replicas."""
+        """Start to visit `replicas`, the first batch at once. If a sweep is under way, it continues
+        instead, or frequent sweeps would never reach the last replicas."""
         if not self._waiting:
             self._waiting.extend(replicas)
             self._visit_some()

@@ -1,4 +1,4 @@
-"""What a broker tells operators about tiered storage."""
+"""Defines what a broker reports to operators about tiered storage."""
 
 from __future__ import annotations
 
@@ -6,7 +6,8 @@ from typing import Any, NamedTuple
 
 
 class PartitionTiers(NamedTuple):
-    """Both tiers of a partition, as its leader sees them."""
+    """The state of a partition's local files and of its remote segments, as its leader sees
+    them."""
 
     local_start: int
     local_bytes: int
@@ -14,30 +15,35 @@ class PartitionTiers(NamedTuple):
     remote_bytes: int
     remote_segments: int
     lag_segments: int
-    """Sealed, and waiting for their upload."""
+    """This many segments are sealed and wait for their upload."""
     lag_bytes: int
     restoring: bool
     problem: str | None
     open_transaction: int | None
-    """The first offset of one for whose end the next upload waits."""
+    """If the next upload waits for a transaction to end, this is that transaction's first
+    offset."""
     stop: dict[str, Any] | None
-    """The fields of `claim.UploadStop`, if the leader neither uploads nor removes."""
+    """If the leader has stopped uploading and removing objects, these fields of `claim.UploadStop`
+    say why."""
     pending_bytes: int
-    """All that is not uploaded, with the open segment."""
+    """This many bytes are not uploaded yet, including the active segment."""
     pending_seconds: int
-    """Since the oldest of that was written."""
+    """The oldest data that is not uploaded yet was written this many seconds ago."""
     bad_segments: int
 
 
 class TakeOver(NamedTuple):
-    """What a broker has found when it was asked to take over the object store."""
+    """The result of an operator's request that this cluster take over the ownership of the object
+    store."""
 
     reason: str
-    """Why the cluster was not the owner; empty if it was."""
+    """This says why the cluster was not the object store's owner. It is empty if the cluster
+    was."""
     token_age_ms: int
-    """Of the newest token in the object store; -1 if there is none."""
+    """This is the age of the newest ownership token in the object store, or -1 if there is none."""
     is_owner_active: bool
-    """Another cluster has stored that token so lately that it may still run."""
+    """This is true if another cluster has stored its ownership token so recently that it may still
+    be running."""
     is_done: bool
     deleted_topics: list[str]
-    """The owner removes the objects of these."""
+    """The cluster that owns the object store removes the objects of these deleted topics."""

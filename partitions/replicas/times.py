@@ -1,9 +1,9 @@
-"""The periodic work on this broker's partitions that clients' timestamps cannot be trusted with.
+"""Does the periodic work on this broker's partitions that cannot rely on clients' timestamps.
 
 Leaders put their clock into the log, by which producers expire. A segment that begins without a
-timestamp is closed by this broker's clock. Files whose times are not known to be true are checked
-(`partitions.storage.time_check`): in the background, one at a time, the oldest of each partition
-first, because retention waits for them.
+timestamp is rolled by this broker's clock. Files whose batch headers may misstate their records'
+timestamps are checked (`partitions.storage.time_check`). That happens in the background, one file
+at a time, and each partition's oldest first, because retention waits for the result.
 """
 
 from __future__ import annotations
@@ -28,24 +28,26 @@ log = structlog.get_logger()
 
 PLACE = "duty timestamps"
 PAUSE_US = 1_000
-"""Between two steps of a check."""
+"""The check of a file's timestamps pauses this long between two steps."""
 
 
 class TimeKeeper:
-    """Keeps the times of a broker's replicas."""
+    """Expires producers, rolls segments without timestamps, and verifies the timestamps in a
+    broker's files."""
 
     def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:
         self._reactor = reactor
         self._boundary = boundary_of(reactor)
         self._manager = manager
         self._waiting: deque[PartitionReplica] = deque()
-        """Replicas that may have a file to check; the first one's turn is now."""
+        """These replicas may have a file whose timestamps need a check. The first one is being
+        checked now."""
         self._found: list[PartitionReplica] = []
-        """Those that the sweep under way has found."""
+        """The running sweep has found a file to check in each of these replicas."""
         self._sweep = Sweep(reactor, "timestamps", self._visit, partial(self._go_on, self._begin))
 
     def check(self) -> None:
-        """To be called periodically."""
+        """Start a sweep over all running replicas. The broker calls this periodically."""
         self._sweep.begin(self._manager.running())
 
     def _visit(self, replica: PartitionReplica) -> None:
@@ -68,14 +70,18 @@ class TimeKeeper:
             self._next()
 
     def _go_on(self, step: Callable[..., None], *args: object) -> None:
-        """If the step fails, the next `check` begins again."""
+        """Run a step of the timestamp checks. If it raises an exception, drop the queue; the next
+        `check` begins again."""
         if not self._boundary.run(PLACE, step, *args):
             self._waiting.clear()
 
     def _next_file(self, replica: PartitionReplica) -> BatchFile | None:
-        """A compacted file has no place for the result: if it hides times, a compaction writes the
-        true ones. Segments save theirs only after that. So once one has, compacted files are only
-        checked before retention would delete them."""
+        """Return the replica's oldest file whose timestamps have to be checked or saved, or None.
+
+        A compacted file has no place for the result: if its headers hide the true timestamps, a
+        compaction rewrites it. Segments save their results only after that. So once a segment has,
+        compacted files are checked only before retention would delete them.
+        """
         if not self._manager.is_steady(replica):
             return None
         saves = self._manager.has_leader_clock and not self._manager.disk_nearly_full

@@ -1,32 +1,34 @@
-"""Counters of produced and consumed data of one partition on this broker."""
+"""Counts the data that is produced to and consumed from one partition on this broker."""
 
 from __future__ import annotations
 
 
 class ReplicaTraffic:
-    """Plain counters: a few additions per batch appended and per read, none per record."""
+    """The traffic counters of one replica. They cost a few additions for each batch and each read,
+    and none for each record."""
 
     __slots__ = ("batches_in", "bytes_in", "bytes_out", "messages_in", "reads")
 
     def __init__(self) -> None:
         self.batches_in = self.messages_in = self.bytes_in = 0
-        """Appended here, committed or not; duplicates do not count."""
+        """These count what producers have appended on this broker, committed or not. Duplicates do
+        not count."""
         self.reads = self.bytes_out = 0
-        """Consumer reads that returned records, and their bytes."""
+        """These count the consumers' reads that returned records, and their bytes."""
 
     def came(self, messages: int, size: int) -> None:
-        """A batch of `messages` records and `size` bytes was appended."""
+        """Count an appended batch of `messages` records and `size` bytes."""
         self.batches_in += 1
         self.messages_in += messages
         self.bytes_in += size
 
     def went(self, size: int) -> None:
-        """`size` bytes of batches were read."""
+        """Count a read that has returned `size` bytes of batches."""
         self.reads += size > 0
         self.bytes_out += size
 
     def take_back(self, size: int) -> None:
-        """A read of `size` bytes is going to be repeated."""
+        """Undo the count of a read of `size` bytes, because the read is going to be repeated."""
         self.reads -= size > 0
         self.bytes_out -= size
 

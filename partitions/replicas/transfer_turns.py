@@ -1,7 +1,8 @@
 """Transfers many leaderships, a limited number at a time.
 
-A search looks at all groups of a broker. One for each batch of transfers would cost the square of
-their number, so the next search waits until the groups of the last one have had their turn.
+A search for leaderships to transfer looks at all Raft groups of a broker. One search for each batch
+of transfers would have quadratic cost, so the next search waits until all groups of the last one
+have had their turn.
 """
 
 from __future__ import annotations
@@ -15,19 +16,21 @@ from raftlog.types import ReplicaId, Role
 
 
 class TransferTurns:
-    """The transfers under way, and the groups that wait for their turn."""
+    """Tracks the leadership transfers under way, and queues the Raft groups that wait for
+    theirs."""
 
     def __init__(
         self, successor: Callable[[Group], ReplicaId | None], backoff: TransferBackoff
     ) -> None:
-        """`successor(group)` is asked in the turn of a group that is led here."""
+        """`successor(group)` is called when the turn of a Raft group that is led here has come. It
+        returns the replica to hand over to, or None."""
         self._successor = successor
         self._backoff = backoff
         self._waiting: deque[Group] = deque()
         self.moving: list[Group] = []
 
     def forget(self) -> None:
-        """The last search is outdated."""
+        """Drop the queued Raft groups, because the search that found them is outdated."""
         self._waiting.clear()
 
     def run(self, search: Callable[[], list[Group]], limit: int) -> int:

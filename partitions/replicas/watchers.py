@@ -6,7 +6,8 @@ from collections.abc import Callable
 
 
 class ReplicaWatchers:
-    """Callbacks that run once."""
+    """A set of callbacks that wait for the next change. `wake` runs each of them once, and removes
+    it."""
 
     __slots__ = ("_next", "_waiting")
 
