@@ -1,17 +1,24 @@
-"""Coordinators of groups and transactions.
+"""The coordinators of consumer groups, share groups, streams groups and transactions.
 
-A coordinator is the in-memory state of one leader of one partition of an internal topic:
-`__consumer_offsets` for groups. The partition's log holds that state; the coordinator decides what
-to write next, and answers requests when it is committed. Rules of this package:
+A coordinator is the in-memory state of the leader of one partition of an internal topic:
+`__consumer_offsets`, `__share_group_state` or `__transaction_state`. The partition's log holds that
+state. The coordinator decides which records to write next, and answers a request when its records
+are committed.
 
-- Only state machines: no clock, no randomness, no disk, no network. Times are passed in as
-  monotonic microseconds, random names as strings; effects are returned.
+- `groups`: the members and committed offsets of all kinds of groups, and share groups' deliveries.
+- `transactions`: the transaction coordinator.
+- `runtime`: what all coordinators share, such as loading the log and appending to it.
+
+The package follows these rules:
+
+- It has only state machines, which reach no clock, randomness, disk or network by themselves. Times
+  are passed in as monotonic microseconds, and random names as strings.
 - A coordinator serves one confirmed leader epoch of one partition, after it has loaded the whole
-  log up to the high watermark. Until then the answer is COORDINATOR_LOAD_IN_PROGRESS.
+  log up to the high watermark. Until then clients get COORDINATOR_LOAD_IN_PROGRESS.
 - A request is acknowledged only after its record is committed.
 - When the leadership is lost, all state is dropped and pending requests are answered with
-  NOT_COORDINATOR. The next leader loads the log, and members continue with it.
-- The memory that clients can use is bounded: members, pending requests, records.
+  NOT_COORDINATOR. The next leader loads the log, and members continue with that leader.
+- The memory that clients can use for members, pending requests and records is bounded.
 
 Start reading at `groups`.
 """

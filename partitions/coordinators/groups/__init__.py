@@ -1,14 +1,20 @@
-"""Consumer groups: who reads which partitions, and how far.
+"""Coordinates groups of consumers: which member reads which partitions, and how far it has read.
 
-There are several kinds, named as in Kafka by the protocol that their members speak:
+Each kind of group has a folder, named as in Kafka by the protocol that its members speak:
 
-- `classic`: members join together, and one of them assigns the partitions. All stop meanwhile.
-- `consumer` (KIP-848): the broker assigns the partitions, and tells each member in its heartbeats.
-  Members that a change does not concern go on.
-- `streams` (KIP-1071): the same for the tasks of Kafka Streams.
+- `classic`: all members stop and join together, and one of them assigns the partitions.
+- `consumer` (KIP-848): the broker assigns the partitions, and tells each member in the responses to
+  its heartbeats. Members that a change does not affect keep consuming.
+- `streams` (KIP-1071): the broker assigns the tasks of Kafka Streams in the same way.
 - `share` (KIP-932): several members read the same partition.
+- `assigned`: the state machine on which the last three are built.
 
-The last three are built on `assigned`. All but share groups have committed `offsets`. Their
-`records` are in `__consumer_offsets`, and a `coordinator` has the groups of one partition of this
-topic in one table, behind the interface in `kinds`.
+The modules serve all kinds:
+
+- `coordinator` has the groups of one partition of `__consumer_offsets`, behind the interface in
+  `kinds`. `coordinators` has all coordinators of a broker.
+- `records` encodes the records of `__consumer_offsets`, and `offsets` keeps the committed ones.
+- `offset_deletion` deletes committed offsets, and `rewinds` corrects them after a forced recovery
+  or a restore. Share groups commit no offsets.
+- `rebalances` logs why groups rebalance, and `settings` has the broker's settings for groups.
 """

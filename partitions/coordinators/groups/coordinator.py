@@ -1,7 +1,8 @@
-"""The groups of one partition of `__consumer_offsets`, for one confirmed leader epoch.
+"""The group coordinator of one partition of `__consumer_offsets`, for one confirmed leader epoch.
 
-Committed records are in `CommittedGroups`, and the state machines of all `kinds` in one table. A
-group that only has offsets needs no entry: it is an empty classic group, made on request.
+`CommittedGroups` has the committed records, and one table has the live state machines of all
+`kinds` of groups. A group that only has offsets needs no entry in the table: it is an empty classic
+group, which is created on demand.
 """
 
 from __future__ import annotations
@@ -46,23 +47,28 @@ from raftlog.time_slices import slices
 log = structlog.get_logger()
 
 GROUPS_MAX = 20_000
-"""Approximate limit of groups in one partition; further ones are refused."""
+"""One partition of `__consumer_offsets` holds about this many groups at most. Further ones are
+refused."""
 PAUSED_US = 500_000
-"""A deadline that is noticed later means that the process was paused: requests are read first."""
+"""A timer that fires this late indicates that the process was paused. Waiting requests are then
+read before sessions expire."""
 SLICE_GROUPS = 50
-"""Groups whose members are decoded, or whose expiry is checked, per time slice."""
+"""One time slice restores this many groups, or checks this many for expiry."""
 SLICE_OFFSETS = 1000
-"""Offsets whose expiry is checked per time slice, if they are of fewer groups."""
+"""A time slice of the expiry check also ends after it has examined this many offsets."""
 LARGE_BYTES = 64 * 1024
 LIVE_BYTES_MAX = 64 * 1024 * 1024
-"""Limit of committed records in one partition; above it, new offsets of a group are refused."""
+"""Above this size of live records in one partition, commits that would add new offsets are
+refused."""
 HELD_BYTES_MAX = 256 * 1024 * 1024
-"""Limit of members' memory; further members are refused with Kafka's error for a full group."""
+"""The members of all groups on a broker may take this much memory. Further members get
+GROUP_MAX_SIZE_REACHED."""
 _NO_TOPICS = frozenset[str]()
 
 
 class MemberMemory:
-    """Memory used by the members of all groups of a broker; its coordinators share one object."""
+    """This counts the bytes of memory that the members of all groups use. A broker's coordinators
+    share one instance."""
 
     def __init__(self) -> None:
         self.limit = HELD_BYTES_MAX
@@ -70,7 +76,8 @@ class MemberMemory:
 
 
 class GroupCoordinator(PartitionCoordinator):
-    """The groups of one partition, and their `Host`."""
+    """This coordinates the groups of one partition of `__consumer_offsets`, and implements
+    `kinds.Host` for them."""
 
     def __init__(
         self,
@@ -85,19 +92,21 @@ class GroupCoordinator(PartitionCoordinator):
         self._committed = CommittedGroups()
         super().__init__(replica, reactor, records, self._committed.apply, later)
         self.knows_topics = False
-        """Has `know_topics` been called?"""
+        """This becomes true when `know_topics` has checked the loaded offsets against up-to-date
+        metadata."""
         self.reactor, self.settings, self.name_of = reactor, settings, name_of
         self.rebalance_log = RebalanceLog(reactor)
         self.groups: dict[str, CoordinatedGroup] = {}
-        """The table, which only `changed` changes."""
+        """This table has the live groups by id. Only `changed` adds or removes single entries."""
         self._unrecorded: set[str] = set()
-        """Its classic groups without committed records: only they can stay so."""
+        """These classic groups have no committed record, and are counted separately toward
+        GROUPS_MAX. Other kinds always write a record."""
         self._restored: list[CoordinatedGroup] = []
-        """They enter the table when all are loaded."""
+        """Loaded groups wait here, and enter the table together when loading is complete."""
         self._is_being_filled = is_being_filled
         self._memory = memory
         self._held: dict[CoordinatedGroup, int] = {}
-        """The part of each group in `_memory`."""
+        """This has the bytes that each group contributes to the broker's `MemberMemory`."""
         self._emptied: dict[str, None] = {}
         """Groups whose last offset was deleted by a client, or with its topic. They exist until the
         next `expire`, so that clients can still delete them."""
@@ -137,12 +146,13 @@ class GroupCoordinator(PartitionCoordinator):
 
     @only_reads
     def ids(self) -> Collection[str]:
-        """The ids of all groups."""
+        """Return the ids of all groups, including those that only have offsets."""
         return dict.fromkeys(chain(self.groups, self._committed.groups, self._emptied))
 
     @only_reads
     def find(self, group_id: str) -> CoordinatedGroup | None:
-        """The group, of any kind."""
+        """Return the group with this id, whatever its kind, or None. A group that only has offsets
+        is returned as an empty classic group."""
         group = self.groups.get(group_id)
         if group is None and (group_id in self._committed.groups or group_id in self._emptied):
             return Classic(self, group_id)
@@ -150,13 +160,14 @@ class GroupCoordinator(PartitionCoordinator):
 
     @only_reads
     def get(self, group_id: str, kind: type[G]) -> G | None:
-        """The group, if there is one of this kind."""
+        """Return the group with this id if it is of the given kind, or else None."""
         group = self.find(group_id)
         return group if isinstance(group, kind) else None
 
     @only_reads
     def or_empty(self, group_id: str) -> CoordinatedGroup:
-        """The group; if there is none, an empty one, which knows no member."""
+        """Return the live group with this id, or else an empty classic group, to which every member
+        is unknown."""
         return self.groups.get(group_id) or Classic(self, group_id)
 
     def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
@@ -185,8 +196,11 @@ class GroupCoordinator(PartitionCoordinator):
         self._submit(changes, done)
 
     def may_write(self, size: int) -> bool:
-        """Large records may only use half of the memory, so that one client's groups do not keep
-        out those of others."""
+        """Return whether a group may write a record of `size` bytes.
+
+        Large records may fill only half of LIVE_BYTES_MAX, so that one client's groups do not keep
+        out those of others.
+        """
         is_large = size > LARGE_BYTES
         if is_large and self._live_bytes() + size > LIVE_BYTES_MAX // 2:
             return False
@@ -196,7 +210,8 @@ class GroupCoordinator(PartitionCoordinator):
         return self._memory.used + size <= self._memory.limit
 
     def _obtain(self, group_id: str) -> CoordinatedGroup | None:
-        """The group, or a new classic one; None if there are too many groups."""
+        """Return the group with this id, or a new classic group. Return None if the partition has
+        too many groups."""
         group = self.find(group_id)
         if group is None and not self._has_too_many_groups():
             return Classic(self, group_id)
@@ -224,7 +239,8 @@ class GroupCoordinator(PartitionCoordinator):
         topics: Topics,
         answered: Callable[[A | ErrorCode], None],
     ) -> A | None:
-        """See `Assigned.group_heartbeat`. A group of this kind begins with its first member."""
+        """Pass a heartbeat to `Assigned.group_heartbeat` of its group. The first member that joins
+        creates the group."""
         if not self.may_write(request.size):
             text = "the subscription is too long, or other groups have too much metadata"
             raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
@@ -236,7 +252,8 @@ class GroupCoordinator(PartitionCoordinator):
         return group.group_heartbeat(request, topics, answered)
 
     def create(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics, done: Done) -> None:
-        """`done` is called when there is such a group, at once or later. Raises KafkaError."""
+        """Create an empty group of this kind unless it exists, and call `done` when it does. Raise
+        KafkaError if it cannot be created."""
         if self.get(group_id, kind) is not None:
             done(ErrorCode.NONE)
             return
@@ -245,7 +262,8 @@ class GroupCoordinator(PartitionCoordinator):
         group.write(done)
 
     def _new(self, kind: type[Assigned[R, A]], group_id: str, topics: Topics) -> Assigned[R, A]:
-        """It enters the table with its first write. Raises KafkaError."""
+        """Create a group that enters the table with its first write. Raise KafkaError if the id is
+        taken or there are too many groups."""
         group, former = kind(self, group_id), self.find(group_id)
         if former is not None:
             group.succeed(former, topics)
@@ -256,7 +274,8 @@ class GroupCoordinator(PartitionCoordinator):
     def join(
         self, group_id: str, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
     ) -> ErrorCode:
-        """See `CoordinatedGroup.join`. A classic group begins with its first member."""
+        """Pass a JoinGroup to `CoordinatedGroup.join` of its group. The first member that joins
+        creates a classic group."""
         if not self.settings().groups.allows_session(request.session_timeout_ms):
             return ErrorCode.INVALID_SESSION_TIMEOUT
         group = self.find(group_id)
@@ -278,8 +297,11 @@ class GroupCoordinator(PartitionCoordinator):
         done: Done,
         producer: Producer = NO_PRODUCER,
     ) -> ErrorCode:
-        """A code other than NONE is the answer; otherwise `done` is called later. With a producer,
-        the offsets are part of its transaction."""
+        """Commit a group's offsets, as part of the transaction of `producer` if one is given.
+
+        Return an error to refuse the commit at once. After NONE, `done` is called later with the
+        outcome of the write.
+        """
         is_member = sender.generation >= 0
         group = self.find(group_id) if is_member else self._obtain(group_id)
         if group is None:
@@ -298,11 +320,13 @@ class GroupCoordinator(PartitionCoordinator):
         return error
 
     def in_transaction(self, producer: Producer) -> bool:
-        """Has the producer an open transaction in this partition?"""
+        """Return whether the producer has an open transaction in this partition of
+        `__consumer_offsets`."""
         return self._replica.in_transaction(*producer)
 
     def last_batch_of(self, producer: Producer) -> int:
-        """Offset of the producer's last batch in this partition, markers included."""
+        """Return the offset of the producer's last batch or transaction marker in this
+        partition."""
         return self._replica.last_batch_of(producer.id)
 
     def _live_bytes(self) -> int:
@@ -310,12 +334,14 @@ class GroupCoordinator(PartitionCoordinator):
 
     @only_reads
     def is_unstable(self, group_id: str, partition: TopicPartition) -> bool:
-        """Has an open transaction changed this offset?"""
+        """Return whether an open transaction has a pending commit of the group's offset for this
+        partition."""
         return OffsetKey(group_id, *partition) in self._open
 
     @only_reads
     def offsets(self, group_id: str) -> Mapping[TopicPartition, CommittedOffset]:
-        """The committed offsets of a group; call `confirm` before returning them to a client."""
+        """Return a group's committed offsets. Call `confirm` before sending them to a client,
+        because this leader may have been deposed."""
         committed = self._committed.groups.get(group_id)
         return {} if committed is None else committed.offsets
 
@@ -340,10 +366,13 @@ class GroupCoordinator(PartitionCoordinator):
     # --- whole groups
 
     def delete(self, group_id: str, done: Done) -> ErrorCode:
-        """A code other than NONE is the answer; otherwise `done` is called later."""
+        """Delete a group and its offsets. Return an error to refuse at once; after NONE, `done` is
+        called later with the outcome."""
         group = self.find(group_id)
         if group is None:
             return ErrorCode.GROUP_ID_NOT_FOUND
+        # The group's tombstone and those of its offsets are separate writes. The first may be
+        # refused while the others succeed, so `done` also checks that the group's record is gone.
         done = offset_deletion.unless_it_stays(self._committed, group.key, done)
         error = group.delete()
         if error is ErrorCode.NONE:
@@ -354,8 +383,11 @@ class GroupCoordinator(PartitionCoordinator):
         return error
 
     def know_topics(self, id_of: Callable[[str], bytes | None]) -> None:
-        """Delete the offsets of topics that do not exist. `id_of(name)` is None for such a topic;
-        its metadata is at least as new as this coordinator."""
+        """Delete the offsets of topics that no longer exist.
+
+        `id_of(name)` returns a topic's id, or None if it does not exist. Its metadata must be at
+        least as new as the offsets that this coordinator has loaded.
+        """
         self.knows_topics = True
         self._forget(offset_deletion.not_as_in(id_of))
 
@@ -401,7 +433,8 @@ class GroupCoordinator(PartitionCoordinator):
         if in_use is None:
             return
         if committed.members is not None and group and group.key != GroupKey(group_id):
-            # refused when the group changed its kind
+            # The group has changed its kind, and the tombstone of its classic record was refused
+            # then.
             self.submit([StateChange(GroupKey(group_id), None)])
         now_ms, retention_ms = self._reactor.wall_ms(), self.settings().retention_ms
         left_ms = -1

@@ -1,4 +1,5 @@
-"""The coordinators of one broker, and the mapping from groups to partitions."""
+"""Manages the group coordinators of one broker, and tells share partitions whether their group
+exists."""
 
 from __future__ import annotations
 
@@ -30,13 +31,15 @@ from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
 CATCH_UP_AGAIN_US = 5_000_000
-"""Retry interval when the controller's position is unknown. It is short, because until then offsets
-of deleted topics are kept, and could be taken for those of a new topic with the same name."""
+"""If the metadata cannot catch up with the controller, a new coordinator retries after this time.
+It is short, because until then the offsets of deleted topics are kept, and could be mistaken for
+those of a new topic with the same name."""
 SHARE_GROUP_EXISTS = "share_group_exists"
 
 
 class GroupCoordinators(Coordinators[GroupCoordinator]):
-    """One per broker."""
+    """This keeps a group coordinator for each partition of `__consumer_offsets` that the broker
+    leads."""
 
     invalid_id = ErrorCode.INVALID_GROUP_ID
 
@@ -49,7 +52,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
         expiry_interval_us: int,
         rewinds: Rewinds,
     ) -> None:
-        """`expiry_interval_us`: offsets.retention.check.interval.ms."""
+        """`expiry_interval_us` comes from `offsets.retention.check.interval.ms`."""
         super().__init__(CONSUMER_OFFSETS, reactor, image, expiry_interval_us)
         self._catch_up = catch_up
         self._settings = settings
@@ -58,7 +61,7 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
 
     @property
     def assignors(self) -> tuple[str, ...]:
-        """group.consumer.assignors."""
+        """Return the names of the assignors that `group.consumer.assignors` enables."""
         return self._settings().consumer_groups.assignors
 
     def _make(self, replica: Replica) -> GroupCoordinator:
@@ -82,9 +85,11 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
         return state_of(self._image().topic_config(topic)) is FILLING
 
     def _loaded(self, coordinator: GroupCoordinator) -> None:
-        """Loaded offsets may belong to topics that were deleted while there was no coordinator.
-        They may also belong to new topics that were known to the former coordinator but are not in
-        the image here yet: so the image must catch up first.
+        """Make a newly loaded coordinator delete the offsets of topics that were deleted while
+        there was no coordinator.
+
+        This broker's metadata must catch up first. Otherwise a new topic, which the previous
+        coordinator already knew, would look deleted.
         """
 
         def id_of(name: str) -> bytes | None:
@@ -110,12 +115,13 @@ class GroupCoordinators(Coordinators[GroupCoordinator]):
 
 
 class ShareGroupExistence:
-    """One per broker: asks coordinators whether a share group exists, and answers for those here.
+    """This asks a group's coordinator whether a share group exists, and answers that call on this
+    broker.
 
         share_group_exists  [group]  ->  error
 
-    The leaders of partitions ask before they read for a new group: otherwise any group id that a
-    client makes up would leave states behind.
+    A partition's leader asks before it reads for a new group. Otherwise any group id that a client
+    makes up would leave share state behind.
     """
 
     def __init__(self, rpc: Rpc, leaders: Leaders, coordinators: GroupCoordinators) -> None:

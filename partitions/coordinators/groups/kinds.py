@@ -1,8 +1,8 @@
-"""The kinds of groups, behind one interface for their coordinator.
+"""Puts all kinds of groups behind one interface for their coordinator.
 
-A `CoordinatedGroup` drives one state machine: it gives it the time, writes its records, and
-delivers its answers. An empty group of one kind gives way to another when such a member joins, and
-classic and consumer groups turn into each other with their members.
+A `CoordinatedGroup` drives one state machine: it passes in the time, writes the machine's records,
+and delivers its responses. An empty group can be replaced when a member of another kind joins, and
+classic and consumer groups can be converted into each other with their members.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ G = TypeVar("G", bound="CoordinatedGroup")
 
 
 class Host(Protocol):
-    """The coordinator, for its groups."""
+    """This is what a group needs from its coordinator."""
 
     reactor: Reactor
     settings: Callable[[], CoordinatorSettings]
@@ -75,60 +75,61 @@ class Host(Protocol):
     rebalance_log: RebalanceLog
 
     def get(self, group_id: str, kind: type[G]) -> G | None:
-        """The group, if there is one of this kind."""
+        """Return the group with this id if it is of the given kind, or else None."""
 
     def changed(self, group: CoordinatedGroup, retry_us: int | None = None) -> None:
-        """The group takes its place in the table, or leaves it if it is gone. It gets a `tick` at
-        its deadline, and at `retry_us`."""
+        """Put the group into the coordinator's table, or remove it if it is `gone`. Schedule its
+        `tick` for its deadline and for `retry_us`."""
 
     def submit(self, changes: list[StateChange], done: Done = ...) -> None:
-        """Write records; `done` is called later."""
+        """Append records to `__consumer_offsets`, and call `done` later with the outcome."""
 
     def may_write(self, size: int) -> bool:
-        """Is there space for a record of this size?"""
+        """Return whether the coordinator has space for a record of `size` bytes."""
 
     def may_hold(self, size: int) -> bool:
-        """May members take so much more memory?"""
+        """Return whether the members on this broker may take `size` more bytes of memory."""
 
 
 class Machine(Protocol):
-    """What the state machines of all kinds have."""
+    """The state machines of all kinds of groups implement this interface."""
 
     group_id: str
 
     @property
     def size(self) -> int:
-        """Number of members."""
+        """Return the number of members."""
 
     @property
     def topics(self) -> frozenset[str] | None:
-        """Those that members read; None if unknown, then it may be any."""
+        """Return the topics that the members read, or None if that is unknown and could be any
+        topic."""
 
     @property
     def held_bytes(self) -> int:
-        """Approximate memory of its members."""
+        """Estimate the memory that the group's members take."""
 
     @property
     def deadline(self) -> int | None:
-        """The time for the next `tick`."""
+        """Return when `tick` must be called next, or None if there is no deadline."""
 
     def tick(self, now_us: int) -> None:
-        """Handle expired deadlines."""
+        """Act on the timeouts that have expired, such as members' sessions."""
 
     def take_rebalance(self) -> Rebalance | None:
-        """The rebalance that has begun since the last call."""
+        """Return the rebalance that has begun since the last call, or None."""
 
 
 class CoordinatedGroup(ABC):
-    """A group of any kind. Unless the kind says otherwise, it has no members of the classic
-    protocol."""
+    """This connects the state machine of a group of any kind to its coordinator. By default it
+    refuses the requests of the classic protocol."""
 
     name: ClassVar[str]
-    """The kind, as clients see it."""
+    """Clients see this name as the group's type, for example in ListGroups."""
     has_offsets: ClassVar[bool] = True
     machine: Machine
     key: Key
-    """Of the record with which the group exists."""
+    """The group exists as long as the log has a record with this key."""
 
     def __init__(self, host: Host) -> None:
         self._host = host
@@ -138,7 +139,7 @@ class CoordinatedGroup(ABC):
     @property
     @abstractmethod
     def state(self) -> str:
-        """Kafka's name of the state."""
+        """Return Kafka's name for the group's state, such as Stable or Empty."""
 
     @property
     @only_reads
@@ -148,15 +149,17 @@ class CoordinatedGroup(ABC):
     @property
     @abstractmethod
     def gone(self) -> bool:
-        """Is nothing left of the group, except perhaps offsets?"""
+        """Return whether nothing is left of the group except perhaps its offsets, so that the
+        coordinator can drop it."""
 
     @property
     def gives_way(self) -> bool:
-        """Does a JoinGroup replace it by a classic group?"""
+        """Return whether a JoinGroup request may replace this group by a classic group."""
         return False
 
     def settle(self) -> None:
-        """Carry out the effects of calls to the state machine."""
+        """Carry out the effects of the last calls to the state machine, and report the change to
+        the coordinator."""
         self._log_rebalance()
         self._host.changed(self)
 
@@ -167,60 +170,69 @@ class CoordinatedGroup(ABC):
             self._host.rebalance_log.write(machine.group_id, self.name, machine.size, begun)
 
     def tick(self, passed_us: int) -> None:
-        """Deadlines until this time have passed."""
+        """Let the state machine act on its timeouts, if its deadline is no later than
+        `passed_us`."""
         deadline = self.machine.deadline
         if deadline is not None and deadline <= passed_us:
             self.machine.tick(self._now_us())
         self.settle()
 
     def drop(self, error: ErrorCode) -> None:  # noqa: B027
-        """Requests that wait for other members get this answer."""
+        """Fail the requests that wait for other members with `error`, because the group is being
+        discarded."""
 
     @abstractmethod
     def delete(self) -> ErrorCode:
-        """Begin to delete the group's own records, unless it has members."""
+        """Begin to delete the group's own records, but not its offsets. Return NON_EMPTY_GROUP if
+        it has members."""
 
     @abstractmethod
     def expire(self) -> None:
-        """The group has no offsets: delete it if it is unused."""
+        """Delete the group if it is unused. The coordinator calls this only for groups without
+        offsets."""
 
     @abstractmethod
     def check_commit(
         self, sender: OffsetCommitter, partitions: Iterable[TopicPartition], *, transactional: bool
     ) -> ErrorCode:
-        """May the sender commit offsets in these partitions?"""
+        """Return NONE if the sender may commit offsets for these partitions, or else the error."""
 
     def check_fetch(self, member_id: str, epoch: int) -> ErrorCode:
-        """May this member fetch offsets? Members of classic groups do not say who they are."""
+        """Return NONE if this member may fetch offsets. Classic groups allow every fetch, because
+        their members do not identify themselves in it."""
         return ErrorCode.NONE
 
     def has_epoch(self, member_id: str) -> bool:
-        """Does this member commit offsets with an epoch, and not with a generation?"""
+        """Return whether this member commits offsets with a member epoch (KIP-848) rather than a
+        generation."""
         return False
 
     def join(
         self, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
     ) -> ErrorCode:
-        """A code other than NONE is the answer; otherwise `ticket` gets one, now or later."""
+        """Handle a JoinGroup. Return an error to refuse it at once; after NONE, `ticket` gets the
+        response now or later."""
         return ErrorCode.INCONSISTENT_GROUP_PROTOCOL
 
     def sync(self, ticket: Requester[SyncAnswer], request: SyncRequest) -> ErrorCode:
-        """A code other than NONE is the answer; otherwise `ticket` gets one, now or later."""
+        """Handle a SyncGroup. Return an error to refuse it at once; after NONE, `ticket` gets the
+        response now or later."""
         return ErrorCode.UNKNOWN_MEMBER_ID
 
     def forget(self, ticket: Ticket) -> None:  # noqa: B027
-        """The client behind `ticket` has left."""
+        """Abandon the pending JoinGroup or SyncGroup `ticket`, whose client has disconnected."""
 
     def heartbeat(self, request: HeartbeatRequest) -> ErrorCode:
         return ErrorCode.UNKNOWN_MEMBER_ID
 
     def leave(self, requests: Sequence[LeaveRequest]) -> list[ErrorCode]:
-        """One answer per member."""
+        """Handle a LeaveGroup request, and return an error code for each member in it."""
         return [ErrorCode.UNKNOWN_MEMBER_ID] * len(requests)
 
 
 class Classic(CoordinatedGroup):
-    """Its members are only partly in the log."""
+    """This drives a classic group. Its members are written to the log only once they have
+    assignments."""
 
     name = "classic"
     machine: ClassicGroup
@@ -249,7 +261,7 @@ class Classic(CoordinatedGroup):
         return self.machine.gone or (self.machine.idle and self.machine.snapshot() is None)
 
     def settle(self) -> None:
-        """Answers first."""
+        """Deliver the state machine's responses first, and then write its records."""
         persists = []
         for effect in self.machine.effects():
             if isinstance(effect, Persist):
@@ -272,7 +284,7 @@ class Classic(CoordinatedGroup):
             self._host.reactor.call_soon(partial(done, ErrorCode.MESSAGE_TOO_LARGE))
 
     def record(self, snapshot: GroupSnapshot | None) -> StateChange:
-        """The group's record, or its tombstone."""
+        """Encode `snapshot` as the group's record, or as its tombstone if it is None."""
         now_ms = self._host.reactor.wall_ms()
         return StateChange(self.key, snapshot and encode_group(GroupValue(snapshot, now_ms)))
 
@@ -328,8 +340,11 @@ class Classic(CoordinatedGroup):
 
 
 class Assigned(CoordinatedGroup, Generic[R, A]):
-    """The broker assigns its partitions. A deleted group leaves the table at once, and goes on
-    until its tombstones are committed."""
+    """This drives a group whose partitions the broker assigns.
+
+    A deleted group leaves the coordinator's table at once, but this object retries its tombstones
+    until they are committed.
+    """
 
     machine: AssignedGroup[Any, R, A]
 
@@ -338,16 +353,17 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
         self.machine = self.new_machine(group_id, host.settings())
         self.key = ConsumerKey(group_id, self.machine.layout.group)
         self._writes = 0
-        """Those that are not committed."""
+        """This counts the group's writes whose outcome is not known yet."""
         self._former: Classic | None = None
-        """The group that it replaces with its first write."""
+        """The group's first write replaces this classic group with the same id."""
 
     @abstractmethod
     def new_machine(self, group_id: str, settings: CoordinatorSettings) -> AssignedGroup[Any, R, A]:
-        """Without members."""
+        """Create the state machine of an empty group of this kind."""
 
     def succeed(self, former: CoordinatedGroup, topics: Topics) -> None:
-        """Prepare to take the place of another group. Raises KafkaError."""
+        """Prepare to replace the group `former`, which has the same id. Raise KafkaError if that is
+        not allowed."""
         if not isinstance(former, Classic):
             raise self.missing(former.machine.group_id)
         if not former.machine.idle:
@@ -355,7 +371,8 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
         self._former = former
 
     def take_members(self, former: ClassicGroup, topics: Topics) -> None:
-        """Raises KafkaError."""
+        """Take over the members of a classic group, or raise KafkaError. Only consumer groups can
+        take them over."""
         text = (
             f"{former.group_id} is a classic group: first, the sessions of its members have to end"
         )
@@ -378,14 +395,18 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
 
     @property
     def gives_way(self) -> bool:
-        """Share groups stay: they have states elsewhere."""
+        """Return whether the group is empty and may be replaced or expire. Share groups never do,
+        because they have state in `__share_group_state`."""
         return self.has_offsets and not self.machine.members
 
     def group_heartbeat(
         self, request: R, topics: Topics, answered: Callable[[A | ErrorCode], None]
     ) -> A | None:
-        """The answer, if the group has no uncommitted changes. Otherwise `answered` is called when
-        they are committed. Raises KafkaError."""
+        """Handle a heartbeat, and return the response if the group has no uncommitted changes.
+
+        Otherwise return None, and call `answered` when they are committed, so that no member acts
+        on an assignment that a failover could lose. Raise KafkaError to refuse the heartbeat.
+        """
         if request.epoch in (LEAVES, LEAVES_FOR_NOW):
             answer = self.machine.leave(self._now_us(), request)
         else:
@@ -403,7 +424,8 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, text)
 
     def write(self, done: Done = lambda error: None) -> None:
-        """Write the group's changes."""
+        """Append the group's changed records, and call `done` with the outcome. Refused records are
+        retried later."""
         changes, former, self._former = self.machine.changes(), self._former, None
 
         def written(error: ErrorCode) -> None:
@@ -420,8 +442,11 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
             former.drop(ErrorCode.REBALANCE_IN_PROGRESS)
 
     def _write_again(self, changes: list[StateChange]) -> Self:
-        """Returns the group that has to. If a new one of this name has begun, the records are its
-        own now: this one's tombstones would delete it."""
+        """Mark refused records for another write, and return the group object that must write them.
+
+        If a new group with this id has been created meanwhile, it takes over the keys, because the
+        old group's tombstones would delete it.
+        """
         group = self._host.get(self.machine.group_id, type(self)) or self
         group.machine.write_again(changes)
         return group
@@ -467,7 +492,7 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
 
 
 class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
-    """It serves members of the classic protocol too."""
+    """This drives a KIP-848 consumer group, which also serves members of the classic protocol."""
 
     name = CONSUMER
     machine: ConsumerGroup
@@ -488,7 +513,8 @@ class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
         self.machine = classic_members.upgrade(group_id, settings, generation, topics, now_us)
 
     def write(self, done: Done = lambda error: None) -> None:
-        """If all members that are left use the classic protocol, it becomes a classic group."""
+        """Write the group's changes. If only members of the classic protocol remain, convert it to
+        a classic group, provided that the migration policy allows it."""
         generation = None
         if self.machine.has_lost_members and self.machine.settings.may_downgrade:
             generation = classic_members.downgrade(self.machine, self._host.name_of)
@@ -506,7 +532,8 @@ class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
     def join(
         self, ticket: Requester[JoinAnswer], request: JoinRequest, topics: Topics
     ) -> ErrorCode:
-        """Raises KafkaError."""
+        """Handle the JoinGroup of a classic member, and answer once its changes are committed. Some
+        refusals are raised as KafkaError."""
         if not self._host.may_write(size_of(request.protocols)):
             return ErrorCode.POLICY_VIOLATION
         self._check_memory(MEMBER_BYTES + size_of(request.protocols))
@@ -547,7 +574,8 @@ class ShareGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
         return ShareGroup(group_id, settings.share_groups)
 
     def succeed(self, former: CoordinatedGroup, topics: Topics) -> None:
-        """Other groups do not become share groups, even if they are empty: they have offsets."""
+        """Refuse to replace any other group by a share group, even an empty one, because that group
+        may have offsets."""
         text = f"{former.machine.group_id} is not a share group"
         text += f": a {former.name} group has this name until it is deleted"
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
@@ -570,8 +598,13 @@ _KIND_OF: dict[KeyKind, type[Assigned[Any, Any]]] = {
 
 
 def restore(host: Host, group_id: str, committed: CommittedGroup) -> list[CoordinatedGroup]:
-    """The group from its records. If there are some of several kinds, a change from one to the
-    other was written in part: the latest one with members stays, and the others are gone."""
+    """Rebuild the group objects for one group id from its committed records.
+
+    Records of several kinds mean that a conversion was only partly written. The most recently
+    written broker-assigned group with members survives, and the others are erased. The classic
+    record counts only if none survives. Erased groups are returned too, because they must still
+    write their tombstones.
+    """
     by_kind: dict[type[Assigned[Any, Any]], dict[ConsumerKey, bytes]] = {
         _KIND_OF[key.kind]: {} for key in reversed(committed.consumer)
     }

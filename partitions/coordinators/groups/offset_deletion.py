@@ -17,30 +17,36 @@ from partitions.errors import ErrorCode
 from raftlog.seams import Reactor
 
 Gone = Callable[[str, bytes], bool]
-"""Is the topic with this name and id (empty if unknown) deleted?"""
+"""This predicate takes a topic's name and id (empty if unknown), and returns whether the topic was
+deleted."""
 APPEND_BYTES = 1024 * 1024
-"""Bytes of tombstones per append."""
+"""One append has about this many bytes of tombstones at most."""
 CHECKED_MAX = 10_000
-"""Keys checked per time slice."""
+"""A deletion examines at most this many keys in one time slice."""
 PAUSE_US = 10_000
 
 
 class OffsetDeletion:
-    """One deletion. If it fails, some of the offsets may be deleted already."""
+    """This deletes one set of committed offsets, append by append. If it fails, some of the offsets
+    may already be deleted."""
 
     def __init__(self, reactor: Reactor, committed: CommittedGroups, appender: Appender) -> None:
         self._reactor = reactor
         self._committed = committed
         self._appender = appender
         self._left: deque[tuple[OffsetKey, object]] = deque()
-        """Each key with the value to delete."""
+        """These keys remain to be deleted, each with the value that it had when the deletion
+        began."""
         self._done: Done
 
     def start(
         self, keys: Iterable[OffsetKey], done: Done, *, late: Iterable[OffsetKey] = ()
     ) -> None:
-        """Delete `keys`, and the `late` ones with pending changes, whatever their new values are.
-        `done` is called once, after this call."""
+        """Delete the offsets `keys`, and call `done` once, after this call has returned.
+
+        `late` has keys with uncommitted writes. They are deleted whatever their new values are,
+        because their tombstones follow those writes in the log.
+        """
         self._done = done
         changes = [StateChange(key, None) for key in late]
         apart = {change.key for change in changes}
@@ -62,13 +68,18 @@ class OffsetDeletion:
             self._reactor.call_at(self._reactor.now_us() + PAUSE_US, self._step)
 
     def _some(self, size: int) -> list[StateChange]:
-        """Up to `size` bytes of tombstones. Keys with a pending change are postponed: it may be the
-        same value, written again."""
+        """Return the next tombstones, about `size` bytes of them.
+
+        A key with an uncommitted write is postponed, because only the outcome of that write shows
+        whether the key still has the value to delete.
+        """
         changes = []
         for _ in range(min(len(self._left), CHECKED_MAX)):
             if size <= 0:
                 break
             key, value = self._left.popleft()
+            # Values are compared by identity: a new commit of an equal offset is another object,
+            # and must survive.
             if self._appender.is_pending(key):
                 self._left.append((key, value))
             elif self._committed.value(key) is value:
@@ -78,8 +89,11 @@ class OffsetDeletion:
 
 
 def unless_it_stays(committed: CommittedGroups, key: Key, done: Done) -> Done:
-    """Wraps `done` for the case that `key` is deleted before the offsets, in a separate append,
-    which may be refused on its own. Then `done` gets COORDINATOR_NOT_AVAILABLE."""
+    """Wrap `done` so that it gets COORDINATOR_NOT_AVAILABLE if the record `key` is still unchanged.
+
+    A group's record is deleted before its offsets, in a separate append that may be refused on its
+    own.
+    """
     before = committed.value(key)
 
     def settled(error: ErrorCode) -> None:
@@ -91,7 +105,7 @@ def unless_it_stays(committed: CommittedGroups, key: Key, done: Done) -> Done:
 
 
 def offsets_in(changes: Iterable[StateChange], gone: Gone) -> list[OffsetKey]:
-    """Keys of those `changes` that are offsets in deleted topics, in order."""
+    """Return the sorted keys of those `changes` that commit an offset for a deleted topic."""
     return sorted(
         [
             key
@@ -104,7 +118,8 @@ def offsets_in(changes: Iterable[StateChange], gone: Gone) -> list[OffsetKey]:
 
 
 def not_as_in(id_of: Callable[[str], bytes | None]) -> Gone:
-    """Matches topics that have no id, or another one, in `id_of`."""
+    """Return a predicate that counts a topic as deleted if `id_of` does not know its name, or has
+    another id for it."""
 
     def gone(name: str, topic_id: bytes) -> bool:
         now = id_of(name)
@@ -114,8 +129,8 @@ def not_as_in(id_of: Callable[[str], bytes | None]) -> Gone:
 
 
 def among(deleted: Mapping[str, bytes], *, by_name: bool) -> Gone:
-    """Matches the topics in `deleted`, ids by name; a topic with an unknown id only if
-    `by_name`."""
+    """Return a predicate that matches the topics in `deleted`, which maps names to ids. An offset
+    without a topic id matches by name only if `by_name` is true."""
 
     def gone(name: str, topic_id: bytes) -> bool:
         return deleted.get(name) == topic_id if topic_id else by_name and name in deleted

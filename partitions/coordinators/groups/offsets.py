@@ -22,14 +22,14 @@ from partitions.coordinators.groups.records import (
 from partitions.coordinators.runtime.state import StateChange
 
 TopicPartition = tuple[str, int]
-"""Topic and partition."""
 EXPIRED_MAX = 10_000
-"""Offsets of one group that expire at one time, which limits the pending records."""
+"""One expiry check deletes at most this many offsets of a group, which limits the pending
+tombstones."""
 
 
 class OffsetCommitter(NamedTuple):
-    """The sender of an offset commit: a member of the group, or a client outside it (generation -1,
-    no id)."""
+    """This identifies the sender of an offset commit. A client outside the group has no member id,
+    and generation -1."""
 
     member_id: str = ""
     group_instance_id: str | None = None
@@ -37,31 +37,34 @@ class OffsetCommitter(NamedTuple):
 
 
 class CommittedGroup:
-    """One group's committed records."""
+    """This holds the committed records of one group: its offsets and its membership."""
 
     __slots__ = ("consumer", "members", "offsets")
 
     def __init__(self) -> None:
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
         self.members: bytes | None = None
-        """The value of a classic group's own record (`records.decode_group`)."""
+        """This is the encoded record of a classic group (see `records.decode_group`), or None if
+        there is none."""
         self.consumer: dict[ConsumerKey, bytes] = {}
-        """The records of a consumer, share or streams group, the latest one last."""
+        """These are the encoded records of a consumer, share or streams group, in the order of
+        their last write."""
 
     @property
     def empty(self) -> bool:
-        """Does the group have no committed records?"""
+        """Return whether the group has no committed records left."""
         return self.members is None and not (self.offsets or self.consumer)
 
 
 class CommittedGroups:
-    """All groups of one partition of `__consumer_offsets`."""
+    """This holds the committed records of all groups in one partition of `__consumer_offsets`."""
 
     def __init__(self) -> None:
         self.groups: dict[str, CommittedGroup] = {}
         self.live_bytes = 0
         self._by_topic: dict[tuple[str, bytes], dict[str, int]] = {}
-        """The number of each group's offsets, by the topic's name and id."""
+        """For each (topic name, topic id), this counts the offsets that each group has committed in
+        the topic."""
 
     def apply(self, change: StateChange) -> None:
         """Apply a committed or loaded record."""
@@ -129,7 +132,7 @@ class CommittedGroups:
             self.live_bytes += size_of(StateChange(key, value))
 
     def keys(self) -> Iterator[Key]:
-        """Every key that has a value now."""
+        """Yield the key of every record that currently has a value."""
         for group, committed in self.groups.items():
             if committed.members is not None:
                 yield GroupKey(group)
@@ -138,9 +141,12 @@ class CommittedGroups:
                 yield OffsetKey(group, topic, partition)
 
     def offsets_in(self, gone: Callable[[str, bytes], bool]) -> list[OffsetKey]:
-        """Every committed offset whose topic is deleted according to `gone(name, id)`. There may be
-        several 100,000 offsets: `gone` is called once per topic, and only the groups of deleted
-        topics are read."""
+        """Return the keys of all committed offsets whose topic is deleted according to
+        `gone(name, id)`.
+
+        There may be several 100,000 offsets, so `gone` is called once per topic, and only the
+        groups of deleted topics are read.
+        """
         deleted = {topic: groups for topic, groups in self._by_topic.items() if gone(*topic)}
         return [
             OffsetKey(group, topic, partition)
@@ -150,7 +156,7 @@ class CommittedGroups:
         ]
 
     def value(self, key: Key) -> CommittedOffset | bytes | None:
-        """A key's current value, or None."""
+        """Return the committed value for a key, or None if it has none."""
         committed = self.groups.get(key.group)
         if committed is None:
             return None
@@ -168,12 +174,12 @@ def expired(
     now_ms: int,
     retention_ms: int,
 ) -> list[TopicPartition]:
-    """Partitions whose committed offsets have expired, at most EXPIRED_MAX.
+    """Return the partitions whose committed offsets have expired, at most EXPIRED_MAX of them.
 
     The offsets of a group expire `retention_ms` after its last member left (`left_ms`, -1 if
     unknown). If there never was a member, or there are members now, each offset expires that long
-    after its own commit, but not those of topics that are `in_use`. An offset with an expiry time
-    from the client expires at that time.
+    after its own commit. An offset with an expiry time from the client expires at that time.
+    Offsets of topics that are `in_use` never expire.
     """
     due = (
         partition

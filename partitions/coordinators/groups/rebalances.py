@@ -1,4 +1,4 @@
-"""Why a group rebalances, and the line that says so in the broker's log."""
+"""Describes why a group rebalances, and writes that to the broker's log."""
 
 from __future__ import annotations
 
@@ -14,14 +14,15 @@ from raftlog.seams import Reactor
 log = structlog.get_logger()
 
 GROUP_LINES_MAX: Final = 20
-"""Lines about one group in a window of 10 s."""
+"""At most this many rebalances of one group are logged within 10 s."""
 LINES_MAX: Final = 200
 CHARACTERS_MAX: Final = 255
-"""Longer texts are cut: clients choose them."""
+"""Ids and reasons are truncated to this length in the log, because clients choose them."""
 
 
 class RebalanceCause(Enum):
-    """What began a rebalance. The values are for people."""
+    """These are the reasons for which a rebalance begins. The values are the texts for the broker's
+    log."""
 
     JOINED = "a member joined"
     JOINED_AGAIN = "the group's leader asked for it"
@@ -40,7 +41,8 @@ class RebalanceCause(Enum):
 
 
 class RebalancingClient(Protocol):
-    """A member or its subscription."""
+    """This identifies the client that caused a rebalance. Members and their subscriptions both
+    implement it."""
 
     @property
     def client_id(self) -> str: ...
@@ -50,23 +52,24 @@ class RebalancingClient(Protocol):
 
 
 class Rebalance(NamedTuple):
-    """The cause of a rebalance, and the member behind it, if there is one."""
+    """This has the cause of a rebalance, and the member that triggered it, if one did."""
 
     cause: RebalanceCause
     member: str = ""
     client: RebalancingClient | None = None
     client_reason: str = ""
-    """What the client gives as its reason (KIP-800)."""
+    """The client gave this reason in its JoinGroup or LeaveGroup request (KIP-800)."""
 
 
 class RebalanceLog:
-    """The lines of one coordinator. A group that rebalances all the time cannot flood the log."""
+    """This logs one coordinator's rebalances, with a rate limit so that an unstable group cannot
+    flood the log."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._limit = LineLimit(reactor, GROUP_LINES_MAX, LINES_MAX, _sum_up)
 
     def write(self, group_id: str, kind: str, members: int, rebalance: Rebalance) -> None:
-        """A rebalance has begun."""
+        """Log that a rebalance has begun, unless the rate limit is exceeded."""
         if not self._limit.may(group_id):
             return
         cause, member, client, reason = rebalance

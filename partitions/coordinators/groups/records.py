@@ -1,9 +1,10 @@
-"""Records of `__consumer_offsets` as bytes: Kafka's own schemas, so that Kafka's tools read them.
+"""Encodes and decodes the records of `__consumer_offsets`, in Kafka's schemas so that Kafka's tools
+can read them.
 
-Keys begin with an int16 for their type (0 and 1: a committed offset, 2: a classic group, from 3 on:
-`assigned.records`), values with the version of their layout. A null value is a tombstone. Offsets
-are written in version 4, which has a field for the topic's id, and classic groups in version 3:
-their version 4 differs only in being flexible.
+A key begins with an int16 for its type: 0 and 1 for a committed offset, 2 for a classic group, and
+from 3 on the types in `assigned.records`. A value begins with the version of its layout, and a null
+value is a tombstone. Offsets are written in version 4, which has a field for the topic's id.
+Classic groups are written in version 3; their version 4 differs only in being flexible.
 
 Most records are committed offsets. For speed, the usual ones are packed and unpacked directly.
 """
@@ -21,32 +22,35 @@ from partitions.wire import encode_data, record_keys
 from partitions.wire import offset_records as schema
 
 OFFSET_KEYS, GROUP_KEY = (0, 1), 2
-"""Versions of keys."""
+"""A key begins with one of these type numbers if it is for a committed offset or for a classic
+group."""
 _OFFSET_KEY_WRITTEN, _OFFSET_WRITTEN, _GROUP_WRITTEN = 1, 4, 3
 _WITH_EXPIRY = 1
-"""The only version of an offset's value with an expiry time (and without a leader epoch)."""
+"""Only this version of an offset's value has an expiry time. It has no leader epoch."""
 _WITH_EXPIRY_BYTES = 28
-"""The size of such a value, without its metadata."""
+"""An offset's value with an expiry time has this size, not counting the client's metadata."""
 _NO_TIME = -1
 _OFFSET_KIND, _GROUP_KIND = _OFFSET_KEY_WRITTEN.to_bytes(2), GROUP_KEY.to_bytes(2)
 _KEYS_WRITTEN = {_OFFSET_KIND: 2, _GROUP_KIND: 1} | {
     kind.to_bytes(2): 2 if kind in KINDS_WITH_NAME else 1 for kind in KeyKind
 }
-"""Number of strings in a key of each type."""
+"""For each key type that this release writes, this has the number of strings in the key."""
 RECORD_OVERHEAD_BYTES = 92
-"""Upper limit of a record's size in a batch, without its strings and a group's members."""
+"""A record takes at most this many bytes in a batch, not counting its strings and a group's
+members."""
 _NO_TOPIC_ID = bytes(16)
-"""Kafka's value for "not set"."""
+"""Kafka stores the all-zero UUID when the topic id is not set."""
 _INT16, _INT32 = Struct(">h"), Struct(">i")
 _OFFSET_HEAD, _OFFSET_TAIL = Struct(">hqiB"), Struct(">q3s16s")
 _TOPIC_ID_HEAD = bytes([1, 0, 16])
-"""One tagged field, its tag and its size."""
+"""These bytes precede the topic id in an offset's value: one tagged field, with tag 0 and size
+16."""
 _new = tuple.__new__
-"""Makes a NamedTuple in half the time of its constructor."""
+"""Calling this directly creates a NamedTuple in half the time of its constructor."""
 
 
 class OffsetKey(NamedTuple):
-    """The group and partition of a committed offset."""
+    """The key of a committed offset names the group and the topic partition."""
 
     group: str
     topic: str
@@ -64,28 +68,30 @@ class CommittedOffset(NamedTuple):
 
     offset: int
     leader_epoch: int
-    """Leader epoch of the last consumed record; -1 if unknown."""
+    """This is the leader epoch of the last consumed record, or -1 if it is unknown."""
     metadata: str
-    """Metadata from the client."""
+    """The client may store any string with its offset."""
     commit_ms: int
-    """Wall-clock time of the commit."""
+    """The offset was committed at this wall-clock time."""
     expire_ms: int = _NO_TIME
-    """Wall-clock time of expiry, chosen by old clients; -1 for the broker's retention."""
+    """Old clients can choose the wall-clock time at which the offset expires. With -1, the broker's
+    retention applies."""
     topic_id: bytes = b""
-    """Id of the topic; empty if unknown, then only the name identifies it. The layout with
-    `expire_ms` has no field for it."""
+    """The topic id is empty if it is unknown; then only the name identifies the topic. The stored
+    layout with `expire_ms` has no field for it."""
     history_epoch: int = 0
-    """The partition's leader epoch at the commit, if the client named none and the partition was
-    ever rewound (`rewinds`). It is a tagged field of our own, or follows the layout with
-    `expire_ms`. Kafka's tools and earlier releases ignore both."""
+    """This is the partition's leader epoch at the commit, if the client sent none and the partition
+    was ever rewound (see `rewinds`); otherwise it is 0. It is stored in a tagged field of our own,
+    or after the layout with `expire_ms`. Kafka's tools and earlier releases ignore both."""
 
 
 class GroupValue(NamedTuple):
-    """A group's members and when its state last changed."""
+    """This is the decoded record of a classic group: its members, and when its state last
+    changed."""
 
     snapshot: GroupSnapshot
     since_ms: int
-    """Wall-clock time; -1 if unknown."""
+    """The group's state last changed at this wall-clock time, or -1 if that is unknown."""
 
 
 Key = OffsetKey | GroupKey | ConsumerKey
@@ -95,7 +101,7 @@ Key = OffsetKey | GroupKey | ConsumerKey
 
 
 def size_of(change: StateChange) -> int:
-    """Upper limit of a record's size in a batch."""
+    """Return an upper bound of the bytes that the record takes in a batch."""
     key, value = change
     size = RECORD_OVERHEAD_BYTES + _bytes_of(key.group)
     if type(key) is OffsetKey:
@@ -108,12 +114,12 @@ def size_of(change: StateChange) -> int:
 
 
 def _bytes_of(text: str) -> int:
-    """Length of the text in UTF-8."""
+    """Return the length of the text in UTF-8, without encoding it if it is ASCII."""
     return len(text) if text.isascii() else len(text.encode())
 
 
 def encode_key(key: Key) -> bytes:
-    """The record's key."""
+    """Serialize the key of an offset or group record in Kafka's format."""
     if type(key) is OffsetKey:
         group, topic = key.group.encode(), key.topic.encode()
         head = _OFFSET_KIND + _INT16.pack(len(group)) + group + _INT16.pack(len(topic))
@@ -125,7 +131,8 @@ def encode_key(key: Key) -> bytes:
 
 
 def encode_value(value: CommittedOffset | bytes | None) -> bytes | None:
-    """The record's value; None: a tombstone."""
+    """Serialize a committed offset. The values of groups are bytes already, and None stays a
+    tombstone."""
     if not isinstance(value, CommittedOffset):
         return value
     offset, leader_epoch, metadata, commit_ms, expire_ms, topic_id, history_epoch = value
@@ -147,7 +154,7 @@ def encode_value(value: CommittedOffset | bytes | None) -> bytes | None:
 
 
 def encode_group(value: GroupValue) -> bytes:
-    """The value of a group's record."""
+    """Serialize a classic group's record as Kafka's GroupMetadataValue."""
     snapshot = value.snapshot
     members = [
         schema.Member(
@@ -178,7 +185,8 @@ def encode_group(value: GroupValue) -> bytes:
 
 
 def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
-    """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
+    """Decode a record, or return None if the type of its key is unknown. Raise BadRecord if it is
+    malformed."""
     if key is None:
         raise BadRecord("a record has no key")
     kind = key_type(key)
@@ -199,7 +207,8 @@ def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
 
 
 def is_as_written(key: bytes) -> bool:
-    """Is the key in the form of `encode_key`? Otherwise other bytes may encode the same key."""
+    """Return whether the key has the canonical form that `encode_key` writes. Otherwise different
+    bytes may stand for the same key."""
     kind, at = key[:2], 2
     try:
         for _ in range(_KEYS_WRITTEN[kind]):
@@ -230,7 +239,7 @@ def _decode_offset(data: bytes) -> CommittedOffset:
 
 
 def decode_group(data: bytes) -> GroupValue:
-    """The value of a group's record; raises BadRecord."""
+    """Decode the value of a classic group's record. Raise BadRecord if it is malformed."""
     value = read_value(schema.GroupValue, data)
     members = tuple(map(_member, value.members))
     snapshot = GroupSnapshot(

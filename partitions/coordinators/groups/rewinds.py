@@ -1,11 +1,15 @@
-"""Corrects the positions of groups in rewound partitions (`partitions.storage.histories`).
+"""Corrects the positions of consumer and share groups in partitions that were rewound.
+
+A forced recovery or a restore rewinds a partition: its log loses its end, and a new *history*
+reuses those offsets (`partitions.storage.histories`). For example, a group has committed offset
+120, and the log is rewound to 100. The group must continue at 100, or it would skip 20 new records.
 
     partition_histories  [[topic id, partition], ...]  ->  [[[epoch, offset], ...], ...]
 
 A stored position has a leader epoch of its partition, and is corrected whenever it is read. So it
 does not matter whether the partition or the coordinator returns first, and neither waits for the
 other. The table of leaders shows which partitions are in a later history now. Only their leaders
-are asked where it begins, once for each rewind.
+are asked where that history begins, once for each rewind.
 """
 
 from __future__ import annotations
@@ -29,8 +33,9 @@ from raftlog.types import ReplicaId
 OPERATION: Final = "partition_histories"
 ASK_US: Final = 1_000_000
 PATIENCE_US: Final = 30_000_000
-"""So long readers are told to try again while a partition's leader cannot be asked. Then they get
-the stored position, so that one offline partition does not hold up a group for good."""
+"""While a rewound partition's leader cannot be reached, clients that fetch offsets are told to
+retry for this long. Then they get the uncorrected position, so that one offline partition does not
+block a group forever."""
 CALL_PARTITIONS: Final = 100
 HISTORIES: Final = Items(Struct(LogHistory, (("epoch", Int(0)), ("offset", Int(0)))), 1024)
 _PLACES: Final = Items(tuple_of(topic_id=Id(16), partition=Int(0)), CALL_PARTITIONS)
@@ -38,7 +43,11 @@ _ANSWER: Final = Items(HISTORIES, CALL_PARTITIONS)
 
 
 class Rewinds:
-    """One per broker. Partitions are named by their Raft groups."""
+    """This caches, for one broker, where partitions were rewound, and corrects groups' offsets
+    accordingly.
+
+    In its methods, `group` is the Raft group of a partition, and not a consumer group.
+    """
 
     def __init__(
         self,
@@ -50,7 +59,8 @@ class Rewinds:
         term_of: Callable[[int], int],
         replica: Callable[[bytes, int], Replica | None],
     ) -> None:
-        """`term_of(group)` is its last known leader epoch, or 0 if no leader was heard of."""
+        """`term_of(group)` returns a partition's last known leader epoch, or 0 if no leader was
+        heard of."""
         self._reactor = reactor
         self._rpc = rpc
         self._image = image
@@ -58,9 +68,11 @@ class Rewinds:
         self._term_of = term_of
         self._replica = replica
         self._told: dict[int, tuple[int, tuple[LogHistory, ...]]] = {}
-        """The last answer about each partition, after the leader epoch that was known then."""
+        """For each partition, this has the leader epoch known at the last query, and the histories
+        that its leader returned."""
         self._missed_us: dict[int, int] = {}
-        """Since when a partition's histories are wanted in vain."""
+        """For each partition whose leader has not returned its histories, this has the time of the
+        first failed query."""
         rpc.serve(OPERATION, _PLACES, self._serve)
 
     def group_of(self, topic: str | bytes, partition: int) -> int:
@@ -71,22 +83,28 @@ class Rewinds:
         return found.partitions[partition].group if found is not None and exists else 0
 
     def present_epoch(self, group: int) -> int:
-        """Return the epoch to store with a new position; 0 stands for the first history."""
+        """Return the leader epoch to store with a new position in this partition, or 0 if the
+        partition was never rewound."""
         term = self._term_of(group)
         return term if is_later_history(term, than=0) else 0
 
     def epoch_of(self, committed: CommittedOffset) -> int | None:
-        """Return an epoch of a committed offset's history. It is None if an earlier release, which
-        stores none, may have written it after a rewind."""
+        """Return a leader epoch that identifies the history (the log between two rewinds) in which
+        the offset was committed.
+
+        Return None if an earlier release, which stores no such epoch, may have written the offset
+        after a rewind.
+        """
         epoch = max(committed.leader_epoch, committed.history_epoch, 0)
         return epoch if epoch or self._image().feature_level >= OFFSET_HISTORIES else None
 
     def is_outdated(self, group: int, epoch: int | None) -> bool:
-        """Is the partition known to be in a later history than this epoch?"""
+        """Return whether the partition is known to have been rewound since this leader epoch."""
         return epoch is not None and is_later_history(self._term_of(group), than=epoch)
 
     def corrected(self, group: int, epoch: int | None, offset: int) -> int:
-        """Return where a group continues, as far as `learn` has found out."""
+        """Return the offset at which a consumer continues: `offset`, or the point to which the
+        partition was rewound if that is earlier. Call `learn` first."""
         told = self._told.get(group)
         if told is None or epoch is None:
             return offset
@@ -98,11 +116,12 @@ class Rewinds:
         done: Callable[[bool], None],
         own_epoch: int = 0,
     ) -> None:
-        """Prepare `corrected` for these (group, epoch). `done` is called at once or within ASK_US,
-        with False if the reader should try again.
+        """Fetch what `corrected` needs for these (Raft group, leader epoch) pairs from the
+        partitions' leaders.
 
-        `own_epoch` is that of the coordinator. After a restore it has jumped like all others, which
-        casts doubt on the positions in partitions that have had no leader yet.
+        `done` is called at once or within ASK_US, with False if the client should retry.
+        `own_epoch` is the coordinator's leader epoch. After a restore it has jumped like all
+        others, which casts doubt on the positions in partitions that have had no leader yet.
         """
         self._forget_deleted()
         wanted = {
@@ -142,7 +161,8 @@ class Rewinds:
             )
 
     def _by_leader(self, groups: Iterable[int]) -> list[tuple[int, Sequence[int]]]:
-        """Return the node and the partitions of each call."""
+        """Split the partitions into calls to their leaders, and return each call's node and
+        partitions."""
         by_node: dict[int, list[int]] = {}
         for group in groups:
             if (leader := self._leaders.leader(group)) is not None:
@@ -150,7 +170,8 @@ class Rewinds:
         return [(n, some) for n, its in by_node.items() for some in slices(its, CALL_PARTITIONS)]
 
     def knows(self, group: int) -> bool:
-        """Has the partition's leader told where its present history begins?"""
+        """Return whether the partition's leader has reported its rewinds, and no further rewind is
+        known since."""
         told = self._told.get(group)
         return told is not None and not is_later_history(self._term_of(group), than=told[0])
 

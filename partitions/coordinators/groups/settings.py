@@ -8,7 +8,8 @@ from typing import NamedTuple
 
 
 class GroupTimeouts(NamedTuple):
-    """What a group may have in place of the broker's settings."""
+    """One group can override the broker's session timeout and heartbeat interval with these
+    values."""
 
     session_timeout_ms: int
     heartbeat_interval_ms: int
@@ -19,7 +20,8 @@ def _no_own_times(group_id: str) -> GroupTimeouts | None:
 
 
 class Sharing(NamedTuple):
-    """The same, only for streams groups."""
+    """One streams group can override the broker's standby replicas and initial rebalance delay with
+    these values."""
 
     standby_replicas: int
     initial_rebalance_delay_ms: int
@@ -31,70 +33,80 @@ def _no_own_sharing(group_id: str) -> Sharing | None:
 
 @dataclass(frozen=True, slots=True)
 class ConsumerGroupSettings:
-    """Of groups of the protocol `consumer`; share and streams groups have the like."""
+    """These are the broker's settings for KIP-848 consumer groups. Share and streams groups use the
+    same fields."""
 
     session_timeout_ms: int = 45_000
     """group.consumer.session.timeout.ms: a member that is silent for so long is removed."""
     heartbeat_interval_ms: int = 5_000
     """group.consumer.heartbeat.interval.ms: how often members are told to send heartbeats."""
     max_size: int = 2_147_483_647
-    """group.consumer.max.size: members of one group; further ones get GROUP_MAX_SIZE_REACHED."""
+    """group.consumer.max.size: a group may have this many members; further ones get
+    GROUP_MAX_SIZE_REACHED."""
     assignors: tuple[str, ...] = ("uniform", "range")
     """group.consumer.assignors: members choose one of them; the first one is the default."""
     may_upgrade: bool = True
-    """May a classic group with members become a consumer group? This and the next one are from
-    group.consumer.migration.policy."""
+    """group.consumer.migration.policy: a classic group with members may become a consumer group."""
     may_downgrade: bool = True
-    """May a consumer group become a classic one when only members of that protocol are left?"""
+    """group.consumer.migration.policy: a consumer group becomes a classic group when only classic
+    members remain."""
     own_times: Callable[[str], GroupTimeouts | None] = _no_own_times
-    """consumer.session.timeout.ms and consumer.heartbeat.interval.ms of a group, by its id."""
+    """This returns a group's own consumer.session.timeout.ms and consumer.heartbeat.interval.ms, or
+    None if it sets neither."""
 
     def times(self, group_id: str) -> GroupTimeouts:
-        """Those in force for the group."""
+        """Return the session timeout and heartbeat interval for a group: its own, or else the
+        broker's."""
         own = self.own_times(group_id)
         return own or GroupTimeouts(self.session_timeout_ms, self.heartbeat_interval_ms)
 
 
 @dataclass(frozen=True, slots=True)
 class StreamsGroupSettings(ConsumerGroupSettings):
-    """Of streams groups."""
+    """These are the broker's settings for streams groups (KIP-1071)."""
 
     assignors: tuple[str, ...] = ("sticky",)
     standby_replicas: int = 0
-    """group.streams.num.standby.replicas: copies of each task with state."""
+    """group.streams.num.standby.replicas: each stateful task gets this many standby copies."""
     initial_rebalance_delay_ms: int = 3_000
     """group.streams.initial.rebalance.delay.ms: how long an empty group waits for more members
     after the first."""
     own_sharing: Callable[[str], Sharing | None] = _no_own_sharing
-    """streams.num.standby.replicas and streams.initial.rebalance.delay.ms of a group, by its id."""
+    """This returns a group's own streams.num.standby.replicas and
+    streams.initial.rebalance.delay.ms, or None if it sets neither."""
 
     def sharing(self, group_id: str) -> Sharing:
-        """Those in force for the group."""
+        """Return the standby replicas and initial rebalance delay for a group: its own, or else the
+        broker's."""
         own = self.own_sharing(group_id)
         return own or Sharing(self.standby_replicas, self.initial_rebalance_delay_ms)
 
 
 @dataclass(frozen=True, slots=True)
 class ClassicGroupSettings:
-    """Of classic groups. Raises ValueError with the setting's name if a value is invalid."""
+    """These are the broker's settings for classic groups. An invalid value raises ValueError with
+    the setting's name."""
 
     min_session_timeout_ms: int = 6_000
-    """group.min.session.timeout.ms: a join with a shorter one gets INVALID_SESSION_TIMEOUT."""
+    """group.min.session.timeout.ms: a JoinGroup with a shorter session timeout gets
+    INVALID_SESSION_TIMEOUT."""
     max_session_timeout_ms: int = 1_800_000
-    """group.max.session.timeout.ms: a join with a longer one gets INVALID_SESSION_TIMEOUT."""
+    """group.max.session.timeout.ms: a JoinGroup with a longer session timeout gets
+    INVALID_SESSION_TIMEOUT."""
     initial_rebalance_delay_ms: int = 3_000
     """group.initial.rebalance.delay.ms: how long an empty group waits for more members after the
     first; the wait is repeated while members join, up to the rebalance time-out."""
     max_size: int = 2_147_483_647
-    """group.max.size: members of one group; further ones get GROUP_MAX_SIZE_REACHED."""
+    """group.max.size: a group may have this many members; further ones get
+    GROUP_MAX_SIZE_REACHED."""
     new_member_join_timeout_ms: int = 300_000
-    """How long a member that was never part of a generation may wait for its first one."""
+    """A new member is removed if it has waited this long for its first generation."""
     pending_members_max: int = 1_000
-    """Member ids returned with MEMBER_ID_REQUIRED and not yet used. Beyond this limit, the one
-    closest to its time-out is dropped."""
+    """A group reserves at most this many member ids that it has returned with MEMBER_ID_REQUIRED.
+    Beyond that, the id closest to its timeout is dropped."""
 
     def allows_session(self, timeout_ms: int) -> bool:
-        """May a member ask for this session time-out?"""
+        """Return whether a member's requested session timeout is within the broker's limits."""
         return self.min_session_timeout_ms <= timeout_ms <= self.max_session_timeout_ms
 
     def __post_init__(self) -> None:
@@ -116,12 +128,13 @@ def _at_least(name: str, value: int, least: int) -> None:
 
 
 class CoordinatorSettings(NamedTuple):
-    """The broker settings that coordinators use."""
+    """This bundles the broker's settings for all kinds of groups."""
 
     groups: ClassicGroupSettings = ClassicGroupSettings()
     retention_ms: int = 7 * 24 * 3600 * 1000
-    """offsets.retention.minutes."""
+    """Unused committed offsets expire after this time, which comes from
+    offsets.retention.minutes."""
     consumer_groups: ConsumerGroupSettings = ConsumerGroupSettings()
     share_groups: ConsumerGroupSettings = ConsumerGroupSettings(max_size=200, assignors=("simple",))
-    """group.share.session.timeout.ms and so on."""
+    """Share groups take their values from the settings `group.share.*`."""
     streams_groups: StreamsGroupSettings = StreamsGroupSettings()

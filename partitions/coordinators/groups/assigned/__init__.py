@@ -1,13 +1,14 @@
-"""What consumer, share and streams groups have in common: the broker assigns the partitions.
+"""The common base of consumer, share and streams groups, whose partitions the broker assigns.
 
 Members only send heartbeats. A change of the group leads to a new target assignment, and every
-member goes there by itself: first it gives up what it has to, then it gets what others have given
-up. Members whose partitions stay the same notice nothing.
+member moves to its target independently: first it revokes the partitions that it loses, then it
+gets those that others have revoked. Members whose partitions stay the same notice nothing.
 
-`AssignedGroup` is the state machine of one group, with hooks for what a kind decides. Its inputs
-are heartbeats with the time and the cluster's topics, its effects are answers and records to write.
-Its state is what its records say: there is nothing that only one coordinator knows, except when
-sessions end.
+`AssignedGroup` in `group` is the state machine of one group, with hooks for each kind of group. Its
+inputs are heartbeats (`requests`), the time and the cluster's topics (`subscribed_topics`). Its
+outputs are responses and `records` to write. The next coordinator can rebuild the group and its
+`members` from the records; only the deadlines of sessions start anew. `subscribers` adds what
+consumer and share groups have in common.
 
 Start reading at `group`, then `reconciliation` and `assignors`.
 """

@@ -1,6 +1,6 @@
-"""Assignors: functions that share the partitions of topics among their subscribers.
+"""The server-side assignors, which distribute the partitions of topics among a group's members.
 
-- `uniform`: every member gets the same number, and keeps what it has as far as possible.
+- `uniform`: members get equal numbers of partitions, and keep their partitions as far as possible.
 - `range`: every topic is cut into as many ranges as it has subscribers. With equal subscriptions, a
   member gets the same partitions of all topics of the same size.
 """
@@ -16,28 +16,33 @@ from typing import Final, NamedTuple, TypeAlias
 from partitions.coordinators.groups.assigned.members import NOTHING, Assignment, TopicIdPartition
 
 PASSES_MAX: Final = 10
-"""Rounds of `uniform` over topics with different subscribers."""
+"""The uniform assignor balances at most this many times when topics have different subscribers."""
 
 
 class Subscriber(NamedTuple):
-    """A member as seen by assignors."""
+    """This is what an assignor knows about one member of the group."""
 
     member_id: str
     instance_id: str | None
     topics: frozenset[bytes]
-    """Ids of existing topics."""
+    """These are the ids of the existing topics to which the member subscribes."""
     assigned: Assignment = NOTHING
-    """Its last target assignment."""
+    """This is the member's previous target assignment, which the uniform assignor tries to keep."""
 
 
 Assignments: TypeAlias = dict[str, Assignment]
-"""By member id."""
+"""An assignor returns each member's partitions, by member id."""
 Assignor: TypeAlias = Callable[[Sequence[Subscriber], Mapping[bytes, int]], Assignments]
-"""Gets the members, and the number of partitions of each topic by its id."""
+"""An assignor takes the members and each topic's partition count (by topic id), and returns the
+target assignment."""
 
 
 def assign_range(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:
-    """Static members come first, so that others change their ranges less often."""
+    """Give each subscriber of a topic one contiguous range of its partitions.
+
+    Static members come first, in the order of their instance ids, so that their ranges change less
+    often.
+    """
     order = sorted(members, key=lambda m: (m.instance_id is None, m.instance_id or m.member_id))
     found: dict[str, list[TopicIdPartition]] = {member.member_id: [] for member in members}
     for topic, size in sizes.items():
@@ -51,7 +56,11 @@ def assign_range(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> A
 
 
 def assign_uniform(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:
-    """Topics with the same subscribers are shared out together, those with the fewest first."""
+    """Give the members equal numbers of partitions, and move as few partitions as possible.
+
+    Topics with the same subscribers are distributed together, beginning with the topics that have
+    the fewest subscribers.
+    """
     shares: dict[str, set[TopicIdPartition]] = {}
     taken: set[TopicIdPartition] = set()
     for member in members:
@@ -76,7 +85,7 @@ def _kept(member: Subscriber, sizes: Mapping[bytes, int]) -> set[TopicIdPartitio
 
 
 def by_subscribers(members: Iterable[Subscriber]) -> dict[tuple[str, ...], set[bytes]]:
-    """Topics by the members that subscribe to them."""
+    """Group the ids of topics by the sorted ids of the members that subscribe to them."""
     alike: dict[frozenset[bytes], list[str]] = defaultdict(list)
     for member in members:
         alike[member.topics].append(member.member_id)
@@ -95,7 +104,8 @@ def _number_of_members(pool: tuple[tuple[str, ...], set[bytes]]) -> tuple[int, t
 
 
 class _Pool:
-    """Topics with the same subscribers."""
+    """A pool holds topics with identical subscribers, so any of its partitions may go to any of
+    them."""
 
     def __init__(
         self,
@@ -103,13 +113,13 @@ class _Pool:
         topics: set[bytes],
         shares: dict[str, set[TopicIdPartition]],
     ) -> None:
-        """`shares`: the partitions of every member, of other topics as well."""
+        """`shares` has every member's partitions of all topics. The pools share and modify it."""
         self.topics = topics
         self._subscribers = subscribers
         self._shares = shares
 
     def place(self, partitions: Iterable[TopicIdPartition]) -> None:
-        """Give each partition to the member with the fewest."""
+        """Give each partition to the subscriber that has the fewest partitions at that moment."""
         heap = [(len(self._shares[member_id]), member_id) for member_id in self._subscribers]
         heapify(heap)
         for partition in partitions:
@@ -118,8 +128,8 @@ class _Pool:
             heappush(heap, (size + 1, member_id))
 
     def balance(self) -> bool:
-        """Move partitions from members with many to members with few, until they differ by at most
-        one; True if any was moved. Entries of the heaps with a former size are ignored."""
+        """Move this pool's partitions from the most to the least loaded subscribers, until their
+        counts differ by at most one. Return whether any partition moved."""
         shares, moved = self._shares, False
         own = {
             member_id: sorted(
@@ -127,6 +137,8 @@ class _Pool:
             )
             for member_id in self._subscribers
         }
+        # The heaps are never updated in place. A new entry is pushed when a member's count changes,
+        # and entries with an outdated count are skipped.
         least = [(len(shares[member_id]), member_id) for member_id in self._subscribers]
         most = [(-size, member_id) for size, member_id in least if own[member_id]]
         heapify(least)
@@ -154,4 +166,4 @@ class _Pool:
 ASSIGNORS: Final[Mapping[str, Assignor]] = MappingProxyType(
     {"uniform": assign_uniform, "range": assign_range}
 )
-"""By name."""
+"""This maps the names in `group.consumer.assignors` to the assignors."""

@@ -1,8 +1,8 @@
-"""The state machine of a group whose partitions the broker assigns, whatever its kind.
+"""The state machine of a consumer, share or streams group, whose partitions the broker assigns.
 
-A change of the members, of what they subscribe to, or of these topics begins a new group epoch. The
-next heartbeat computes the target assignment of this epoch, and every member is led to it by its
-own heartbeats (`reconciliation`).
+A change of the members, of their subscriptions, or of the subscribed topics begins a new group
+epoch. The next heartbeat computes the target assignment of that epoch. Every member then moves
+toward its target with its own heartbeats (`reconciliation`).
 """
 
 from __future__ import annotations
@@ -47,101 +47,118 @@ from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
 
 MEMBER_BYTES = 2048
-"""Approximate memory of a member, without its texts."""
+"""A member takes about this much memory, not counting the strings of its subscription."""
 NOWHERE: tuple[AssignmentPosition, Since] = (AssignmentPosition(), {})
 WAITING_MS = 1_000
-"""Heartbeat interval of members that wait for partitions, if it is shorter than others'."""
+"""A member that waits for others to release partitions is told to send heartbeats at least this
+often."""
 
 R = TypeVar("R", bound=MemberHeartbeat)
 A = TypeVar("A", bound=HeartbeatAnswer)
 
 
 class AssignedGroup(ABC, Generic[S, R, A]):
-    """One group, with the subscriptions, requests and answers of its kind. A kind overrides only
-    the hooks. Times are monotonic microseconds.
+    """This is the state machine of one group whose partitions the broker assigns.
 
-    After every call, write `changes`, and read `deadline`. A request that KafkaError refuses has
-    changed nothing.
+    A subclass for a kind of group chooses the types of subscriptions, requests and responses, and
+    overrides only the hooks. Times are monotonic microseconds.
+
+    After every call, the caller must write `changes` to the log and read `deadline`. A request that
+    is refused with KafkaError has changed nothing.
     """
 
     layout: RecordLayout[S]
     blank: S
-    """The subscription of a member that has said nothing yet."""
+    """A new member has this subscription until its first heartbeat is applied."""
     outer_records: ClassVar[tuple[KeyKind, ...]] = ()
-    """Further records of the group: written before its own, and deleted after it."""
+    """These extra record types, such as a topology, are written before the group's epoch record and
+    deleted after it."""
 
     def __init__(self, group_id: str, settings: ConsumerGroupSettings) -> None:
         self.group_id = group_id
         self.settings = settings
         self.members: dict[str, AssignedMember[S]] = {}
         self.deadline: int | None = None
-        """The time for the next `tick`; it may be earlier than necessary."""
+        """`tick` must be called at this time, which may be earlier than necessary. None means that
+        no deadline is set."""
         self.held_bytes = 0
-        """Approximate memory of its members."""
+        """The group's members take about this much memory."""
         self.has_lost_members = False
-        """Have members left or been replaced since the last `changes`?"""
+        """This is true if a member has left or was replaced since the last call of `changes`."""
         self._epoch = GroupEpoch()
         self._target_epoch = 0
         self._targets: dict[str, Assignment] = {}
         self._topics = SubscribedTopics()
         self._static: dict[str, AssignedMember[S]] = {}
-        """By instance id."""
+        """This has the static members by instance id."""
         self._owners: dict[object, str] = {}
-        """Members by what only one may have."""
+        """This maps each exclusive claim (see `claims`), such as a partition, to the id of the
+        member that holds it."""
         self._since: dict[str, dict[tuple[Any, int], int]] = {}
-        """The epoch of each member when it got its partitions: later commits are its own."""
+        """By member id and partition, this has the member epoch in which the member got the
+        partition. Offset commits with that epoch or a later one are accepted."""
         self._resubscribed = False
-        """Have members come, left, or changed their topics or the assignor since the look-up?"""
+        """This is true if members, subscriptions or the assignor have changed since the topics were
+        last looked up."""
         self._unwritten: dict[ConsumerKey, None] = {}
         self._why: Rebalance | None = None
-        """The member that calls for a new epoch, until that begins."""
+        """This names the member that causes the next group epoch, and why, until that epoch
+        begins."""
         self._begun: Rebalance | None = None
 
     # --- hooks
 
     @abstractmethod
     def heartbeat(self, now_us: int, request: R, topics: Topics) -> A:
-        """A member joins, says what has changed, or is alive. Raises KafkaError."""
+        """Handle a heartbeat with which a member joins, reports changes or extends its session.
+        Raise KafkaError to refuse it."""
 
     @abstractmethod
     def leave(self, now_us: int, request: R) -> A:
-        """A member leaves. Raises KafkaError."""
+        """Handle a heartbeat with which a member leaves the group. Raise KafkaError to refuse
+        it."""
 
     @abstractmethod
     def subscriptions(self) -> Iterable[Subscription]:
-        """They say which topics the group needs."""
+        """Return the subscriptions that determine which topics the group has to look up."""
 
     @property
     @abstractmethod
     def topics(self) -> frozenset[str]:
-        """Names of the topics that members read."""
+        """Return the names of the topics that the members read."""
 
     @property
     @only_reads
     def named_topics(self) -> frozenset[str]:
-        """Those that the description of the group shows."""
+        """Return the names of the topics that appear in the description of the group."""
         return self.topics
 
     @abstractmethod
     def update_epoch(self, topics: Topics) -> None:
-        """Begin a new epoch if there is reason for another target assignment."""
+        """Begin a new group epoch if anything has changed that calls for a new target
+        assignment."""
 
     @abstractmethod
     def assign(self) -> Assignments | None:
-        """The target assignment of this epoch; None if it has to wait."""
+        """Compute the target assignment of the current group epoch, or return None to postpone
+        it."""
 
     @abstractmethod
     def claims(self, member: AssignedMember[S], partitions: Assignment) -> Set[object]:
-        """What nobody else may have while the member holds `partitions`."""
+        """Return the resources that the member holds exclusively while it has `partitions`.
+
+        In a consumer group these are the partitions themselves; in a share group there are none.
+        """
 
     @abstractmethod
     def assigned_as(self, partitions: Iterable[tuple[str, int]]) -> Iterable[tuple[Any, int]]:
-        """What a member has, for it to read these partitions of topics."""
+        """Translate (topic name, partition) pairs into the items that an assignment has for
+        them."""
 
     @property
     @only_reads
     def state(self) -> str:
-        """Kafka's name of the state."""
+        """Return Kafka's name for the group's state, such as Stable or Reconciling."""
         if not self.members:
             return "Empty"
         if self._target_epoch < self._epoch.epoch:
@@ -152,28 +169,31 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return "Stable" if stable else "Reconciling"
 
     def encode_record(self, kind: KeyKind) -> bytes:
-        """The group's own record, or one of `outer_records`."""
+        """Encode the value of the group's epoch record, or of one of its `outer_records`."""
         return self.layout.encode_group_epoch(self._epoch)
 
     def on_record(self, kind: KeyKind, value: bytes) -> None:
-        """A record is loaded."""
+        """Let a subclass read each of the group's records while the group is loaded from the
+        log."""
 
     def on_subscription(self, member: AssignedMember[S], new: S) -> None:
-        """The member's subscription is about to change."""
+        """Let a subclass react just before the member's subscription is replaced by `new`."""
 
     def on_position(self, member: AssignedMember[S], new: AssignmentPosition) -> None:
-        """The member's position is about to change."""
+        """Let a subclass react just before the member's epoch, state or partitions change to
+        `new`."""
 
     def on_removed(self, member: AssignedMember[S]) -> None:
-        """The member has left, or was replaced."""
+        """Let a subclass react after the member has left the group or was replaced."""
 
     def on_erased(self) -> None:
-        """The group is deleted."""
+        """Let a subclass clear its own state when the group is deleted."""
 
     # --- loading
 
     def restore(self, committed: Mapping[ConsumerKey, bytes], now_us: int) -> Self:
-        """Load a new group from its records in the log. Every member gets a full session."""
+        """Fill a newly created group from its committed records. Every member starts a full
+        session."""
         layout = self.layout
         for (_, kind, name), value in committed.items():
             match kind:
@@ -189,6 +209,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
                     self._set_subscription(self._add(name), layout.decode_subscription(value))
             self.on_record(kind, value)
         self._load_positions(now_us, committed)
+        # What was just loaded need not be written again. Only the leftovers of an interrupted
+        # deletion stay marked as changed, so that the next write has their tombstones.
         self._unwritten = {key: None for key in committed if self._is_left_over(key)}
         for key in self._unwritten:
             self._topics.matches.pop(key.name, None)
@@ -197,14 +219,19 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return self
 
     def _is_left_over(self, key: ConsumerKey) -> bool:
-        """Is this record of a member or group that was deleted in part?"""
+        """Return whether the record belongs to a member, pattern or group that was only partly
+        deleted."""
         if key.kind is KeyKind.PATTERN:
             return all(each.subscription.pattern != key.name for each in self.members.values())
         return key.name not in self.members if key.name else self.is_erased
 
     def _load_positions(self, now_us: int, committed: Mapping[ConsumerKey, bytes]) -> None:
-        """If the end of a change is missing in the log, a partition may have two owners there: the
-        member that is behind has it."""
+        """Load each member's current assignment.
+
+        If the log ends in the middle of a change, two members' records may contain the same
+        partition. The member with the lower epoch is loaded first and keeps it, because that member
+        may still be reading it.
+        """
         found = []
         for member in self.members.values():
             value = committed.get(self._key(self.layout.position, member.member_id))
@@ -231,8 +258,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         owned: Assignment | None,
         topics: Topics,
     ) -> AssignedMember[S]:
-        """Carry out an accepted request: lead the member towards its target assignment. `member` is
-        None if it is new; one with another id is replaced."""
+        """Apply a validated heartbeat, and move the member one step toward its target assignment.
+
+        `member` is None for a new member. If `member` has another id than `member_id`, it is the
+        previous incarnation of a static member, and is replaced.
+        """
         cause = RebalanceCause.JOINED if member is None else RebalanceCause.SUBSCRIPTION
         if member is None:
             member = self._add(member_id)
@@ -250,7 +280,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return member
 
     def _sender(self, request: MemberHeartbeat) -> AssignedMember[S] | None:
-        """The member that sent the request, or whose place it takes; None if it is new."""
+        """Return the member that sent the heartbeat, or the static member that the sender replaces.
+
+        Return None for a new member. Raise KafkaError if the sender is unknown or fenced, or the
+        group is full.
+        """
         joins = request.epoch == JOINS
         member = self._holder(request)
         if joins and member is not None and member.subscription.classic is not None:
@@ -266,7 +300,11 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return member
 
     def _check_epoch(self, position: AssignmentPosition, request: MemberHeartbeat) -> None:
-        """A member may be one epoch behind, if it did not get the last answer."""
+        """Fence a member whose heartbeat has the wrong epoch.
+
+        The previous epoch is accepted if the member owns only partitions that are still assigned to
+        it: then it has merely missed the last response.
+        """
         if request.epoch == position.epoch:
             return
         owned = request.owned
@@ -276,17 +314,18 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, text)
 
     def check_capacity(self) -> None:
-        """Raise KafkaError if the group takes no more members."""
+        """Raise GROUP_MAX_SIZE_REACHED if the group has no space for another member."""
         if len(self.members) >= self.settings.max_size:
             text = f"the group has its {self.settings.max_size} members already"
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, text)
 
     def static_member(self, instance_id: str | None) -> AssignedMember[S] | None:
-        """The member with this instance id."""
+        """Return the static member with this instance id, or None."""
         return self._static.get(instance_id or "")
 
     def _holder(self, request: MemberHeartbeat) -> AssignedMember[S] | None:
-        """The static member with the instance id of the request, if there is one."""
+        """Return the static member with the request's instance id, or None. Raise KafkaError if
+        that is another member, which the sender may not replace."""
         holder = self.static_member(request.instance_id)
         if holder is None or holder.member_id == request.member_id:
             return holder
@@ -299,14 +338,18 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return holder
 
     def begin(self) -> None:
-        """The group exists from now on, without members."""
+        """Create the group without members, by beginning its first epoch. This does not count as a
+        rebalance."""
         self._begin_epoch(0)
         self._begun = None
 
     def _begin_epoch(self, topics_hash: int, cause: RebalanceCause = RebalanceCause.TOPICS) -> None:
-        """Changes share an epoch until its target assignment is computed, and count as one
-        rebalance. An empty group may have waited long for that, so its first member begins another.
-        `cause` counts if no member is the reason."""
+        """Raise the group epoch above that of the target assignment, unless it is above it already.
+
+        So all changes until the next target assignment share one epoch, and count as one rebalance.
+        An empty group may have been in that state for long, so its first member counts as a new
+        rebalance. `cause` is reported if no member caused the change.
+        """
         why, self._why = self._why or Rebalance(cause), None
         is_first = why.cause is RebalanceCause.JOINED and len(self.members) == 1
         if self._epoch.epoch <= self._target_epoch or is_first:
@@ -315,7 +358,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._change(self.layout.group)
 
     def take_rebalance(self) -> Rebalance | None:
-        """The rebalance that has begun since the last call."""
+        """Return the rebalance that has begun since the last call, or None."""
         begun, self._begun = self._begun, None
         return begun
 
@@ -333,7 +376,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     @property
     @only_reads
     def assignor(self) -> str:
-        """The one that most members ask for, or the default."""
+        """Return the name of the assignor that most members request, or the default one."""
         allowed = self.settings.assignors
         asked = Counter([member.subscription.assignor for member in self.members.values()])
         return max(allowed, key=lambda name: asked[name])
@@ -352,8 +395,12 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     # --- leaving
 
     def _leave(self, now_us: int, request: MemberHeartbeat) -> str:
-        """Returns the member's id. A static member may leave for now: it keeps its partitions until
-        its session ends. Raises KafkaError."""
+        """Remove the sender from the group, and return its member id. Raise KafkaError if it is
+        unknown or fenced.
+
+        A static member that leaves temporarily (epoch -2) keeps its partitions until its session
+        expires.
+        """
         static = request.instance_id is not None
         member = self._holder(request) if static else self.members.get(request.member_id)
         if member is None:
@@ -366,8 +413,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return member.member_id
 
     def tick(self, now_us: int) -> None:
-        """Remove members that were silent for a session, or have not given up partitions in
-        time."""
+        """Remove the members whose session has expired, or that have not revoked partitions within
+        their rebalance timeout."""
         if self.deadline is None or now_us < self.deadline:
             return
         for member in [each for each in self.members.values() if each.deadline_us <= now_us]:
@@ -382,9 +429,14 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     def check_commit(
         self, member_id: str, epoch: int, partitions: Iterable[tuple[str, int]]
     ) -> ErrorCode:
-        """May a member with this epoch commit offsets in these partitions? A former epoch will do
-        if it has had them since then: it may not have heard of the new one. Clients outside may
-        commit if there are no members."""
+        """Return NONE if a member with this epoch may commit offsets for these partitions, or else
+        the error.
+
+        An older epoch is accepted if the member has held all these partitions since that epoch,
+        because it may not have learned the new one yet. For example, a member in epoch 7 that got a
+        partition in epoch 5 may commit for it with epoch 5, 6 or 7. A client outside the group
+        (epoch -1) may commit only while the group has no members.
+        """
         if epoch < 0 and not self.members:
             return ErrorCode.NONE
         error = self.check_fetch(member_id, epoch)
@@ -398,7 +450,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return error
 
     def check_fetch(self, member_id: str, epoch: int) -> ErrorCode:
-        """May a member with this epoch fetch offsets?"""
+        """Return NONE if this is the member's current epoch, so that it may fetch offsets, or else
+        the error."""
         member = self.members.get(member_id)
         if member is None:
             return ErrorCode.UNKNOWN_MEMBER_ID
@@ -412,33 +465,35 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     @property
     @only_reads
     def epoch(self) -> int:
-        """The present epoch of the group."""
+        """Return the group epoch, which rises when the group needs a new target assignment."""
         return self._epoch.epoch
 
     @property
     @only_reads
     def target_epoch(self) -> int:
-        """That of the target assignment; a group without members has nothing to assign."""
+        """Return the group epoch for which the target assignment was computed. An empty group has
+        nothing to assign, and counts as up to date."""
         return self._target_epoch if self.members else self.epoch
 
     @property
     @only_reads
     def size(self) -> int:
-        """Number of members."""
+        """Return the number of members."""
         return len(self.members)
 
     @only_reads
     def target(self, member: AssignedMember[S]) -> Assignment:
-        """The member's part of the last target assignment."""
+        """Return the partitions that the latest target assignment gives to the member."""
         return self._targets.get(member.member_id, NOTHING)
 
     def waits(self, member: AssignedMember[S]) -> bool:
-        """Does it wait for partitions that others still have?"""
+        """Return whether other members still hold partitions of this member's target assignment."""
         missing = self.target(member) - member.position.assigned
         return bool(self._taken(member, missing))
 
     def erase(self) -> None:
-        """Delete all records. A member may still join."""
+        """Remove all members, and mark all records of the group for deletion. A member that joins
+        later revives the group."""
         for member in list(self.members.values()):
             self.remove(member, RebalanceCause.LEFT)
         self._epoch, self._target_epoch, self._begun = GroupEpoch(), 0, None
@@ -448,20 +503,32 @@ class AssignedGroup(ABC, Generic[S, R, A]):
 
     @property
     def is_erased(self) -> bool:
-        """Has the group no records, once `changes` are committed?"""
+        """Return whether the group will have no records left once its `changes` are committed."""
         return not self._epoch.epoch
 
     # --- records
 
     def changes(self) -> list[StateChange]:
-        """The records that have changed since the last call."""
+        """Return the records that have changed since the last call, in the order in which they must
+        be written."""
         self.has_lost_members = False
         changed, self._unwritten = self._unwritten, {}
         return [StateChange(key, self._value(key)) for key in sorted(changed, key=self._place)]
 
     def _place(self, key: ConsumerKey) -> int:
-        """The log may end in the middle of a change. So an epoch is there before its target
-        assignment, which counts when it is complete; and a deleted group goes last."""
+        """Return the rank of a record within one write.
+
+        A write may span several batches, and a failover may keep only the first ones. In this
+        order, every prefix can be loaded:
+
+            rank  record                   why
+             -1   outer records            they exist whenever the group does
+              0   group epoch              it precedes its target assignment
+              1   members, targets
+              2   target epoch             it declares the targets complete
+              3   tombstone of the group   the group outlives its members
+              4   tombstones of outer records
+        """
         if key.kind in self.outer_records:
             return -1 if self._epoch.epoch else 4
         if key.kind is self.layout.group:
@@ -469,7 +536,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         return 2 if key.kind is self.layout.target_epoch else 1
 
     def write_again(self, changes: list[StateChange]) -> None:
-        """These were not written: the next `changes` have them, as they are then."""
+        """Mark the records of a failed write as changed again. The next call of `changes` returns
+        them with the values that they have by then."""
         self._unwritten = dict.fromkeys([*[key for key, _ in changes], *self._unwritten])
 
     @property
@@ -483,7 +551,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._unwritten[self._key(kind, name)] = None
 
     def _value(self, key: ConsumerKey) -> bytes | None:
-        """The record's value; None if it has to go."""
+        """Encode the current value for this key, or return None if the record needs a tombstone."""
         layout, (_, kind, name) = self.layout, key
         if kind is layout.group or kind in self.outer_records:
             return None if self.is_erased else self.encode_record(kind)
@@ -513,7 +581,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
     def remove(
         self, member: AssignedMember[S], cause: RebalanceCause, client_reason: str = ""
     ) -> None:
-        """The others share its partitions from the next epoch on."""
+        """Remove the member and begin a new group epoch, in which the others get its partitions."""
         self._drop(member)
         self._set_pattern(member.subscription.pattern, "")
         self._resubscribed = True
@@ -535,7 +603,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self.on_removed(member)
 
     def _replace(self, now_us: int, old: AssignedMember[S], member_id: str) -> AssignedMember[S]:
-        """A static member is back, with a new id: its partitions are still there."""
+        """Replace a static member that has restarted by one with the new member id, which inherits
+        its partitions without a rebalance."""
         target = self.target(old)
         self._drop(old)
         resubscribed = self._resubscribed
@@ -563,7 +632,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self._set_pattern(old.pattern, new.pattern)
 
     def _set_pattern(self, old: str, new: str) -> None:
-        """Forget the topics of an expression that no member uses any more."""
+        """Delete the matched topics of the regular expression `old` if no member subscribes to it
+        any more."""
         if old and old != new:
             if all(each.subscription.pattern != old for each in self.members.values()):
                 self._topics.matches.pop(old, None)
@@ -587,7 +657,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self._change(self.layout.position, member.member_id)
 
     def _own(self, member: AssignedMember[S], partitions: Assignment) -> None:
-        """The member holds these from now on, instead of those before."""
+        """Record that the member holds `partitions` from now on, and release its other claims."""
         before, now = self.claims(member, member.position.held), self.claims(member, partitions)
         for claim in before - now:
             del self._owners[claim]
@@ -595,7 +665,8 @@ class AssignedGroup(ABC, Generic[S, R, A]):
             self._owners[claim] = member.member_id
 
     def _taken(self, member: AssignedMember[S], partitions: Assignment) -> Assignment:
-        """Those that the member cannot have yet, because of what others hold."""
+        """Return those of `partitions` that the member cannot have yet, because other members still
+        hold them."""
         owners, me = self._owners, member.member_id
         held = {claim for claim in self.claims(member, partitions) if owners.get(claim, me) != me}
         if not held:
@@ -605,7 +676,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         )
 
     def extend_session(self, now_us: int, member: AssignedMember[S]) -> None:
-        """The member is alive."""
+        """Restart the member's session timeout."""
         classic = member.subscription.classic
         times = self.settings.times(self.group_id) if classic is None else classic
         timeout_ms = times.session_timeout_ms
@@ -613,7 +684,7 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         self.wake(member.session_end_us)
 
     def wake(self, at_us: int) -> None:
-        """Make sure that `tick` is called at this time."""
+        """Lower `deadline` if necessary, so that `tick` is called no later than `at_us`."""
         if self.deadline is None or at_us < self.deadline:
             self.deadline = at_us
 

@@ -1,4 +1,4 @@
-"""The members of a group: what each subscribes to, and what it reads."""
+"""The members of consumer, share and streams groups, with their subscriptions and assignments."""
 
 from __future__ import annotations
 
@@ -12,13 +12,14 @@ from raftlog.only_reads import only_reads
 
 TopicIdPartition: TypeAlias = tuple[bytes, int]
 Assignment: TypeAlias = frozenset[tuple[Any, int]]
-"""Partitions of topics, by the topic's id; in streams groups, tasks."""
+"""An assignment is a set of (topic id, partition) pairs. In a streams group it is a set of
+tasks."""
 NOTHING: Assignment = frozenset()
 
 
 @only_reads
 def by_topic(assignment: Assignment) -> dict[bytes, list[int]]:
-    """Sorted partitions by topic id."""
+    """Return the assignment's sorted partition numbers for each topic id."""
     found: dict[bytes, list[int]] = defaultdict(list)
     for topic_id, partition in sorted(assignment):
         found[topic_id].append(partition)
@@ -26,56 +27,64 @@ def by_topic(assignment: Assignment) -> dict[bytes, list[int]]:
 
 
 class MemberState(IntEnum):
-    """Kafka's states, with their numbers in records."""
+    """These are Kafka's reconciliation states of a member, with the numbers that are stored in
+    records."""
 
     STABLE = 0
-    """It has its target assignment, as of its epoch."""
+    """The member has the whole target assignment of its epoch."""
     UNREVOKED_PARTITIONS = 1
-    """It has to give up partitions before it enters the next epoch."""
+    """The member must revoke partitions before it moves to the target's epoch."""
     UNRELEASED_PARTITIONS = 2
-    """It waits for partitions that other members have to give up."""
+    """The member waits for partitions that other members have not revoked yet."""
 
 
 TOPIC_BYTES = 60
-"""Memory of a subscribed topic, besides its name."""
+"""A subscribed topic takes about this much memory, not counting its name."""
 
 
 def size_of(topics: tuple[str, ...]) -> int:
-    """Approximate memory of the topics of a subscription."""
+    """Estimate how many bytes of memory the topic names of a subscription take."""
     return TOPIC_BYTES * len(topics) + sum(map(len, topics))
 
 
 class ClassicProtocols(NamedTuple):
-    """What a member of the classic protocol says when it joins."""
+    """These are the fields of a JoinGroup request that a consumer group keeps for a member of the
+    classic protocol."""
 
     session_timeout_ms: int
     protocols: tuple[tuple[str, bytes], ...]
-    """(name, the member's metadata for it), the preferred one first."""
+    """Each pair has the name of an assignor and the member's metadata for it. The preferred one is
+    first."""
 
 
 @dataclass(frozen=True, slots=True)
 class Subscription:
-    """What a member says about itself."""
+    """A subscription has what a member has reported about itself: its identity, topics and
+    preferences."""
 
     instance_id: str | None = None
-    """Instance id of a static member, which keeps its assignment over restarts."""
+    """Only a static member has an instance id, with which it keeps its assignment across
+    restarts."""
     rack_id: str | None = None
     client_id: str = ""
     client_host: str = ""
     topics: tuple[str, ...] = ()
-    """Sorted names."""
+    """These are the sorted names of the topics to which the member subscribes by name."""
     pattern: str = ""
-    """Regular expression of further topics; empty if there is none."""
+    """The member also subscribes to the topics that match this regular expression, unless it is
+    empty."""
     rebalance_timeout_ms: int = -1
-    """How long the member may take to give up partitions."""
+    """The member is removed if it takes longer than this to revoke partitions."""
     assignor: str | None = None
     classic: ClassicProtocols | None = None
-    """None: the member uses the new protocol."""
+    """This is set for a member of the classic protocol, and None for one that sends KIP-848
+    heartbeats."""
 
     @property
     @only_reads
     def size(self) -> int:
-        """Approximate memory of its texts."""
+        """Estimate how many bytes of memory the subscription's strings and protocol metadata
+        take."""
         texts = size_of(self.topics) + len(self.pattern) + len(self.client_id)
         return texts + protocols_size((self.classic or _NEW).protocols)
 
@@ -85,38 +94,41 @@ S = TypeVar("S", bound=Subscription)
 
 
 class AssignmentPosition(NamedTuple):
-    """How far a member is on the way to its target assignment."""
+    """This is a member's current assignment and epoch, on its way to its target assignment."""
 
     epoch: int = 0
     previous_epoch: int = 0
-    """The member still sends this one if the last answer was lost."""
+    """The member's heartbeats still have this epoch if the last response to it was lost."""
     state: MemberState = MemberState.STABLE
     assigned: Assignment = NOTHING
     revoked: Assignment = NOTHING
-    """Partitions that it has to give up, and may still read."""
+    """The member was told to revoke these partitions, but may still be reading them."""
 
     @property
     @only_reads
     def held(self) -> Assignment:
-        """The partitions that nobody else may read."""
+        """Return the partitions that the member may be reading: the assigned ones, and those not
+        yet revoked."""
         return self.assigned | self.revoked if self.revoked else self.assigned
 
 
 @dataclass(eq=False, slots=True)
 class AssignedMember(Generic[S]):
-    """One member. Its group counts: change it there."""
+    """This is one member of a group. Change it through its `AssignedGroup`, which keeps indexes and
+    totals of its members."""
 
     member_id: str
     subscription: S
     position: AssignmentPosition = AssignmentPosition()
     session_end_us: int = 0
     revocation_end_us: int | None = None
-    """When it must have given up its revoked partitions, or joined again if it uses the classic
-    protocol; None if it need not."""
+    """By this time the member must have revoked its partitions, or rejoined if it uses the classic
+    protocol. None means that it has nothing to do."""
 
     @property
     def deadline_us(self) -> int:
-        """When the member is removed unless it is heard of."""
+        """Return when the member will be removed, because its session or its time to revoke
+        partitions expires."""
         if self.revocation_end_us is None:
             return self.session_end_us
         return min(self.session_end_us, self.revocation_end_us)

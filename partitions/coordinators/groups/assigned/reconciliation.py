@@ -1,11 +1,14 @@
-"""Leads one member to its target assignment, a step with each heartbeat.
+"""Moves one member toward its target assignment, one step with each heartbeat (KIP-848).
 
-    Stable ---> UnrevokedPartitions   partitions have to go; the member keeps its epoch meanwhile
-       ^  \\             |
-       |   v            v
-       '--- UnreleasedPartitions      the new epoch; others still have some of its partitions
+A member gets a partition only after the previous owner has reported that it no longer reads it. For
+example, A has partitions 0 and 1 in epoch 1. B joins, and the target of epoch 2 gives partition 1
+to B:
 
-A partition is given to a member only when its last owner has said that it no longer reads it.
+    heartbeat          state afterwards       epoch  assigned  to revoke
+    B joins            UnreleasedPartitions   2      -         -
+    A owns 0 and 1     UnrevokedPartitions    1      0         1
+    A owns 0           Stable                 2      0         -
+    B owns nothing     Stable                 2      1         -
 """
 
 from __future__ import annotations
@@ -26,10 +29,11 @@ def reconcile(
     owned: Assignment | None,
     taken: Callable[[Assignment], Assignment],
 ) -> AssignmentPosition:
-    """The member's next position on the way to `target` of `epoch`.
+    """Return the member's next position on its way to `target`, the target assignment of `epoch`.
 
-    `owned`: what the member says that it reads; None if it says nothing. `taken`: returns those of
-    some partitions that others still have.
+    `owned` has the partitions that the member reports to read, or None if its heartbeat omits them.
+    `taken` returns those of the given partitions that other members still hold. If nothing changes,
+    `now` itself is returned.
     """
     if now.state is MemberState.STABLE and now.epoch == epoch:
         return now

@@ -1,8 +1,8 @@
-"""What the records of consumer, share and streams groups in `__consumer_offsets` have in common.
+"""The record formats that consumer, share and streams groups share in `__consumer_offsets`.
 
-Each member has three: what it subscribes to, its target assignment, and how far it is on the way to
-it. The group has its epoch, the epoch of its target assignment, and the topics that each regular
-expression matches.
+Each member has three records: its subscription, its target assignment, and its position, which
+Kafka calls the current assignment. The group has records for its epoch, for the epoch of its target
+assignment, and for the topics that each regular expression matches.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from partitions.wire import encode_data
 
 
 class KeyKind(IntEnum):
-    """The types of keys."""
+    """These are Kafka's numbers for the record types, which are stored at the start of each key."""
 
     GROUP = 3
     SUBSCRIPTION = 5
@@ -46,12 +46,12 @@ class KeyKind(IntEnum):
 
 
 class ConsumerKey(NamedTuple):
-    """The key of one record."""
+    """This is the decoded key of a record of a consumer, share or streams group."""
 
     group: str
     kind: KeyKind
     name: str = ""
-    """The member's id, or the regular expression; empty for the group's own records."""
+    """This is a member id or a regular expression. It is empty in records about the whole group."""
 
 
 KINDS_WITH_NAME = (
@@ -69,29 +69,31 @@ KINDS_WITH_NAME = (
 
 
 class GroupEpoch(NamedTuple):
-    """The group's own record."""
+    """This is the value of the record that has the group's epoch. The group exists as long as this
+    record does."""
 
     epoch: int = 0
     topics_hash: int = 0
-    """Changes with the ids and sizes of the topics that members subscribe to."""
+    """This hash of the subscribed topics' ids and partition counts shows when they have changed."""
 
 
 class Matches(NamedTuple):
-    """The topics that match a regular expression."""
+    """These are the topics that matched a subscribed regular expression when it was last
+    evaluated."""
 
     topics: frozenset[str] = frozenset()
     image: int = -1
-    """The position in the metadata log at which they were looked up."""
+    """The expression was evaluated at this position of the metadata log."""
     time_ms: int = -1
-    """Wall-clock time."""
+    """The expression was evaluated at this wall-clock time."""
 
 
 Since: TypeAlias = Mapping[tuple[Any, int], int]
-"""The epoch of a member when it got each of its partitions."""
+"""This maps each of a member's partitions to the member epoch in which the member got it."""
 
 
 class RecordLayout(NamedTuple, Generic[S]):
-    """The records of one kind of groups."""
+    """A layout has the key types, encoders and decoders for the records of one kind of group."""
 
     group: KeyKind
     subscription: KeyKind
@@ -135,13 +137,15 @@ def decode_matches(data: bytes) -> Matches:
 
 
 def state_of(number: int) -> MemberState:
-    """An unknown state is one of a newer release, whose partitions are the same."""
+    """Decode a member's state. An unknown number comes from a newer release and is read as
+    UNRELEASED_PARTITIONS, so that the member is reconciled again."""
     known = number in MemberState._value2member_map_
     return MemberState(number) if known else MemberState.UNRELEASED_PARTITIONS
 
 
 def topics_of(value: Assignment, since: Since | None = None) -> list[schema.TopicPartitions]:
-    """An assignment as records have it."""
+    """Convert an assignment to the list of topics that a record stores, with each partition's epoch
+    if `since` is given."""
     return [
         schema.TopicPartitions(
             topic_id=topic,
@@ -155,7 +159,8 @@ def topics_of(value: Assignment, since: Since | None = None) -> list[schema.Topi
 def assignment_of(
     topics: Sequence[schema.TopicPartitions], since: dict[tuple[Any, int], int]
 ) -> Assignment:
-    """The reverse. `since` gets the epochs of those partitions that have one."""
+    """Convert a record's list of topics to an assignment, and add the partitions' stored epochs to
+    `since`."""
     found = []
     for topic in topics:
         partitions = [(topic.topic_id, each) for each in topic.partitions]

@@ -1,4 +1,5 @@
-"""The heartbeats of members, their answers, and the topics that a group looks up."""
+"""The inputs and outputs of a broker-assigned group: heartbeats, their responses, and the cluster's
+topics."""
 
 from __future__ import annotations
 
@@ -10,15 +11,17 @@ from partitions.coordinators.groups.assigned.members import Assignment, Subscrip
 from raftlog.only_reads import only_reads
 
 JOINS = 0
-"""The epoch of a member that joins."""
+"""A heartbeat with this member epoch asks to join the group."""
 LEAVES = -1
 LEAVES_FOR_NOW = -2
-"""The epoch of a static member that will be back before its session ends."""
+"""A static member sends this epoch to leave temporarily. It keeps its partitions until its session
+expires."""
 
 
 @dataclass(frozen=True, slots=True)
 class MemberHeartbeat:
-    """A ConsumerGroupHeartbeat. A field is None if it has not changed since the last one."""
+    """This is a ConsumerGroupHeartbeat or ShareGroupHeartbeat request. A field is None if it has
+    not changed since the member's last heartbeat."""
 
     member_id: str
     epoch: int
@@ -29,19 +32,21 @@ class MemberHeartbeat:
     topics: tuple[str, ...] | None = None
     pattern: str | None = None
     rebalance_timeout_ms: int = -1
-    """-1 if it has not changed."""
+    """The value -1 means that the timeout has not changed since the last heartbeat."""
     assignor: str | None = None
     owned: Assignment | None = None
-    """The partitions that the member reads."""
+    """The member reports that it currently reads these partitions."""
 
     @property
     @only_reads
     def size(self) -> int:
-        """Size of the subscription in a record, if it has changed."""
+        """Estimate the bytes of the topics and the pattern in this heartbeat. Unchanged fields
+        count as 0."""
         return size_of(self.topics or ()) + len(self.pattern or "")
 
     def applied_to(self, known: Subscription) -> Subscription:
-        """What is known of the member after this heartbeat."""
+        """Return the member's subscription after this heartbeat, with omitted fields taken from
+        `known`."""
         topics, timeout_ms = self.topics, self.rebalance_timeout_ms
         return Subscription(
             instance_id=self.instance_id or known.instance_id,
@@ -57,34 +62,35 @@ class MemberHeartbeat:
 
 @dataclass(frozen=True, slots=True)
 class HeartbeatAnswer:
-    """The answer to a heartbeat."""
+    """This is the coordinator's response to a member's heartbeat."""
 
     member_id: str
     epoch: int
     assigned: Assignment | None = None
-    """None if it has not changed."""
+    """These are the member's partitions, or None if they have not changed."""
     next_ms: int = 0
-    """When the member should send the next heartbeat."""
+    """The member should send its next heartbeat after this interval."""
 
 
 class Topics(Protocol):
-    """The cluster's topics, as the sender of a heartbeat may see them."""
+    """This is a view of the cluster's topics, on behalf of the client that sent a heartbeat."""
 
     @property
     def image(self) -> int:
-        """The position in the metadata log."""
+        """Return the position in the metadata log that this view reflects."""
 
     @property
     def time_ms(self) -> int:
-        """Wall-clock time."""
+        """Return the current wall-clock time."""
 
     @property
     def ids(self) -> Mapping[str, bytes]:
-        """By name. The same object as long as no topic is created or deleted."""
+        """Return the topic ids by name. The mapping stays the same object until a topic is created
+        or deleted."""
 
     def size(self, topic_id: bytes) -> int:
-        """The number of partitions."""
+        """Return the topic's number of partitions."""
 
     def matching(self, pattern: str) -> frozenset[str]:
-        """The topics that match a regular expression and that the member may describe. Raises
-        KafkaError if it is not valid."""
+        """Return the topics that match a regular expression and that the member may describe. Raise
+        KafkaError if the expression is invalid."""

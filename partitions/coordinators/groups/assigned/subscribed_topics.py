@@ -1,4 +1,4 @@
-"""The topics that a consumer group subscribes to, by name or by regular expression."""
+"""Resolves a group's subscriptions, by name or by regular expression, to existing topics."""
 
 from __future__ import annotations
 
@@ -13,19 +13,21 @@ from partitions.errors import KafkaError
 from raftlog.only_reads import only_reads
 
 REFRESH_MS_MIN: Final = 10_000
-"""Expressions are matched again at most so often, when topics were created or deleted."""
+"""After topics were created or deleted, regular expressions are evaluated again at most this
+often."""
 REFRESH_MS_MAX: Final = 600_000
-"""Expressions are matched again after this time even so: permissions may have changed."""
+"""Regular expressions are evaluated again after this time even if no topic has changed, because
+permissions may have."""
 
 
 class SubscribedTopics:
-    """Names, ids and sizes as of the last heartbeat that looked them up."""
+    """This caches the names, ids and partition counts of a group's topics between heartbeats."""
 
     def __init__(self) -> None:
         self.matches: dict[str, Matches] = {}
-        """By regular expression."""
+        """This has the matching topics for each subscribed regular expression."""
         self.sizes: dict[bytes, int] = {}
-        """Number of partitions by topic id."""
+        """This has the number of partitions of each subscribed topic, by topic id."""
         self._names: frozenset[str] = frozenset()
         self._ids: dict[str, bytes] = {}
         self._ids_of: dict[tuple[tuple[str, ...], str], frozenset[bytes]] = {}
@@ -34,14 +36,16 @@ class SubscribedTopics:
 
     @only_reads
     def names_of(self, subscription: Subscription) -> Iterable[str]:
-        """Names of topics, which may not exist."""
+        """Return the topics that the subscription names or that its pattern matches. They need not
+        exist."""
         if not subscription.pattern:
             return subscription.topics
         matches = self.matches.get(subscription.pattern, Matches())
         return matches.topics.union(subscription.topics)
 
     def ids_of(self, subscription: Subscription) -> frozenset[bytes]:
-        """Ids of existing topics. Most members of a group share one set."""
+        """Return the ids of the subscription's existing topics. Equal subscriptions share one
+        cached set."""
         which, ids = (subscription.topics, subscription.pattern), self._ids
         found = self._ids_of.get(which)
         if found is None:
@@ -50,15 +54,16 @@ class SubscribedTopics:
         return found
 
     def match(self, pattern: str, topics: Topics) -> bool:
-        """Match an expression; False if its topics are the same as before. Raises KafkaError."""
+        """Evaluate a regular expression, and return whether its topics have changed. Raise
+        KafkaError if it cannot be evaluated."""
         before = self.matches.get(pattern)
         found = topics.matching(pattern)
         self.matches[pattern] = Matches(found, topics.image, topics.time_ms)
         return before is None or found != before.topics
 
     def match_again(self, topics: Topics) -> list[str]:
-        """Match the expressions again if it is time; returns those with other topics than
-        before."""
+        """Evaluate all regular expressions again if a refresh is due, and return the expressions
+        whose topics have changed."""
         if not self.matches:
             return []
         age_ms = topics.time_ms - min([each.time_ms for each in self.matches.values()])
@@ -75,26 +80,28 @@ class SubscribedTopics:
             return False
 
     def id_of(self, name: str) -> bytes:
-        """Of a topic that the group reads; empty if there is none."""
+        """Return the id of a subscribed topic, or empty bytes if the topic is not subscribed or
+        does not exist."""
         return self._ids.get(name, b"")
 
     @property
     def sizes_by_name(self) -> dict[str, int]:
-        """Number of partitions of each existing topic."""
+        """Return the number of partitions of each existing subscribed topic, by name."""
         return {name: self.sizes[topic_id] for name, topic_id in self._ids.items()}
 
     def is_current(self, topics: Topics) -> bool:
-        """Has the cluster's metadata not changed since the last `look_up`?"""
+        """Return whether the cluster's metadata is unchanged since the last `look_up`."""
         return topics.image == self._image
 
     def subscribe(self, subscriptions: Iterable[Subscription]) -> None:
-        """The subscriptions of all members have changed to these."""
+        """Replace the subscribed topics by those of all members' `subscriptions`. Call `look_up`
+        afterwards."""
         by_value = {(each.topics, each.pattern): each for each in subscriptions}
         self._names = frozenset().union(*map(self.names_of, by_value.values()))
         self._image = -1
 
     def look_up(self, topics: Topics) -> int:
-        """Look up ids and sizes. The result changes when they do."""
+        """Refresh the subscribed topics' ids and partition counts, and return a hash of them."""
         self._image = topics.image
         self._ids_of.clear()
         self._ids = {name: topics.ids[name] for name in self._names if name in topics.ids}

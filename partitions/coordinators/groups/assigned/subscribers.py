@@ -1,4 +1,5 @@
-"""Groups whose members subscribe to topics and get partitions: consumer and share groups."""
+"""The base of consumer and share groups, whose members subscribe to topics and are assigned
+partitions."""
 
 from __future__ import annotations
 
@@ -24,15 +25,16 @@ from raftlog.only_reads import only_reads
 
 
 class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnswer]):
-    """A kind of these groups has its records, its assignors and its `claims`."""
+    """This handles the heartbeats of consumer and share groups. A subclass supplies its record
+    layout, its assignors and its `claims`."""
 
     blank = Subscription()
     assignors: ClassVar[Mapping[str, Assignor]]
 
     @abstractmethod
     def is_full(self, request: MemberHeartbeat) -> bool:
-        """Has the request every field? Then the member may have missed an answer, and is told its
-        partitions again."""
+        """Return whether the heartbeat has every field set. The member may then have missed a
+        response, so it is sent its assignment again."""
 
     def heartbeat(self, now_us: int, request: MemberHeartbeat, topics: Topics) -> HeartbeatAnswer:
         member = self._sender(request)
@@ -58,7 +60,8 @@ class SubscriberGroup(AssignedGroup[Subscription, MemberHeartbeat, HeartbeatAnsw
         return HeartbeatAnswer(self._leave(now_us, request), request.epoch)
 
     def update_epoch(self, topics: Topics) -> None:
-        """Begin a new epoch if members, their topics, or the sizes of these have changed."""
+        """Begin a new group epoch if the members, their subscriptions, or the topics' partition
+        counts have changed."""
         rematched = self._topics.match_again(topics)
         for pattern in rematched:
             self._change(KeyKind.PATTERN, pattern)

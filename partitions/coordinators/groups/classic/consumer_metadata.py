@@ -1,7 +1,8 @@
-"""What consumers of the classic protocol say in their metadata, and get as their assignment.
+"""Decodes and encodes the subscriptions and assignments of consumers that use the classic protocol.
 
-A classic group only reads the topics at its beginning, which keep their offsets. When members of
-both protocols are in one group, the broker does what otherwise the group's leader does.
+A classic group only reads the topic names at the start of a subscription, because the offsets of
+subscribed topics must not expire. When a group has members of both protocols, the broker takes over
+the work of the group's leader, and needs the whole format.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from partitions.coordinators.runtime.state import BadRecord
 from partitions.wire.errors import MalformedFrame
 
 CONSUMER: Final = "consumer"
-"""The protocol type of consumers."""
+"""Consumers send this protocol type in JoinGroup, unlike Kafka Connect's workers, for example."""
 _VERSION: Final = Struct(">h")
 _VERSION_MAX: Final = 3
 _INT16, _INT32 = Struct(">h").unpack_from, Struct(">i").unpack_from
@@ -27,12 +28,14 @@ _M = TypeVar("_M", bound=wire.Message)
 def decode_subscription(
     data: bytes,
 ) -> wire.consumer_protocol_subscription.ConsumerProtocolSubscription:
-    """Raises BadRecord."""
+    """Decode the metadata that a consumer sends in JoinGroup. Raise BadRecord if it is
+    malformed."""
     return _decode(wire.consumer_protocol_subscription.ConsumerProtocolSubscription, data)
 
 
 def decode_assignment(data: bytes) -> list[tuple[str, int]]:
-    """Topics and partitions; raises BadRecord."""
+    """Decode a consumer's assignment into (topic, partition) pairs. Raise BadRecord if it is
+    malformed."""
     kind = wire.consumer_protocol_assignment.ConsumerProtocolAssignment
     return flat(_decode(kind, data).assigned_partitions) if data else []
 
@@ -43,12 +46,12 @@ def flat(
         | wire.consumer_protocol_subscription.TopicPartition
     ],
 ) -> list[tuple[str, int]]:
-    """Topics and partitions, from structs with the partitions of one topic each."""
+    """Flatten a list of topics with their partitions into (topic, partition) pairs."""
     return [(each.topic, partition) for each in topics for partition in each.partitions]
 
 
 def encode_assignment(partitions: Mapping[str, Sequence[int]]) -> bytes:
-    """In the first version, which all clients read."""
+    """Encode a consumer's assignment in version 0, which every client can read."""
     types = wire.consumer_protocol_assignment
     topics = [
         types.TopicPartition(topic=name, partitions=list(numbers))
@@ -59,7 +62,8 @@ def encode_assignment(partitions: Mapping[str, Sequence[int]]) -> bytes:
 
 
 def _decode(kind: type[_M], data: bytes) -> _M:
-    """Later versions only have more fields at the end."""
+    """Decode a structure that begins with its version. Newer versions only append fields, so they
+    are read as the newest known one."""
     if len(data) < _VERSION.size:
         raise BadRecord("a consumer's metadata has no version")
     (version,) = _VERSION.unpack_from(data)
@@ -70,8 +74,11 @@ def _decode(kind: type[_M], data: bytes) -> _M:
 
 
 def topics_of(protocol_type: str | None, members: Iterable[ClassicMember]) -> frozenset[str] | None:
-    """The topics of all members; None if unknown, then it may be any. Each of a member's protocols
-    counts: a rebalance may choose any."""
+    """Return the topics to which any member subscribes, or None if that is unknown and could be any
+    topic.
+
+    All protocols of a member count, because a rebalance may choose any of them.
+    """
     found: set[str] = set()
     for member in members:
         for _, metadata in member.protocols:
@@ -83,7 +90,8 @@ def topics_of(protocol_type: str | None, members: Iterable[ClassicMember]) -> fr
 
 
 def subscribed(metadata: bytes) -> list[str] | None:
-    """The topics of one consumer's subscription; None if it is not one."""
+    """Return the topic names in a consumer's JoinGroup metadata, or None if the bytes are not a
+    subscription."""
     try:
         (count,) = _INT32(metadata, 2)
         at, topics = 6, []

@@ -1,4 +1,5 @@
-"""A classic consumer group: validates the requests of its members."""
+"""Validates the requests of a classic group's members, and passes them to the state machine in
+`rebalance`."""
 
 from __future__ import annotations
 
@@ -30,19 +31,19 @@ _IN_GENERATION = (ClassicGroupState.COMPLETING_REBALANCE, ClassicGroupState.STAB
 
 
 MEMBER_BYTES = 1024
-"""Approximate memory of a member, without its metadata."""
+"""A member takes about this much memory, not counting its protocol metadata."""
 
 
 class ClassicGroup:
-    """One group. All times are monotonic microseconds.
+    """This is the state machine of one classic group. All times are monotonic microseconds.
 
-    After every call that takes a time, and after `drop` and `delete`, take `effects` and read
-    `deadline`. After a pause of the process, handle the received requests before `tick`: they
-    extend sessions that would expire otherwise.
+    After every call that takes a time, and after `drop` and `delete`, the caller must take
+    `effects` and read `deadline`. After a pause of the process, handle the received requests before
+    `tick`: they extend sessions that would otherwise expire.
     """
 
     def __init__(self, group_id: str, settings: ClassicGroupSettings) -> None:
-        """An empty group without a record in the log."""
+        """Create an empty group that has no record in the log yet."""
         self.group_id = group_id
         self.settings = settings
         self._phases = Phases(settings)
@@ -51,8 +52,8 @@ class ClassicGroup:
     def restored(
         cls, group_id: str, settings: ClassicGroupSettings, snapshot: GroupSnapshot, now_us: int
     ) -> ClassicGroup:
-        """The group from its last record in the log: Empty without members, else Stable.
-        Every member gets a full session from now."""
+        """Rebuild a group from its last record in the log. It is Stable, or Empty if the record has
+        no members. Every member starts a full session."""
         group = cls(group_id, settings)
         group._phases = Phases(settings, snapshot)
         group._phases.load(snapshot, now_us)
@@ -61,36 +62,42 @@ class ClassicGroup:
     @property
     @only_reads
     def state(self) -> ClassicGroupState:
-        """The group's current state."""
+        """Return the group's state, such as Stable or PreparingRebalance."""
         return self._phases.state
 
     @property
     def generation(self) -> int:
-        """The current generation; it only increases."""
+        """Return the generation id, which increases with each rebalance and never decreases."""
         return self._phases.generation
 
     @property
     @only_reads
     def size(self) -> int:
-        """Number of members."""
+        """Return the number of members."""
         return len(self._phases.members)
 
     @property
     @only_reads
     def protocol_type(self) -> str | None:
-        """The members' protocol type ('consumer', 'connect'); None if there never was a member."""
+        """Return the members' protocol type, such as 'consumer' or 'connect', or None if there
+        never was a member."""
         return self._phases.protocol_type
 
     @property
     @only_reads
     def topics(self) -> frozenset[str] | None:
-        """Those that its members subscribe to; None if unknown, then it may be any."""
+        """Return the topics to which the members subscribe, or None if that is unknown and could be
+        any topic."""
         return topics_of(self.protocol_type, self._phases.members)
 
     @property
     def idle(self) -> bool:
-        """Is the group Empty, without reserved member ids and pending records? Without committed
-        offsets it may then be dropped (after `delete`, if `snapshot` is not None)."""
+        """Return whether the group is Empty, and has neither reserved member ids nor uncommitted
+        records.
+
+        An idle group without committed offsets may be dropped; call `delete` first if `snapshot` is
+        not None.
+        """
         phases = self._phases
         return phases.state is ClassicGroupState.EMPTY and not (
             phases.pending or phases.writing.busy
@@ -98,27 +105,31 @@ class ClassicGroup:
 
     @property
     def gone(self) -> bool:
-        """Is the group deleted, with its tombstone committed, or dropped? Until then a group that
-        is being deleted answers COORDINATOR_NOT_AVAILABLE, so that clients retry."""
+        """Return whether the group was dropped, or is deleted and its tombstone committed.
+
+        Until then a group that is being deleted answers COORDINATOR_NOT_AVAILABLE, so that clients
+        retry.
+        """
         return self.state is ClassicGroupState.DEAD and not self._phases.writing.busy
 
     @property
     def held_bytes(self) -> int:
-        """Approximate memory of its members and reserved member ids."""
+        """Estimate the memory that the members and the reserved member ids take."""
         members, pending = self._phases.members, self._phases.pending
         held = members.held_bytes + members.assigned_bytes
         return held + MEMBER_BYTES * (len(members) + len(pending))
 
     @property
     def deadline(self) -> int | None:
-        """The time for the next `tick`; None if there is no deadline. It may be earlier than
-        necessary."""
+        """Return when `tick` must be called next, or None if there is no deadline. The time may be
+        earlier than necessary."""
         return self._phases.due_us
 
     # Joining
 
     def join(self, now_us: int, ticket: Ticket, request: JoinRequest) -> None:
-        """A JoinGroup: one JoinAnswer for `ticket`, now or later."""
+        """Handle a JoinGroup request. `effects` will have one JoinAnswer for `ticket`, now or
+        later."""
         refusal = self._join_refusal(request)
         if refusal is not ErrorCode.NONE:
             self._answer_join(ticket, refusal, request.member_id)
@@ -145,8 +156,11 @@ class ClassicGroup:
         return ErrorCode.NONE
 
     def _has_capacity(self, request: JoinRequest) -> bool:
-        """During a rebalance only the members that have joined count: so a group that is too large
-        loses its slowest members. A static member that rejoins does not count as a new one."""
+        """Return whether `group.max.size` lets the sender join.
+
+        During a rebalance only the members that have rejoined count, so a group that is too large
+        loses its slowest members. A static member that rejoins does not count as a new one.
+        """
         if self.state is ClassicGroupState.EMPTY:
             return True
         members = self._phases.members
@@ -187,8 +201,8 @@ class ClassicGroup:
             self._add_member(now_us, ticket, request.new_member_id, request)
 
     def _hand_out_id(self, now_us: int, request: JoinRequest) -> None:
-        """Return a new member id. If the client never receives it, only the id remains, not a
-        member (KIP-394)."""
+        """Reserve a member id, with which the client must join again (KIP-394). If the response is
+        lost, only the reservation remains, and no orphaned member."""
         pending = self._phases.pending
         if len(pending) >= self.settings.pending_members_max:
             del pending[min(pending, key=pending.__getitem__)]
@@ -211,8 +225,12 @@ class ClassicGroup:
         phases.changed(now_us, because(RebalanceCause.JOINED, member, request.reason))
 
     def _join_again(self, now_us: int, ticket: Ticket, request: JoinRequest) -> None:
-        """A member without changes gets the same answer again: the first may have been lost. In a
-        stable group a join of the leader starts a rebalance."""
+        """Handle a JoinGroup from a known member.
+
+        If its metadata is unchanged it gets the current generation again, because the first
+        response may have been lost. A join by the leader of a stable group always starts a
+        rebalance.
+        """
         phases = self._phases
         member = phases.members.require(request.member_id, request.group_instance_id)
         if isinstance(member, ErrorCode):
@@ -238,7 +256,8 @@ class ClassicGroup:
     # Syncing
 
     def sync(self, now_us: int, ticket: Ticket, request: SyncRequest) -> None:
-        """A SyncGroup: one SyncAnswer for `ticket`, now or later."""
+        """Handle a SyncGroup request. `effects` will have one SyncAnswer for `ticket`, now or
+        later."""
         phases = self._phases
         member = self._sync_member(request)
         if isinstance(member, ErrorCode):
@@ -253,7 +272,8 @@ class ClassicGroup:
                 phases.assign(request.assignments or {})
 
     def _sync_member(self, request: SyncRequest) -> ClassicMember | ErrorCode:
-        """The member that sent a SyncGroup, or the error."""
+        """Validate a SyncGroup request, and return the member that sent it, or the error for the
+        response."""
         phases = self._phases
         member = self._require(request.member_id, request.group_instance_id)
         if isinstance(member, ErrorCode):
@@ -275,7 +295,8 @@ class ClassicGroup:
     # Heartbeats and leaving
 
     def heartbeat(self, now_us: int, request: HeartbeatRequest) -> ErrorCode:
-        """A Heartbeat's answer."""
+        """Handle a Heartbeat request, and return its error code. REBALANCE_IN_PROGRESS tells the
+        member to rejoin."""
         member = self._require(request.member_id, request.group_instance_id)
         if isinstance(member, ErrorCode):
             return member
@@ -287,7 +308,8 @@ class ClassicGroup:
         return ErrorCode.NONE
 
     def leave(self, now_us: int, requests: Sequence[LeaveRequest]) -> list[ErrorCode]:
-        """Members leave, one error code each in the order of `requests`; at most one rebalance."""
+        """Remove the members of a LeaveGroup request, and return an error code for each, in order.
+        At most one rebalance begins."""
         phases = self._phases
         pending = len(phases.pending)
         left: list[Rebalance] = []
@@ -322,7 +344,8 @@ class ClassicGroup:
         *,
         transactional: bool = False,
     ) -> ErrorCode:
-        """May this member commit offsets? If so, its session is extended."""
+        """Return NONE and extend the member's session if it may commit offsets; otherwise return
+        the error."""
         if self.state is ClassicGroupState.DEAD:
             return ErrorCode.COORDINATOR_NOT_AVAILABLE
         if generation_id < 0 and self.state is ClassicGroupState.EMPTY:
@@ -349,36 +372,40 @@ class ClassicGroup:
     # Calls of the coordinator
 
     def tick(self, now_us: int) -> None:
-        """Handle expired deadlines."""
+        """Act on the session, join and sync timeouts that have expired."""
         self._phases.tick(now_us)
 
     def forget(self, now_us: int, ticket: Ticket) -> None:
-        """The connection behind `ticket` is closed: it gets no answer. Its member stays for one
-        session from now, and counts as joined. Unknown tickets are ignored."""
+        """Abandon the pending request `ticket`, whose connection has closed. Its member stays for
+        one more session, and counts as joined. Unknown tickets are ignored."""
         self._phases.forget(now_us, ticket)
 
     def persisted(self, now_us: int, token: int, error: ErrorCode) -> None:
-        """The record of Persist `token` is committed (NONE), or was refused with `error`."""
+        """Report the outcome of the `Persist` effect with this token: NONE if its record is
+        committed, or else the error."""
         self._phases.writing.done(now_us, token, error)
 
     def drop(self, error: ErrorCode) -> None:
-        """Leadership is lost: answer all pending requests with `error`; the group is Dead."""
+        """Answer all pending requests with `error` and make the group Dead, as when the coordinator
+        has lost its leadership."""
         self._phases.writing.give_up()
         self._phases.end(error)
 
     def rebalance(self, now_us: int, why: Rebalance) -> None:
-        """Make all members join again."""
+        """Start a rebalance, in which all members must join again."""
         self._phases.rebalance(now_us, why)
 
     def take_rebalance(self) -> Rebalance | None:
-        """The rebalance that has begun since the last call."""
+        """Return the rebalance that has begun since the last call, or None."""
         begun, self._phases.begun = self._phases.begun, None
         return begun
 
     def delete(self) -> ErrorCode:
-        """NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, or NONE: then the effects have a Persist of a
-        tombstone and the group is Dead; it is deleted when that is committed (and Empty again if it
-        is refused)."""
+        """Begin to delete an empty group, or return NON_EMPTY_GROUP or GROUP_ID_NOT_FOUND.
+
+        After NONE the group is Dead, and `effects` has its tombstone. The group is deleted when the
+        tombstone is committed, and becomes Empty again if the write is refused.
+        """
         if self.state is ClassicGroupState.DEAD:
             return ErrorCode.GROUP_ID_NOT_FOUND
         if self.state is not ClassicGroupState.EMPTY:
@@ -394,7 +421,7 @@ class ClassicGroup:
 
     @only_reads
     def describe(self) -> GroupDescription:
-        """The group in DescribeGroups."""
+        """Return the group's state and members for a DescribeGroups response."""
         phases = self._phases
         protocol = phases.protocol if self.state is ClassicGroupState.STABLE else None
         return GroupDescription(
@@ -406,13 +433,17 @@ class ClassicGroup:
         )
 
     def snapshot(self) -> GroupSnapshot | None:
-        """The group's last record, including a pending Persist: the record that a rewrite of the
-        log must write again. None if there is no record, or a tombstone. It differs from the state
-        in memory: members of a generation without assignments are never written."""
+        """Return the group's latest record, committed or still pending, or None if there is none or
+        it is a tombstone.
+
+        The record can differ from the state in memory, because a generation's members are written
+        only once they have assignments.
+        """
         return self._phases.writing.last
 
     def effects(self) -> list[Effect]:
-        """The effects since the last call, in order."""
+        """Return the responses to send and the records to write that have accumulated since the
+        last call, in order."""
         waiting = self._phases.waiting
         taken, waiting.effects = waiting.effects, []
         return taken

@@ -1,4 +1,4 @@
-"""The members of a group, their common protocols and their leader."""
+"""Tracks the members of a classic group, the protocols that they all support, and their leader."""
 
 from __future__ import annotations
 
@@ -15,16 +15,18 @@ from partitions.errors import ErrorCode
 from raftlog.only_reads import only_reads
 
 PROTOCOL_BYTES = 200
-"""Approximate memory of a protocol, without its name and metadata."""
+"""One protocol of a member takes about this much memory, not counting its name and metadata."""
 
 
 @dataclass(eq=False, slots=True)
 class ClassicMember:
-    """One member. `ClassicMembers` counts: change `protocols`, `join_ticket` and `lost` there."""
+    """This is one member of a classic group. Change `protocols`, `join_ticket` and `lost` only
+    through `ClassicMembers`, which keeps counts of them."""
 
     member_id: str
     group_instance_id: str | None
-    """Instance id of a static member (KIP-345), which keeps its assignment over restarts."""
+    """Only a static member (KIP-345) has an instance id, with which it keeps its assignment across
+    restarts."""
     client_id: str
     client_host: str
     session_timeout_ms: int
@@ -36,13 +38,15 @@ class ClassicMember:
     join_ticket: Ticket | None = None
     sync_ticket: Ticket | None = None
     lost: bool = False
-    """Its connection broke while it waited for an answer, and it has not sent a request since."""
+    """The member's connection broke while it waited for a response, and it has sent no request
+    since."""
     deadline_us: int | None = None
-    """End of its session; None while it waits for an answer."""
+    """The member is removed at this time. This is None while it waits for a response, unless it is
+    new."""
 
     @classmethod
     def asking(cls, member_id: str, request: JoinRequest) -> ClassicMember:
-        """A member from its JoinGroup request."""
+        """Create a member from its JoinGroup request."""
         return cls(
             member_id,
             request.group_instance_id,
@@ -55,7 +59,8 @@ class ClassicMember:
 
     @classmethod
     def restored(cls, snapshot: MemberSnapshot, protocol: str | None) -> ClassicMember:
-        """A member from the group's record: it has one protocol until it joins again."""
+        """Create a member from the group's stored record. It supports only the stored protocol
+        until it joins again."""
         return cls(
             snapshot.member_id,
             snapshot.group_instance_id,
@@ -69,23 +74,27 @@ class ClassicMember:
 
     @property
     def waiting(self) -> bool:
-        """Does it wait for an answer? Then it sends no heartbeats."""
+        """Return whether the member waits for a JoinGroup or SyncGroup response, during which it
+        sends no heartbeats."""
         return self.join_ticket is not None or self.sync_ticket is not None
 
     @property
     def has_joined(self) -> bool:
-        """Has it joined the next generation, or lost its connection?"""
+        """Return whether a rebalance need not wait for this member, because it has rejoined or lost
+        its connection."""
         return self.join_ticket is not None or self.lost
 
     def metadata(self, protocol: str | None) -> bytes:
-        """Its metadata for `protocol`; empty if there is none."""
+        """Return the metadata that the member sent for `protocol`, or empty bytes if it does not
+        support that protocol."""
         for name, metadata in self.protocols:
             if name == protocol:
                 return metadata
         return b""
 
     def snapshot(self, protocol: str | None, assignment: bytes) -> MemberSnapshot:
-        """The member in a generation with `protocol`."""
+        """Return an immutable copy of the member, with its metadata for `protocol` and with
+        `assignment`."""
         return MemberSnapshot(
             self.member_id,
             self.group_instance_id,
@@ -99,13 +108,13 @@ class ClassicMember:
 
 
 def size_of(protocols: Protocols) -> int:
-    """Approximate memory of a member's protocols."""
+    """Estimate how many bytes of memory a member's protocols take."""
     return sum(PROTOCOL_BYTES + len(name) + len(metadata) for name, metadata in protocols)
 
 
 class ClassicMembers:
-    """Members by id in the order of joining. Counts are maintained, so that a join does not iterate
-    over all members."""
+    """This holds a classic group's members in the order of joining. It maintains counts, so that a
+    join does not iterate over all members."""
 
     __slots__ = (
         "_by_id",
@@ -122,13 +131,13 @@ class ClassicMembers:
         self._static: dict[str, str] = {}  # instance id -> member id
         self._supporters: dict[str, int] = {}  # protocol -> members that support it
         self.held_bytes = 0
-        """Size of the members' protocols."""
+        """The members' protocols and their metadata take about this much memory."""
         self.assigned_bytes = 0
-        """Size of this generation's assignments."""
+        """This is the total size of the current generation's assignments."""
         self.joined = 0
-        """Number of members that have joined the next generation or lost their connection."""
+        """This counts the members that have joined the next generation or lost their connection."""
         self.leader: str | None = None
-        """Member id of the group's leader; None without members."""
+        """This is the member id of the group's leader, or None if the group has no members."""
 
     @only_reads
     def __len__(self) -> int:
@@ -143,18 +152,18 @@ class ClassicMembers:
 
     @only_reads
     def get(self, member_id: str) -> ClassicMember | None:
-        """The member with this id, or None."""
+        """Return the member with this id, or None."""
         return self._by_id.get(member_id)
 
     def static(self, group_instance_id: str | None) -> ClassicMember | None:
-        """The member with this instance id, or None."""
+        """Return the static member with this instance id, or None."""
         if group_instance_id is None or group_instance_id not in self._static:
             return None
         return self._by_id[self._static[group_instance_id]]
 
     def require(self, member_id: str, group_instance_id: str | None) -> ClassicMember | ErrorCode:
-        """The member that sent a request; UNKNOWN_MEMBER_ID if there is none, FENCED_INSTANCE_ID if
-        another member has taken over its instance id."""
+        """Return the member that sent a request, or the error: UNKNOWN_MEMBER_ID, or
+        FENCED_INSTANCE_ID if another member has taken over its instance id."""
         if group_instance_id is not None:
             holder = self._static.get(group_instance_id)
             if holder is None:
@@ -185,7 +194,8 @@ class ClassicMembers:
             self.assigned_bytes = 0
 
     def replace(self, old: ClassicMember, new: ClassicMember) -> None:
-        """Replace `old` by `new` with the same instance id, including its leadership."""
+        """Replace a static member by `new`, which has the same instance id. If `old` led the group,
+        `new` does now."""
         leads = self.leader == old.member_id
         self.remove(old)
         self.add(new)
@@ -201,20 +211,22 @@ class ClassicMembers:
         member.rebalance_timeout_ms = max(request.rebalance_timeout_ms, 0)
 
     def set_join_ticket(self, member: ClassicMember, ticket: Ticket | None) -> None:
-        """The member waits for the next generation under `ticket`, or (None) no longer."""
+        """Set the JoinGroup request in which the member waits for the next generation, or clear it
+        with None."""
         self.joined -= member.has_joined
         member.join_ticket, member.lost = ticket, False
         self.joined += member.has_joined
 
     def set_lost(self, member: ClassicMember, lost: bool) -> None:
-        """The member's connection broke while it waited, or (False) it was heard of again."""
+        """Record that the member's connection broke while it waited, or with False that it has sent
+        a request again."""
         self.joined -= member.has_joined
         member.lost = lost
         self.joined += member.has_joined
 
     def elect(self) -> bool:
-        """Ensure that the leader is one of the members that wait for the next generation; False if
-        there are none."""
+        """Make sure that the group's leader is a member with a pending JoinGroup. Return False if
+        no member has one."""
         leader = self._by_id[self.leader] if self.leader is not None else None
         if leader is None or leader.join_ticket is None:
             for member in self:
@@ -225,7 +237,7 @@ class ClassicMembers:
         return True
 
     def supports(self, protocols: Protocols) -> bool:
-        """Is there one of `protocols` that all members support?"""
+        """Return whether at least one of `protocols` is supported by all members."""
         return any(self._supporters.get(name, 0) == len(self._by_id) for name, _ in protocols)
 
     def choose_protocol(self) -> str:
@@ -240,7 +252,7 @@ class ClassicMembers:
         return max(votes, key=votes.__getitem__)
 
     def rebalance_timeout_us(self) -> int:
-        """The longest rebalance time-out of all members; 0 without members."""
+        """Return the longest rebalance timeout of all members, or 0 if there are none."""
         return 1000 * max((member.rebalance_timeout_ms for member in self), default=0)
 
     def _count(self, member: ClassicMember, change: int) -> None:

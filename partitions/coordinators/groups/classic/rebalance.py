@@ -1,8 +1,7 @@
-"""The states of a group and their transitions.
+"""The states of a classic group, and the transitions between them.
 
-`Phases` has the members, generations, deadlines and pending answers; `group` validates requests.
-States change only here. Each request is answered once: an answer removes the ticket from its
-member.
+`Phases` has the members, generations, deadlines and pending responses; `group` validates requests.
+Each request is answered once, because a response removes the request's ticket from its member.
 """
 
 from __future__ import annotations
@@ -30,19 +29,22 @@ from partitions.coordinators.runtime.state import to_client
 from partitions.errors import ErrorCode
 
 POSTPONE_US_MIN = 1_000_000
-"""Minimum interval before a rebalance without members is repeated."""
+"""If no member has rejoined by the end of a rebalance, the group waits at least this long before it
+checks again."""
 _REBALANCING = ErrorCode.REBALANCE_IN_PROGRESS
 Then: TypeAlias = Callable[[int, ErrorCode], None]
-"""Called with the time when the record is committed (NONE) or refused."""
+"""This callback gets the current time and the outcome of a write: NONE if the record is committed,
+or the error."""
 
 
 def because(cause: RebalanceCause, member: ClassicMember, client_reason: str = "") -> Rebalance:
-    """A rebalance that this member causes."""
+    """Describe, for the broker's log, a rebalance that this member causes."""
     return Rebalance(cause, member.member_id, member, client_reason)
 
 
 class Phases:
-    """The state of one group."""
+    """This holds the state of one classic group, and takes the group through the phases of a
+    rebalance."""
 
     def __init__(self, settings: ClassicGroupSettings, loaded: GroupSnapshot | None = None) -> None:
         self.settings = settings
@@ -52,14 +54,16 @@ class Phases:
         self.protocol: str | None = None
         self.members = ClassicMembers()
         self.pending: dict[str, int] = {}
-        """Member ids returned with MEMBER_ID_REQUIRED -> when they expire."""
+        """This maps each member id that was returned with MEMBER_ID_REQUIRED, and not used yet, to
+        its time of expiry."""
         self.waiting = PendingAnswers()
         self.writing = PendingRecords(loaded)
         self.due_us: int | None = None
-        """Lower bound of all deadlines. Setting a deadline lowers it if necessary, and a tick makes
-        it exact: so a heartbeat does not iterate over the other members."""
+        """No deadline of the group is earlier than this. Setting a deadline lowers it if
+        necessary, and only a tick makes it exact, so that a heartbeat does not iterate over the
+        other members."""
         self.begun: Rebalance | None = None
-        """The last rebalance, until the coordinator takes it."""
+        """This describes the latest rebalance until the coordinator takes it for its log."""
         self._unsynced: set[str] = set()  # members of this generation that have not synced
         self._assigned = False  # this generation's assignments are being written
         self._join_deadline_us: int | None = None
@@ -70,7 +74,8 @@ class Phases:
     # Members
 
     def load(self, snapshot: GroupSnapshot, now_us: int) -> None:
-        """Load a record; every member gets a full session."""
+        """Restore the generation and its members from the group's record. Every member starts a
+        full session."""
         self.generation = snapshot.generation
         self.protocol_type = snapshot.protocol_type or None
         self.protocol = snapshot.protocol
@@ -96,7 +101,7 @@ class Phases:
         self.wake(member.deadline_us)
 
     def wake(self, at_us: int) -> None:
-        """Make sure that `tick` is called at `at_us`."""
+        """Lower `due_us` if necessary, so that `tick` is called no later than `at_us`."""
         if self.due_us is None or at_us < self.due_us:
             self.due_us = at_us
 
@@ -108,7 +113,8 @@ class Phases:
         self.members.remove(member)
 
     def replace(self, old: ClassicMember, new: ClassicMember) -> None:
-        """A static member rejoined as `new`: `old` is fenced."""
+        """Replace a static member by its new incarnation, and fence the pending requests of the old
+        one."""
         self.waiting.refuse_join(self.members, old, ErrorCode.FENCED_INSTANCE_ID, old.member_id)
         self.waiting.refuse_sync(old, ErrorCode.FENCED_INSTANCE_ID)
         if old.member_id in self._unsynced:
@@ -119,8 +125,11 @@ class Phases:
     # Pending answers
 
     def wait_join(self, now_us: int, member: ClassicMember, ticket: Ticket) -> None:
-        """The member joins the next generation. A new member may not know its id yet and cannot
-        send heartbeats, so its wait has a time-out."""
+        """Hold the member's JoinGroup until the next generation begins, and suspend its session.
+
+        A new member's wait has a timeout, because it may not know its id yet and cannot send
+        heartbeats.
+        """
         self.waiting.join(self.members, member, ticket)
         member.deadline_us = None
         if member.is_new:
@@ -128,20 +137,23 @@ class Phases:
             self.wake(member.deadline_us)
 
     def wait_sync(self, member: ClassicMember, ticket: Ticket) -> None:
-        """The member waits for its assignment."""
+        """Hold the member's SyncGroup until the assignments are committed, and suspend its
+        session."""
         self.members.set_lost(member, False)
         self.waiting.sync(member, ticket)
         member.deadline_us = None
         self.synced(member)
 
     def synced(self, member: ClassicMember) -> None:
-        """The member sent its sync of this generation."""
+        """Record that the member has sent its SyncGroup for this generation. The last one cancels
+        the sync timeout."""
         self._unsynced.discard(member.member_id)
         if not self._unsynced:
             self._sync_deadline_us = None
 
     def generation_for(self, member: ClassicMember, ticket: Ticket) -> JoinAnswer:
-        """The answer to a member's JoinGroup for this generation; the leader's has all members."""
+        """Build a member's JoinGroup response for the current generation. The leader's response
+        lists all members."""
         leads = member.member_id == self.members.leader
         return JoinAnswer(
             ticket,
@@ -155,14 +167,14 @@ class Phases:
         )
 
     def assignment_for(self, member: ClassicMember, ticket: Ticket) -> SyncAnswer:
-        """The answer to a member's SyncGroup with its assignment; the group must be Stable."""
+        """Build a member's SyncGroup response with its assignment. The group must be Stable."""
         return SyncAnswer(
             ticket, ErrorCode.NONE, self.protocol_type, self.protocol, member.assignment
         )
 
     def forget(self, now_us: int, ticket: Ticket) -> None:
-        """The connection behind `ticket` is closed. Its member stays for one session from now; no
-        rebalance waits for it unless it sends another request."""
+        """Abandon the pending request `ticket`, whose connection has closed. Its member stays for
+        one more session, and no rebalance waits for it unless it sends another request."""
         member = self.waiting.forget(self.members, ticket)
         if member is not None:
             self.alive(now_us, member)
@@ -171,7 +183,8 @@ class Phases:
     # PreparingRebalance
 
     def changed(self, now_us: int, why: Rebalance) -> None:
-        """The members or their protocols changed: rebalance, or check whether all have joined."""
+        """Start a rebalance after the members or their protocols have changed. If one is under way,
+        check whether all members have joined."""
         if self.state is ClassicGroupState.PREPARING_REBALANCE:
             self.complete_if_joined(now_us)
         else:
@@ -196,7 +209,8 @@ class Phases:
         self.complete_if_joined(now_us)
 
     def member_came(self) -> None:
-        """A member was added: an initial rebalance is delayed again."""
+        """Record that a member was added, which extends the initial rebalance delay of a previously
+        empty group."""
         self._member_came = True
 
     def complete_if_joined(self, now_us: int) -> None:
@@ -224,7 +238,8 @@ class Phases:
             self._next_generation(now_us)
 
     def _next_generation(self, now_us: int) -> None:
-        """Remove members that did not join; static ones stay, so that they can restart."""
+        """End the join phase, and remove the members that did not join. Static members stay, so
+        that they can restart."""
         self._initial_end_us = self._join_deadline_us = None
         for member in list(self.members):
             if not member.has_joined and member.group_instance_id is None:
@@ -263,10 +278,13 @@ class Phases:
         self.wake(self._sync_deadline_us)
 
     def assign(self, assignments: Mapping[str, bytes]) -> None:
-        """Use the leader's assignments for this generation; later ones are ignored."""
+        """Write the leader's assignments for this generation to the log. Repeated calls in the same
+        generation are ignored."""
         if self._assigned:
             return
         self._assigned = True
+        # Members get their assignments only in `_on_assigned`, after the commit. Otherwise a member
+        # could consume with an assignment that the next coordinator does not know.
         mine = {m.member_id: assignments.get(m.member_id, b"") for m in self.members}
         then = partial(self._on_assigned, self.generation, mine)
         self._write(self._snapshot(mine), then)
@@ -333,7 +351,7 @@ class Phases:
         )
 
     def tick(self, now_us: int) -> None:
-        """Handle expired deadlines."""
+        """Act on the session, join and sync timeouts that have expired, and recompute `due_us`."""
         if self.due_us is None or now_us < self.due_us:
             return
         self._expire_members(now_us)
@@ -368,7 +386,7 @@ class Phases:
                 yield member.deadline_us
 
     def end(self, error: ErrorCode) -> None:
-        """The group is Dead: answer all pending requests with the error, and clear all
+        """Make the group Dead: answer all pending requests with `error`, and clear all members and
         deadlines."""
         for member in self.members:
             self.waiting.refuse_join(self.members, member, error, member.member_id)
@@ -382,24 +400,29 @@ class Phases:
 
 
 class PendingAnswers:
-    """Tickets and their members. An answer removes the ticket from its member, so no request is
-    answered twice. A member's second request answers its first one, so none is left open."""
+    """This tracks the JoinGroup and SyncGroup requests that wait for a response, each as a ticket.
+
+    A response removes the ticket from its member, so no request is answered twice. A member's
+    second request makes its first one fail, so none is left open.
+    """
 
     __slots__ = ("_by_ticket", "effects")
 
     def __init__(self) -> None:
         self.effects: list[Effect] = []
-        """The answers and the group's records, in order."""
+        """The responses to send and the records to write collect here, in order."""
         self._by_ticket: dict[Ticket, ClassicMember] = {}
 
     def join(self, members: ClassicMembers, member: ClassicMember, ticket: Ticket) -> None:
-        """The member waits for a generation. Raises ValueError if the ticket is in use."""
+        """Register the member's JoinGroup, and fail an earlier one. Raise ValueError if the ticket
+        is in use."""
         self.refuse_join(members, member, ErrorCode.REBALANCE_IN_PROGRESS, member.member_id)
         self._register(ticket, member)
         members.set_join_ticket(member, ticket)
 
     def sync(self, member: ClassicMember, ticket: Ticket) -> None:
-        """The member waits for its assignment. Raises ValueError if the ticket is in use."""
+        """Register the member's SyncGroup, and fail an earlier one. Raise ValueError if the ticket
+        is in use."""
         self.refuse_sync(member, ErrorCode.REBALANCE_IN_PROGRESS)
         self._register(ticket, member)
         member.sync_ticket = ticket
@@ -453,12 +476,13 @@ class _Write(NamedTuple):
 
 
 class PendingRecords:
-    """The pending records in order, and the group's state once all are committed."""
+    """This tracks a classic group's uncommitted records in order, and remembers the last committed
+    one."""
 
     __slots__ = ("_committed", "_committed_token", "_under_way", "_written")
 
     def __init__(self, committed: GroupSnapshot | None = None) -> None:
-        """`committed`: the loaded record."""
+        """`committed` is the group's record that was loaded from the log, if there is one."""
         self._committed = committed
         self._committed_token = 0
         self._written = 0  # the last token
@@ -466,24 +490,25 @@ class PendingRecords:
 
     @property
     def busy(self) -> bool:
-        """Is any record pending?"""
+        """Return whether any record of the group still waits for the outcome of its write."""
         return bool(self._under_way)
 
     @property
     def last(self) -> GroupSnapshot | None:
-        """The group's last record, committed or pending; None if there is none, or a tombstone."""
+        """Return the group's latest record, committed or pending, or None if there is none or it is
+        a tombstone."""
         if self._under_way:
             return next(reversed(self._under_way.values())).snapshot
         return self._committed
 
     def write(self, snapshot: GroupSnapshot | None, then: Then) -> Persist:
-        """The effect that writes the record; `then` is called with its outcome."""
+        """Return the effect that writes the record. `then` is called later with the outcome."""
         self._written += 1
         self._under_way[self._written] = _Write(snapshot, then)
         return Persist(self._written, snapshot)
 
     def done(self, now_us: int, token: int, error: ErrorCode) -> None:
-        """The outcome of `token`; ignored if the record was abandoned."""
+        """Pass the outcome of the write `token` to its callback, unless the write was abandoned."""
         write = self._under_way.pop(token, None)
         if write is None:
             return
@@ -502,9 +527,12 @@ class PendingRecords:
 def join_replacing(
     phases: Phases, now_us: int, ticket: Ticket, request: JoinRequest, old: ClassicMember
 ) -> None:
-    """The client of `old` joins without a member id. A stable group stays stable if its protocol
-    does not change: the answer waits until the new id is committed. While the leader makes
-    assignments, they are for the old id, so another rebalance is necessary."""
+    """Let a restarted static member, which joins without a member id, replace `old`.
+
+    A Stable group stays Stable if its protocol does not change, and the response waits until the
+    new member id is committed. In other states a rebalance is needed, because the leader may be
+    computing assignments for the old id.
+    """
     led_by = phases.members.leader or ""
     new = replace(ClassicMember.asking(request.new_member_id, request), assignment=old.assignment)
     phases.replace(old, new)
@@ -523,7 +551,8 @@ def join_replacing(
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """A replacement whose record is not committed yet."""
+    """This tracks the replacement of a static member until the record with its new member id is
+    committed."""
 
     phases: Phases
     generation: int
@@ -533,7 +562,8 @@ class Replacement:
     can_skip: bool
 
     def written(self, now_us: int, error: ErrorCode) -> None:
-        """The record is committed, or refused: then the old id is restored."""
+        """Answer the new member once its record is committed. If the write was refused, restore the
+        old member."""
         phases, new = self.phases, self.new
         overtaken = (
             phases.state is not ClassicGroupState.STABLE or phases.generation != self.generation
@@ -550,7 +580,9 @@ class Replacement:
             self._answer(now_us, new.join_ticket)
 
     def _answer(self, now_us: int, ticket: Ticket) -> None:
-        """The answer must not make the leader assign again: it says so, or names another leader."""
+        """Answer the JoinGroup so that a restarted leader does not assign partitions again. New
+        clients get `skip_assignment`; old clients are told that the previous member id is the
+        leader."""
         phases, new = self.phases, self.new
         answer = phases.generation_for(new, ticket)
         if self.can_skip:

@@ -1,5 +1,6 @@
-"""Consumer groups of the protocol `consumer` (KIP-848): the broker assigns the partitions.
+"""Consumer groups of the protocol `consumer` (KIP-848), in which the broker assigns the partitions.
 
-`group` has what they add to `partitions.coordinators.groups.assigned`. While the clients of a group
-move from one protocol to the other, it has `classic_members` too.
+`group` has what they add to `partitions.coordinators.groups.assigned`, and `records` encodes their
+records. `classic_members` serves members of the classic protocol while a group's clients migrate
+from one protocol to the other.
 """

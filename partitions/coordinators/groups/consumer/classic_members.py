@@ -1,7 +1,9 @@
-"""Members of the classic protocol in a consumer group, while its clients move to the new one.
+"""Serves members of the classic protocol in a KIP-848 consumer group, and converts between the two
+kinds of group.
 
-They join as they are used to, but nobody has to wait for the others: JoinGroup leads the member to
-its target assignment, and SyncGroup returns it. Heartbeats tell it when to join again.
+Classic members send their usual requests, but none waits for the others. JoinGroup moves the member
+toward its target assignment, SyncGroup returns its current assignment, and Heartbeat tells it when
+to join again.
 """
 
 from __future__ import annotations
@@ -42,14 +44,14 @@ from partitions.coordinators.runtime.state import BadRecord
 from partitions.errors import ErrorCode, KafkaError
 
 TopicName: TypeAlias = Callable[[bytes], str | None]
-"""The name of a topic by its id; None if it was deleted."""
+"""This callback returns the name for a topic id, or None if the topic was deleted."""
 
 
 def join(
     group: ConsumerGroup, now_us: int, ticket: Ticket, request: JoinRequest, topics: Topics
 ) -> JoinAnswer:
-    """The answer to a JoinGroup, to be sent when the group's changes are committed. Raises
-    KafkaError."""
+    """Handle a classic JoinGroup, and return the response to send once the group's changes are
+    committed. Raise KafkaError to refuse it."""
     member = _joining(group, request)
     if not _is_supported(group, request):
         text = (
@@ -75,7 +77,8 @@ def join(
 
 
 def _joining(group: ConsumerGroup, request: JoinRequest) -> AssignedMember[Subscription] | None:
-    """The member that joins again, or is replaced; None if it is new."""
+    """Return the member that rejoins, or the static member that the sender replaces, or None for a
+    new member."""
     holder = group.static_member(request.group_instance_id)
     if holder is not None and request.member_id not in ("", holder.member_id):
         text = f"another member has taken over instance id {request.group_instance_id}"
@@ -87,7 +90,8 @@ def _joining(group: ConsumerGroup, request: JoinRequest) -> AssignedMember[Subsc
 
 
 def _is_supported(group: ConsumerGroup, request: JoinRequest) -> bool:
-    """Is there a protocol that all members of the classic protocol have?"""
+    """Return whether the sender is a consumer and shares a protocol with all other classic
+    members."""
     common = {name for name, _ in request.protocols}
     for member in group.members.values():
         if member.subscription.classic is not None and member.member_id != request.member_id:
@@ -96,7 +100,8 @@ def _is_supported(group: ConsumerGroup, request: JoinRequest) -> bool:
 
 
 def _decode(request: JoinRequest, topics: Topics) -> tuple[Subscription, Assignment]:
-    """What the member subscribes to and reads. Its protocols all say the same."""
+    """Return the subscription and the owned partitions in a JoinGroup. Only the first protocol is
+    decoded, since all of them name the same topics."""
     try:
         said = decode_subscription(request.protocols[0][1])
     except BadRecord as error:
@@ -114,7 +119,7 @@ def _decode(request: JoinRequest, topics: Topics) -> tuple[Subscription, Assignm
 
 
 def _by_id(partitions: Iterable[tuple[str, int]], topics: Topics) -> Assignment:
-    """Partitions of existing topics."""
+    """Replace topic names by topic ids, and omit the partitions of topics that do not exist."""
     ids = topics.ids
     return frozenset([(ids[name], number) for name, number in partitions if name in ids])
 
@@ -122,7 +127,7 @@ def _by_id(partitions: Iterable[tuple[str, int]], topics: Topics) -> Assignment:
 def sync(
     group: ConsumerGroup, now_us: int, ticket: Ticket, request: SyncRequest, name_of: TopicName
 ) -> SyncAnswer:
-    """The answer to a SyncGroup."""
+    """Handle a classic SyncGroup, and return the member's current assignment or an error."""
     member = _sender(group, request.member_id, request.group_instance_id, request.generation_id)
     if isinstance(member, ErrorCode):
         return SyncAnswer(ticket, member)
@@ -146,7 +151,8 @@ def _encode(assignment: Assignment, name_of: TopicName) -> bytes:
 
 
 def heartbeat(group: ConsumerGroup, now_us: int, request: HeartbeatRequest) -> ErrorCode:
-    """The answer to a Heartbeat: REBALANCE_IN_PROGRESS if the member has to join again."""
+    """Handle a classic Heartbeat, and return its error code. REBALANCE_IN_PROGRESS tells the member
+    to join again."""
     member = _sender(group, request.member_id, request.group_instance_id, request.generation_id)
     if isinstance(member, ErrorCode):
         return member
@@ -180,7 +186,8 @@ def _sender(
 
 
 def leave(group: ConsumerGroup, request: LeaveRequest) -> ErrorCode:
-    """One member leaves; operators may name a static one by its instance id only."""
+    """Remove one member named in a LeaveGroup request. Operators may name a static member by its
+    instance id alone."""
     member = group.static_member(request.group_instance_id)
     if member is None and request.group_instance_id is None:
         member = group.members.get(request.member_id)
@@ -202,7 +209,8 @@ def upgrade(
     topics: Topics,
     now_us: int,
 ) -> ConsumerGroup:
-    """The consumer group that a classic group becomes. Raises KafkaError."""
+    """Convert a classic group's last generation into a consumer group. Raise KafkaError if a
+    member's metadata cannot be decoded."""
     members = {}
     for each in generation.members:
         protocols = ((generation.protocol or "", each.subscription),)
@@ -224,8 +232,8 @@ def upgrade(
 
 
 def downgrade(group: ConsumerGroup, name_of: TopicName) -> GroupSnapshot | None:
-    """The generation of the classic group that this one can become; None if a member uses the new
-    protocol."""
+    """Convert a consumer group into a generation of a classic group. Return None if the group is
+    empty, or a member uses the KIP-848 protocol."""
     found = [(member, member.subscription.classic) for member in group.members.values()]
     names = [[name for name, _ in classic.protocols] for _, classic in found if classic is not None]
     if not found or len(names) < len(found):
@@ -245,6 +253,7 @@ def downgrade(group: ConsumerGroup, name_of: TopicName) -> GroupSnapshot | None:
         for member, classic in found
         if classic is not None
     ]
-    # The one that the members know: with another, they would drop their partitions uncommitted.
+    # Use the generation that the members already know. With any other, they would drop their
+    # partitions without committing their offsets.
     generation = max([member.position.epoch for member, _ in found])
     return GroupSnapshot(CONSUMER, generation, protocol, members[0].member_id, tuple(members))

@@ -1,4 +1,5 @@
-"""One consumer group: each partition belongs to one member at a time."""
+"""The state machine of a KIP-848 consumer group, in which each partition has one owner at a
+time."""
 
 from __future__ import annotations
 
@@ -19,7 +20,8 @@ from partitions.coordinators.groups.settings import ConsumerGroupSettings
 
 
 class ConsumerGroup(SubscriberGroup):
-    """It may also have members of the classic protocol."""
+    """This is one KIP-848 consumer group. During a migration it also has members of the classic
+    protocol."""
 
     layout = LAYOUT
     assignors = ASSIGNORS
@@ -33,7 +35,8 @@ class ConsumerGroup(SubscriberGroup):
         members: Mapping[str, tuple[Subscription, Assignment]],
         now_us: int,
     ) -> ConsumerGroup:
-        """A classic group after its last generation."""
+        """Create the consumer group that continues a classic group, whose generation becomes
+        `epoch`. The members keep their partitions."""
         group = cls(group_id, settings)
         group._epoch, group._target_epoch = GroupEpoch(epoch), epoch
         group._change(KeyKind.GROUP)
@@ -49,7 +52,8 @@ class ConsumerGroup(SubscriberGroup):
         return group
 
     def is_full(self, request: MemberHeartbeat) -> bool:
-        """Members send such a request when they join, and after errors."""
+        """Return whether the heartbeat has every field set, as it does when a member joins or has
+        seen an error."""
         subscribes = request.topics is not None or request.pattern is not None
         return request.epoch == JOINS or (
             request.rebalance_timeout_ms != -1 and subscribes and request.owned is not None
