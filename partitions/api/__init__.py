@@ -1,18 +1,33 @@
-"""The Kafka APIs this broker serves: one package per family, one list of all of them.
+"""The handlers of the Kafka APIs that this broker serves, in one package for each family of APIs.
 
-A handler is a plain function `(services, context, body) -> answer` that never waits: an answer that
-is not ready is a Pending (`partitions.pending`), resolved later by a commit, a timer or the
-controller. `registry` lists every API with the versions it advertises. Each family's `services`
-is all that its handlers may use of the broker, and what they keep between requests.
-`framework.context` describes the request's client and the possible answers.
+    registry         the list of all APIs, with their handlers and advertised versions
+    permissions      the permissions that each API requires
+    framework        what all handlers share: contexts, authorization, forwarding, timeouts
+    data             Produce, Fetch, ListOffsets and the other APIs for a partition's records
+    discovery        ApiVersions, Metadata, FindCoordinator and DescribeCluster
+    consumer_groups  membership, committed offsets and administration of consumer groups
+    share_groups     share groups (queues)
+    streams_groups   the groups of Kafka Streams applications
+    transactions     producer ids and transactions
+    security         authentication, ACLs, credentials and quotas
+    admin            topics, settings, elections, disks and the metadata quorum
 
-Rules: every answer has one result per requested item, in the order of the request (Metadata: per
-distinct item), and requesting an item repeatedly does not make the answer larger. Handlers raise
-KafkaError, with the code and the reason; the session turns it, or any unexpected exception, into
-the API's own error response. Nothing keeps a view of the request's bytes beyond the call.
-`framework.authorization` is asked per resource before it is touched.
+A handler is a plain function `(services, context, body) -> answer` that never waits. If the
+response is not ready, the handler returns a `Pending` (`partitions.pending`), which a commit, a
+timer or the controller resolves later. Each family's `services` module holds all that its handlers
+may use of the broker, and what they keep between requests. `framework.context` describes the
+request's client and the possible answers.
 
-Start reading at `registry`, then `produce`.
+Every handler follows these rules:
+
+- The response has one result for each requested item, in the order of the request (Metadata: for
+  each distinct item). Requesting an item repeatedly does not make the response larger.
+- A handler raises KafkaError with the code and the reason. The session turns that, or any
+  unexpected exception, into the API's own error response.
+- Nothing keeps a view of the request's bytes after the handler has returned.
+- `framework.authorization` is consulted for each resource before the resource is touched.
+
+Start reading at `registry`, then `data.produce`.
 """
 
 from __future__ import annotations

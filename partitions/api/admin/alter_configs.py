@@ -1,8 +1,8 @@
-"""IncrementalAlterConfigs (44) and AlterConfigs (33): the controller decides.
+"""Handles IncrementalAlterConfigs (44) and AlterConfigs (33), which change settings.
 
-Every broker accepts and forwards changes of every topic and broker; only a broker itself changes
-the levels of its loggers. A resource is changed completely or not at all; the resources of one
-request are independent of each other.
+Any broker accepts changes for any topic, group or broker, and forwards them to the controller. Only
+the levels of loggers are changed by their own broker. A resource is changed completely or not at
+all, and the resources of one request are independent of each other.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _OPERATIONS = {
     2: ConfigOperation.APPEND,
     3: ConfigOperation.SUBTRACT,
 }
-"""AlterConfigOp.OpType's numbers."""
+"""The keys are the numbers of Kafka's `AlterConfigOp.OpType`."""
 
 _Request = (
     alter_configs.AlterConfigsRequest | incremental_alter_configs.IncrementalAlterConfigsRequest
@@ -50,7 +50,7 @@ def incremental(
     context: RequestContext,
     request: incremental_alter_configs.IncrementalAlterConfigsRequest,
 ) -> Answer[incremental_alter_configs.IncrementalAlterConfigsResponse]:
-    """Change only the named settings."""
+    """Handle IncrementalAlterConfigs, which changes only the named settings."""
     items = _items(services, context, request, _Incremental, replace=False)
     body = incremental_alter_configs.IncrementalAlterConfigsResponse(responses=items.answers)
     return _forward(services, context, request, items, body)
@@ -59,7 +59,7 @@ def incremental(
 def replace(
     services: AdminServices, context: RequestContext, request: alter_configs.AlterConfigsRequest
 ) -> Answer[alter_configs.AlterConfigsResponse]:
-    """Replace all settings of a resource by these, as AlterConfigs is defined."""
+    """Handle AlterConfigs, which replaces all settings of a resource with those in the request."""
     items = _items(services, context, request, _Replaced, replace=True)
     body = alter_configs.AlterConfigsResponse(responses=items.answers)
     return _forward(services, context, request, items, body)
@@ -73,7 +73,11 @@ def _items(
     *,
     replace: bool,
 ) -> RequestItems[_A]:
-    """One answer per resource, and the controller's items for the valid ones."""
+    """Build one result for each resource, and collect the valid changes for the controller.
+
+    Changes of log levels, and earlier releases' requests to resume tiering, are carried out at
+    once.
+    """
     times = Counter((r.resource_type, r.resource_name) for r in request.resources)
     items = RequestItems[_A]()
     for resource in request.resources:
@@ -115,7 +119,8 @@ def _given(configs: Sequence[Config]) -> list[tuple[str, str | None]]:
 
 
 def _subject(kind: int, name: str, configs: Sequence[Config]) -> str:
-    """What is changed, for the audit log: without values, which may be secret."""
+    """Describe the change for the audit log. The values are left out, because they may be
+    secret."""
     keys = " ".join(config.name for config in configs)
     return f"{ResourceKind(kind).name.lower()}:{name} {keys}"
 
@@ -162,6 +167,7 @@ def _forward(
     items: RequestItems[_A],
     body: R,
 ) -> Answer[R]:
+    """Send the changes to the controller, after checking that each new delay topic is empty."""
     extra = {"validate_only": request.validate_only}
     forward = partial(
         services.calls.forward, context, ALTER_CONFIGS, extra, items, body, TIMEOUT_MS_MAX
@@ -176,6 +182,7 @@ def _forward(
         if error is not None:
             at = [_names_target(item) and item["name"] == name for item in items.asked].index(True)
             fail(items.open[at], error.code, error.message)
+            # The three lists are parallel. An item that leaves them is not forwarded.
             del items.open[at], items.asked[at], items.subjects[at]
         if not unchecked and not pending.done:
             answer = forward()
@@ -191,7 +198,7 @@ def _forward(
 
 
 def _names_target(item: Mapping[str, Any]) -> bool:
-    """Would this item for the controller make a topic a delay topic?"""
+    """Return whether this change sets `delay.target.topic`, which makes its topic a delay topic."""
     return item["type"] == ResourceKind.TOPIC and any(
         operation == ConfigOperation.SET.value and name == DELAY_TARGET and (value or "").strip()
         for operation, name, value in item["changes"]
@@ -212,7 +219,7 @@ def refuse_incremental(
     request: incremental_alter_configs.IncrementalAlterConfigsRequest,
     error: KafkaError,
 ) -> incremental_alter_configs.IncrementalAlterConfigsResponse:
-    """The error for every resource."""
+    """Build a response in which every requested resource has this error."""
     return incremental_alter_configs.IncrementalAlterConfigsResponse(
         responses=[_result(_Incremental, r, error.code, error.message) for r in request.resources]
     )
@@ -221,7 +228,7 @@ def refuse_incremental(
 def refuse_replace(
     context: RequestContext, request: alter_configs.AlterConfigsRequest, error: KafkaError
 ) -> alter_configs.AlterConfigsResponse:
-    """The error for every resource."""
+    """Build a response in which every requested resource has this error."""
     return alter_configs.AlterConfigsResponse(
         responses=[_result(_Replaced, r, error.code, error.message) for r in request.resources]
     )

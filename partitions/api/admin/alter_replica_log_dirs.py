@@ -1,4 +1,4 @@
-"""AlterReplicaLogDirs (key 34). A broker has one directory, so there is never anything to move."""
+"""Handles AlterReplicaLogDirs (34). A broker has one log directory, so nothing is ever moved."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from partitions.wire import alter_replica_log_dirs as schema
 def handle(
     services: AdminServices, context: RequestContext, request: schema.AlterReplicaLogDirsRequest
 ) -> schema.AlterReplicaLogDirsResponse:
-    """Succeeds for replicas that are in the requested directory."""
+    """Report success for each replica that is already in the requested directory."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     image = services.image()
 
@@ -35,14 +35,15 @@ def handle(
 def refuse(
     context: RequestContext, request: schema.AlterReplicaLogDirsRequest, error: KafkaError
 ) -> schema.AlterReplicaLogDirsResponse:
-    """The error for every partition."""
+    """Build a response in which every requested partition has this error."""
     return _response(request, lambda path, name, number: error.code)
 
 
 def _response(
     request: schema.AlterReplicaLogDirsRequest, outcome: Callable[[str, str, int], ErrorCode]
 ) -> schema.AlterReplicaLogDirsResponse:
-    """As in Kafka, the last directory counts for a partition that is named twice."""
+    """Build the response from each partition's `outcome`. As in Kafka, the last directory counts
+    for a partition that is named twice."""
     paths: dict[str, dict[int, str]] = {}
     for directory in request.dirs:
         for topic in directory.topics:

@@ -1,7 +1,7 @@
-"""CompactTopic and DescribeCompaction, our own requests behind `quorate topic compact`.
+"""Handles CompactTopic and DescribeCompaction, our own requests behind `quorate topic compact`.
 
-The time of the last request is kept among the topic's settings. So it also reaches the replicas
-whose brokers are down.
+The time of the last CompactTopic is stored among the topic's settings, so that the request also
+reaches the replicas whose brokers are down.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ FAILURE_CHARACTERS_MAX: Final = 200
 def compact(
     services: AdminServices, context: RequestContext, request: compact_topic.CompactTopicRequest
 ) -> Answer[compact_topic.CompactTopicResponse]:
-    """Answer when the request is committed to the metadata."""
+    """Request a compaction of the topic, and respond once the request is committed to the
+    metadata."""
     name = request.topic
     services.access.require(context, Operation.ALTER_CONFIGS, topic_resource(name))
     known_topic(services, name)
@@ -50,7 +51,7 @@ def describe(
     context: RequestContext,
     request: describe_compaction.DescribeCompactionRequest,
 ) -> describe_compaction.DescribeCompactionResponse:
-    """The replicas on this broker."""
+    """Report the progress of compaction for each of the topic's replicas on this broker."""
     services.access.require(context, Operation.DESCRIBE_CONFIGS, topic_resource(request.topic))
     topic_id = known_topic(services, request.topic)
     if services.configs.of_broker()["log.cleaner.enable"].text == "false":

@@ -1,14 +1,15 @@
-"""DescribeConfigs (key 32): settings in force and where they come from; levels of brokers' loggers.
+"""Handles DescribeConfigs (32), which returns the settings in force with their sources, and the
+levels of loggers.
 
-A duplicated resource is refused, and so are resources beyond `ENTRIES_MAX` settings: otherwise a
+A duplicated resource is refused, and so are resources beyond `ENTRIES_MAX` settings. Otherwise a
 request of a megabyte could cause a response of gigabytes.
 
-Only the broker itself knows its settings and loggers: clients send such a request to it. Any broker
-describes the settings of all brokers (the resource without a name). Client metrics have no
-settings yet.
+Only the broker itself knows its settings and loggers, so clients send such a request to that
+broker. Any broker describes the defaults of all brokers (the resource without a name). Client
+metrics have no settings yet.
 
-Commands of earlier releases ask for health and for the state of tiered storage as if they were
-settings. They are still answered.
+Commands of earlier releases request the health and the state of tiered storage as if they were
+settings. Those requests are still served.
 """
 
 from __future__ import annotations
@@ -32,17 +33,18 @@ from partitions.security import CLUSTER, Operation, Resource, group_resource, to
 from partitions.wire import describe_configs as schema
 
 ENTRIES_MAX = 50_000
-"""Settings in one response. Defaults of topics are shared objects and count a quarter. The limit is
-some 4,000 topics, or 30 MB of objects and bytes for a moment."""
+"""One response has at most this many settings. The defaults of topics are shared objects, and count
+a quarter each. That allows about 4,000 topics, which briefly take 30 MB."""
 _OWN_COMMANDS = ("quorate-copy", "quorate-cli")
-"""Those of release 857b1237 recognize their copies only by a setting of the topic's own."""
+"""These are the client ids of our own commands. In release 857b1237, they recognize a topic as
+their copy only if `IMPORT_SOURCE` is shown as a setting of the topic itself."""
 
 
 def handle(
     services: AdminServices, context: RequestContext, request: schema.DescribeConfigsRequest
 ) -> Answer[schema.DescribeConfigsResponse]:
-    """One result per resource, with all its settings or the requested ones that exist (an empty
-    list means all, as in Kafka)."""
+    """Describe the requested settings of each resource. As in Kafka, an empty list of names means
+    all, and unknown names are left out."""
     if [resource.resource_type for resource in request.resources] == [tiering_as_settings.STORED]:
         return tiering_as_settings.describe(services, context, request.resources[0])
     results = []
@@ -69,7 +71,8 @@ def handle(
 
 
 class _Shown(dict[ConfigEntry, schema.DescribeConfigsResourceResult]):
-    """Response objects by entry; entries shared by many topics share one object."""
+    """This caches the response object of each setting, so that topics with the same entry share one
+    object."""
 
     def __init__(self, synonyms: bool, documentation: bool) -> None:
         super().__init__()
@@ -134,7 +137,7 @@ def _once(seen: set[tuple[int, str]], resource: schema.DescribeConfigsResource) 
 
 
 def _wanted(entries: Mapping[str, ConfigEntry], names: Iterable[str] | None) -> list[ConfigEntry]:
-    """The entries with these names; all if there are no names."""
+    """Return the entries with the given names, or all entries if no names are given."""
     wanted = set(names or ())
     return [entry for name, entry in entries.items() if not wanted or name in wanted]
 
@@ -180,7 +183,7 @@ _OWNERS: Mapping[int, Callable[[str], Resource]] = {
     ResourceKind.CLIENT_METRICS: lambda _: CLUSTER,
     ResourceKind.GROUP: group_resource,
 }
-"""The protected resource to which a configuration resource belongs."""
+"""This maps each type of configuration resource to the resource whose ACLs protect it."""
 
 
 def _result(
@@ -198,7 +201,7 @@ def _result(
 def refuse(
     context: RequestContext, request: schema.DescribeConfigsRequest, error: KafkaError
 ) -> schema.DescribeConfigsResponse:
-    """The error for every resource."""
+    """Build a response in which every requested resource has this error."""
     return schema.DescribeConfigsResponse(
         results=[_result(r, error.code, error.message) for r in request.resources]
     )

@@ -1,8 +1,9 @@
-"""DescribeLogDirs (key 35): disk usage of this broker's partitions, and free space.
+"""Handles DescribeLogDirs (35), which reports the disk usage of this broker's replicas, and the
+free space.
 
-A broker has one data directory, so there is one result. A requested partition without a replica
-here is omitted, as in Kafka: the response has no error per partition. An offline replica is shown
-with the size of its files, and the offset lag -1 for unknown.
+A broker has one data directory, so there is one result. As in Kafka, a requested partition without
+a replica here is omitted, because the response has no error code for a partition. An offline
+replica is shown with the size of its files, and with the offset lag -1 for unknown.
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ UNKNOWN = -1
 def handle(
     services: AdminServices, context: RequestContext, request: schema.DescribeLogDirsRequest
 ) -> Answer[schema.DescribeLogDirsResponse]:
-    """All replicas here, or the requested ones."""
+    """Report the sizes of the requested replicas on this broker, or of all if the request names
+    none."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     try:
         usage = services.partitions.disk_usage()
@@ -38,7 +40,7 @@ def handle(
 def _wanted(
     replicas: Iterable[ReplicaOnDisk], topics: Iterable[schema.DescribableLogDirTopic] | None
 ) -> list[ReplicaOnDisk]:
-    """The requested ones of `replicas`, by name and number; null means all."""
+    """Return the requested replicas, sorted by topic and partition. `topics=None` requests all."""
     found = sorted(replicas)
     if topics is None:
         return found
@@ -69,7 +71,8 @@ def _result(code: ErrorCode, directory: str) -> schema.DescribeLogDirsResult:
 def refuse(
     context: RequestContext, request: schema.DescribeLogDirsRequest, error: KafkaError
 ) -> schema.DescribeLogDirsResponse:
-    """No results, except up to version 2, where only a result can hold the error."""
+    """Build an error response. Before version 3 it needs a dummy result, because only results have
+    an error code."""
     code = error.code.value
     first_with_code = 3
     results = [] if context.api_version >= first_with_code else [_result(error.code, "")]

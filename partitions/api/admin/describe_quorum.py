@@ -1,8 +1,9 @@
-"""DescribeQuorum (key 55): the metadata quorum, as known to its leader. Any broker forwards it.
+"""Handles DescribeQuorum (55), which describes the metadata quorum as its leader sees it. Any
+broker forwards the request.
 
-The log is called `__cluster_metadata`, partition 0, as in Kafka, though no topic of this name
-can be read. Its offsets are indexes of Raft entries: the first entry has 1, and a log end offset is
-the index of the last entry.
+As in Kafka, the log is called `__cluster_metadata`, partition 0, though no topic of this name can
+be read. Its offsets are indexes of Raft entries: the first entry has 1, and a log end offset is the
+index of the last entry. `store_quorum` and `redundancy` serve further names of our own.
 """
 
 from __future__ import annotations
@@ -19,14 +20,15 @@ from partitions.wire import describe_quorum as schema
 
 TOPIC, PARTITION = "__cluster_metadata", 0
 PEER_LISTENER = "PEER"
-"""The listener name shown for the address between voters, which has none in the settings."""
+"""The address between voters is shown under this listener name, since the settings give it none."""
 NO_NODE = NO_EPOCH = NO_OFFSET = -1
 
 
 def handle(
     services: AdminServices, context: RequestContext, request: schema.DescribeQuorumRequest
 ) -> Answer[schema.DescribeQuorumResponse]:
-    """Forward the request to the leader."""
+    """Get the quorum's state from the controller, unless the request is for one of our own special
+    topic names."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     asked = [_asked(topic) for topic in request.topics]
     if asked == [(store_quorum.TOPIC, [PARTITION])]:
@@ -71,7 +73,8 @@ def _asked(topic: schema.RequestTopicData) -> tuple[str, list[int]]:
 
 
 def _partition(name: str, number: int, view: QuorumView | None) -> schema.ResponsePartitionData:
-    """The answer to one item; `view` is None if an earlier item has it already."""
+    """Describe one requested partition. `view` is None if the quorum was already described earlier
+    in the response."""
     if (name, number) != (TOPIC, PARTITION):
         text = f"only {TOPIC}-{PARTITION} is the metadata quorum's log"
         return _no_partition(number, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, text)
@@ -100,7 +103,7 @@ def _state(member: QuorumMember) -> schema.ReplicaState:
 
 
 def _nodes(image: MetadataImage, view: QuorumView) -> list[schema.Node]:
-    """The addresses of the voters that have ever registered."""
+    """Return the peer addresses of the voters, leaving out any voter that has never registered."""
     found = []
     for voter in view.voters:
         broker = image.brokers.get(voter.node)
@@ -146,5 +149,5 @@ def _failed(
 def refuse(
     context: RequestContext, request: schema.DescribeQuorumRequest, error: KafkaError
 ) -> schema.DescribeQuorumResponse:
-    """The error for the request and for every requested partition."""
+    """Build a response that has this error at the top level and in every requested partition."""
     return _failed(error.code, error.message, [_asked(topic) for topic in request.topics])

@@ -1,10 +1,11 @@
-"""ElectLeaders (key 43): transfers leaderships to preferred replicas. Any broker accepts it.
+"""Handles ElectLeaders (43), which transfers leaderships to preferred replicas. Any broker accepts
+it.
 
 The preferred replica of a partition is the first of its assignment. The partition's current leader
-transfers the leadership (`partitions.replicas.leadership_transfers`), and the answer is success
+transfers the leadership (`partitions.replicas.leadership_transfers`), and the result is success
 once this broker knows that the preferred replica leads. A partition without a leader elects one by
-itself as soon as a majority of its replicas is up. An unclean election would let a minority's
-replica lead: only an operator may decide that, on a stopped broker.
+itself as soon as a majority of its replicas is up. Unclean elections are refused: they would let a
+replica of a minority lead, which only an operator may decide, on a stopped broker.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from partitions.wire import elect_leaders as schema
 
 PREFERRED, UNCLEAN = 0, 1
 TRANSFER_US = 5_000_000
-"""A transfer that takes longer than this has failed."""
+"""A leadership transfer that takes longer than this counts as failed."""
 UNCLEAN_REFUSED = (
     "the partition has no leader, and cannot elect one without a majority of its replicas: start "
     "their brokers, or, if they are lost for good, see `quorate cluster recover`"
@@ -33,17 +34,19 @@ UNCLEAN_REFUSED = (
 
 
 class _Election(NamedTuple):
-    """A leadership to transfer, and the answer for its result."""
+    """This holds one partition's planned leadership transfer, and the part of the response that
+    gets its result."""
 
     answer: schema.PartitionResult
     group: int
     before: int
-    """The current leader's node."""
+    """This is the id of the broker that leads the partition before the transfer."""
     preferred: int
 
 
 class _Transfers(Gather[schema.ElectLeadersResponse]):
-    """Sends transfers to leaders and watches the leader table for their results."""
+    """This sends leadership transfers to the current leaders, and watches the leader table for the
+    results."""
 
     __slots__ = ("_begun", "_context", "_leaders", "_services")
 
@@ -52,11 +55,12 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
         self._context = context
         self._services = services
         self._begun: dict[int, tuple[_Election, int]] = {}
-        """Pending transfers by group, with their deadlines (us)."""
+        """This maps the Raft group of each running transfer to its election and its deadline in
+        microseconds."""
         self._leaders = LeaderWatch(services.reactor, services.partitions)
 
     def ask(self, leader: int, elections: list[_Election]) -> None:
-        """Have `leader` transfer all of these."""
+        """Ask the broker `leader` to transfer the leadership of each partition in `elections`."""
         moves = [LeadershipTransfer(each.group, each.preferred) for each in elections]
         asked = guarded(self._context, lambda begun: self._asked(elections, begun))
         self._services.partitions.hand_over(leader, moves, asked)
@@ -71,7 +75,8 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
         self._check()
 
     def _check(self) -> None:
-        """Settle the transfers that have ended; check again when leaders change."""
+        """Write the results of the finished transfers, and arrange to run again when a leader
+        changes."""
         self._leaders.stop()
         if self.done:
             return
@@ -87,16 +92,18 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
                 text = f"the replica on node {election.preferred} did not win; node {node} leads"
                 self._settle(election, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE, text)
         if self._begun:
+            # The dict is in order of insertion, so its first deadline is the earliest.
             _, due = next(iter(self._begun.values()))
             self._leaders.until(due, guarded(self._context, self._check))
 
     def cancel(self) -> None:
-        """The client has left."""
+        """Stop watching the leaders, because the client has disconnected."""
         self._leaders.stop()
         super().cancel()
 
     def finish(self, body: schema.ElectLeadersResponse) -> schema.ElectLeadersResponse:
-        """All transfers have ended, or the time is up."""
+        """Stop watching the leaders, once all transfers have finished or the request has timed
+        out."""
         self._leaders.stop()
         return body
 
@@ -109,7 +116,8 @@ class _Transfers(Gather[schema.ElectLeadersResponse]):
 def handle(
     services: AdminServices, context: RequestContext, request: schema.ElectLeadersRequest
 ) -> Answer[schema.ElectLeadersResponse]:
-    """Elect leaders for the named partitions; null means all that need it."""
+    """Elect leaders for the named partitions, or for all that need an election if the list is
+    null."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     kind = request.election_type
     if kind not in (PREFERRED, UNCLEAN):
@@ -131,7 +139,8 @@ def _timeout_us(timeout_ms: int) -> int:
 
 
 class _ElectionRequest:
-    """One request: every partition gets an answer or an election."""
+    """This sorts the partitions of one ElectLeaders request into immediate results and transfers to
+    start."""
 
     def __init__(self, services: AdminServices, kind: int) -> None:
         self._services = services
@@ -142,13 +151,14 @@ class _ElectionRequest:
         self._seen: set[int] = set()
 
     def all(self) -> list[schema.ReplicaElectionResult]:
-        """All partitions whose leader is not the preferred one."""
+        """Return the results for all partitions of the cluster that need an election."""
         names = sorted(self._image.topic_ids)
         results = [self.topic(name, None) for name in names]
         return [result for result in results if result.partition_result]
 
     def topic(self, name: str, numbers: Iterable[int] | None) -> schema.ReplicaElectionResult:
-        """The result of one topic; `numbers` None means all partitions that need an election."""
+        """Return the result for one topic. `numbers=None` means all its partitions that need an
+        election."""
         topic = self._image.topic(name)
         if numbers is None:
             numbers = range(0 if topic is None else len(topic.partitions))
@@ -174,7 +184,7 @@ class _ElectionRequest:
         return answer
 
     def _election(self, answer: schema.PartitionResult, partition: Partition) -> _Election:
-        """The partition's election; raises KafkaError if it is not needed or not possible."""
+        """Plan the partition's election, or raise KafkaError if none is needed or possible."""
         if partition.group in self._seen:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "the partition is duplicated")
         self._seen.add(partition.group)
@@ -223,7 +233,8 @@ def _result(number: int, code: ErrorCode, message: str | None) -> schema.Partiti
 def refuse(
     context: RequestContext, request: schema.ElectLeadersRequest, error: KafkaError
 ) -> schema.ElectLeadersResponse:
-    """The error for the request (not in version 0) and for every named partition."""
+    """Build a response that has this error in every named partition and, from version 1, at the top
+    level."""
     return schema.ElectLeadersResponse(
         error_code=error.code.value,
         replica_election_results=[

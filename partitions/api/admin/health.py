@@ -1,4 +1,4 @@
-"""DescribeHealth, our own request behind `quorate cluster status`."""
+"""Handles DescribeHealth, our own request behind `quorate cluster status`."""
 
 from __future__ import annotations
 
@@ -17,14 +17,18 @@ from partitions.wire import describe_health as schema
 from raftlog.boundary import boundary_of
 
 FORMER_SETTINGS = frozenset({REMOTE_STATE, CONTAINED_EXCEPTIONS, HEALTH_WARNINGS})
-"""Commands of earlier releases ask DescribeConfigs for these names."""
+"""Commands of earlier releases get a broker's health by requesting these names in
+DescribeConfigs."""
 
 
 def describe(
     services: AdminServices, context: RequestContext, request: schema.DescribeHealthRequest
 ) -> schema.DescribeHealthResponse:
-    """Answer from what this broker knows, without asking another. Missing permissions take away
-    names and details, but nothing that the verdict depends on."""
+    """Report the health as this broker knows it, without asking other brokers.
+
+    A client that lacks permissions gets fewer topic names and details, but still everything that
+    the verdict of `quorate cluster status` depends on.
+    """
     sees_details = services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     if not sees_details:
         services.access.require(context, Operation.DESCRIBE, CLUSTER)
@@ -40,7 +44,8 @@ def describe(
 
 
 def as_settings(services: AdminServices, context: RequestContext) -> dict[str, str]:
-    """Return the values of `FORMER_SETTINGS`."""
+    """Return the broker's health as values of `FORMER_SETTINGS`, for commands of earlier
+    releases."""
     health = _health(services, TopicFilter(services, context))
     findings = [*health.outages, *health.degradations, *health.warnings]
     return {
@@ -60,7 +65,7 @@ def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealt
 
     tiering_problem = services.configs.tiering_problem() or None
     if tiering_problem and _hidden_topics(services, shown):
-        # It may quote the object store, whose keys have the names of topics.
+        # The text may quote the object store, whose keys contain the names of topics.
         tiering_problem = (
             "tiered storage fails; `quorate topic describe` says why, for the topics that you may "
             "describe"

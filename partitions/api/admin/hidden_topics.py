@@ -9,7 +9,8 @@ from partitions.security import Operation, topic_resource
 
 
 class TopicFilter:
-    """Decides for one request, and asks the authorizer once for each topic."""
+    """This decides which topic names one request may see. It asks the authorizer once for each
+    topic."""
 
     def __init__(self, services: AdminServices, context: RequestContext) -> None:
         self._services = services
@@ -17,7 +18,7 @@ class TopicFilter:
         self._allowed: dict[str, bool] = {}
 
     def allows(self, topic: str) -> bool:
-        """May the user describe this topic?"""
+        """Return whether the user may describe this topic."""
         if topic not in self._allowed:
             self._allowed[topic] = self._services.access.is_allowed(
                 self._context, Operation.DESCRIBE, topic_resource(topic)
@@ -25,7 +26,8 @@ class TopicFilter:
         return self._allowed[topic]
 
     def place(self, topic: str, number: int) -> tuple[str, int]:
-        """Return the topic and the number by which the user may know this partition."""
+        """Return the topic name and partition number to show to the user. A topic that the user may
+        not describe gets the name `HIDDEN` and a substitute number."""
         if self.allows(topic):
             return topic, number
         found = self._services.image().topic(topic)

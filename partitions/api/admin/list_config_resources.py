@@ -1,6 +1,6 @@
-"""ListConfigResources (74): the resources that have settings.
+"""Handles ListConfigResources (74), which lists the resources that have settings.
 
-Version 0 lists subscriptions to client metrics only, of which there are none.
+Version 0 lists only subscriptions to client metrics, of which there are none.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ from partitions.wire import list_config_resources as schema
 
 
 class ResourceKind(IntEnum):
-    """Types of resources with settings, numbered as Kafka's ConfigResource.Type."""
+    """These are the types of resources that have settings, numbered as in Kafka's
+    `ConfigResource.Type`."""
 
     TOPIC = 2
     BROKER = 4
@@ -29,7 +30,7 @@ class ResourceKind(IntEnum):
 def handle(
     services: AdminServices, context: RequestContext, request: schema.ListConfigResourcesRequest
 ) -> Answer[schema.ListConfigResourcesResponse]:
-    """The resources of the requested types; of all types if none is named."""
+    """List the resources of the requested types, or of all types if none is named."""
     services.access.require(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     kinds = set(request.resource_types) if context.api_version else {ResourceKind.CLIENT_METRICS}
     unknown = kinds - set(ResourceKind)
@@ -46,8 +47,8 @@ def handle(
 
 
 def _names(services: AdminServices, kind: ResourceKind) -> Iterable[str]:
-    """The names of the resources of one type. Metrics subscriptions cannot be created, so
-    there are none."""
+    """Return the names of the resources of one type. Subscriptions to client metrics cannot be
+    created, so there are none."""
     image = services.image()
     if kind is ResourceKind.TOPIC:
         return sorted(image.topic_ids)

@@ -1,6 +1,7 @@
-"""Levels of a broker's loggers, as DescribeConfigs shows and IncrementalAlterConfigs changes them.
+"""Shows and changes the levels of a broker's loggers, for DescribeConfigs and
+IncrementalAlterConfigs.
 
-They belong to this broker's process and are not sent to the controller.
+The levels belong to this broker's process, and are not sent to the controller.
 """
 
 from __future__ import annotations
@@ -20,7 +21,8 @@ Config = alter_configs.AlterableConfig | incremental_alter_configs.AlterableConf
 
 
 def check_this_broker(services: AdminServices, name: str) -> None:
-    """Raise INVALID_REQUEST for another broker's name: only that broker knows its levels."""
+    """Raise INVALID_REQUEST unless `name` is this broker's id. Only a broker itself knows its
+    loggers and settings."""
     if name != str(services.node_id):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
@@ -29,7 +31,7 @@ def check_this_broker(services: AdminServices, name: str) -> None:
 
 
 def logger_entries(loggers: Loggers) -> dict[str, ConfigEntry]:
-    """The level of each logger."""
+    """Return the level of each logger in the form of a setting, for DescribeConfigs."""
     return {name: _entry(name, level) for name, level in loggers.levels().items()}
 
 
@@ -45,7 +47,8 @@ def _entry(name: str, level: str) -> ConfigEntry:
 def alter_loggers(
     loggers: Loggers, changes: Sequence[tuple[ConfigOperation, Config]], *, validate_only: bool
 ) -> None:
-    """Make all changes, or none and raise INVALID_CONFIG or INVALID_REQUEST."""
+    """Change all the given log levels, or change none and raise INVALID_CONFIG or
+    INVALID_REQUEST."""
     names = [config.name for _, config in changes]
     if len(set(names)) < len(names):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "a logger is duplicated")
@@ -56,7 +59,8 @@ def alter_loggers(
 
 
 def _level(operation: ConfigOperation, config: Config) -> str | None:
-    """The new level of a logger; None removes it."""
+    """Validate a change and return the logger's new level, or None if its level is to be
+    removed."""
     if config.name not in NAMES:
         near = suggestion(config.name, NAMES) or f" There are {', '.join(NAMES)}."
         raise KafkaError(

@@ -18,7 +18,8 @@ REMOVE_TIMEOUT_MS = 30_000
 def add(
     services: AdminServices, context: RequestContext, request: add_raft_voter.AddRaftVoterRequest
 ) -> Answer[add_raft_voter.AddRaftVoterResponse]:
-    """Answered when the broker votes. Its listeners are those that it has registered with."""
+    """Make a broker a voter of the metadata quorum, and respond once it is one. The request's
+    listeners are ignored in favour of those that the broker has registered."""
     return _forward(
         services,
         context,
@@ -34,7 +35,7 @@ def remove(
     context: RequestContext,
     request: remove_raft_voter.RemoveRaftVoterRequest,
 ) -> Answer[remove_raft_voter.RemoveRaftVoterResponse]:
-    """Answered when the broker does not vote any more."""
+    """Remove a voter from the metadata quorum, and respond once it no longer votes."""
     return _forward(
         services,
         context,
@@ -50,7 +51,8 @@ def unregister(
     context: RequestContext,
     request: unregister_broker.UnregisterBrokerRequest,
 ) -> Answer[unregister_broker.UnregisterBrokerResponse]:
-    """The controller decides."""
+    """Forward UnregisterBroker to the controller, which decides whether the broker can be
+    removed."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     body = unregister_broker.UnregisterBrokerResponse()
     items = RequestItems[unregister_broker.UnregisterBrokerResponse]()
@@ -63,7 +65,7 @@ def unregister_controller(
     context: RequestContext,
     request: wire.unregister_controller.UnregisterControllerRequest,
 ) -> wire.unregister_controller.UnregisterControllerResponse:
-    """Voters are only registered as brokers."""
+    """Refuse UnregisterController, because voters are registered only as brokers."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     text = "there are no controllers beside the brokers: see `quorate broker remove`"
     raise KafkaError(ErrorCode.CONTROLLER_ID_NOT_REGISTERED, text)

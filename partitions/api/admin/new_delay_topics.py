@@ -1,10 +1,13 @@
-"""What a broker checks before the controller gives a topic a `delay.target.topic`.
+"""Checks that a topic is empty before the controller makes it a delay topic by setting
+`delay.target.topic`.
+
+Only the partitions' leaders know whether a topic is empty, so each of them gets this call:
 
     close_if_empty  [topic id, partitions, closes]  ->  [error, message]
 
-Only the leaders know whether a topic is empty. One that says so refuses producers for a moment, in
-which it learns that the topic is a delay topic. If that takes longer, or the leader changes, a
-record may come in between. It waits like any other, counted from its own timestamp.
+A leader that finds its partitions empty refuses producers for a moment, during which it should
+learn that the topic is a delay topic. If that takes longer, or the leader changes, a record may
+slip in. Such a record waits like any other, with its delay counted from its own timestamp.
 """
 
 from __future__ import annotations
@@ -43,7 +46,8 @@ def require_permissions(
     topic: str,
     configs: Iterable[tuple[str, str | None]],
 ) -> None:
-    """If these settings name a target, brokers will read and write in the client's name."""
+    """If `configs` set a `delay.target.topic`, require READ on the topic and WRITE on the target,
+    because brokers will deliver the records on the client's behalf."""
     targets = [value.strip() for name, value in configs if name == DELAY_TARGET and value]
     for target in filter(None, targets):
         services.access.require(context, Operation.READ, topic_resource(topic))
@@ -51,7 +55,8 @@ def require_permissions(
 
 
 class NewDelayTopics:
-    """One per broker."""
+    """This asks leaders whether a topic is empty and so may become a delay topic, and serves such
+    calls from other brokers."""
 
     def __init__(
         self, *, services: BaseServices, leadership: PartitionLeadership, rpc: Rpc
@@ -68,8 +73,12 @@ class NewDelayTopics:
         )
 
     def check(self, name: str, closes: bool, done: Callable[[KafkaError | None], None]) -> None:
-        """Call `done` once: with None if the topic is a delay topic already, being filled, or
-        empty."""
+        """Check whether the topic may become a delay topic, and call `done` once with the error or
+        None.
+
+        It may if it is empty, is being filled as a copy, or is a delay topic already. With
+        `closes`, the leaders of an empty topic refuse producers for `CLOSED_US`.
+        """
         image = self._services.image()
         own = image.topic_config(name)
         if kind_of(name, own) is DELAY_TOPIC or FILLING.is_selected_by(own):

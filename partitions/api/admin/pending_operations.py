@@ -1,4 +1,8 @@
-"""AlterWishes and ListWishes, our own requests for `metadata.quorum.reconciler`."""
+"""Handles AlterWishes and ListWishes, our own requests that change and list pending operations.
+
+A pending operation (formerly "wish") is long work such as decommissioning a broker, which
+`metadata.quorum.reconciler` carries out.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,8 @@ _KINDS = {
 def alter(
     services: AdminServices, context: RequestContext, request: alter_wishes.AlterWishesRequest
 ) -> Answer[alter_wishes.AlterWishesResponse]:
-    """It is answered when the controller has recorded the operation, not when that is done."""
+    """Start or cancel a pending operation. Respond when the controller has recorded it, not when
+    the work is done."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     if request.action not in _KINDS:
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"the action is none of {', '.join(_KINDS)}")
@@ -59,7 +64,8 @@ def alter(
 def show(
     services: AdminServices, context: RequestContext, request: list_wishes.ListWishesRequest
 ) -> Answer[list_wishes.ListWishesResponse]:
-    """Only the controller knows the problems, so it is asked."""
+    """List the pending operations. The request goes to the controller, which alone knows what
+    blocks them."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     body, items = list_wishes.ListWishesResponse(), RequestItems[list_wishes.ListWishesResponse]()
     items.ask(body, {}, "")

@@ -1,4 +1,4 @@
-"""AlterPartitionReassignments (45) and ListPartitionReassignments (46).
+"""Handles AlterPartitionReassignments (45) and ListPartitionReassignments (46).
 
 The controller records the new assignment, and the leader of the partition carries it out
 (`partitions.replicas.reassignment`).
@@ -93,7 +93,8 @@ def show(
     context: RequestContext,
     request: listing.ListPartitionReassignmentsRequest,
 ) -> Answer[listing.ListPartitionReassignmentsResponse]:
-    """The partitions that are being reassigned: all, or some of those that the client names."""
+    """List the ongoing reassignments of the named partitions, or of all partitions if the list is
+    null."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     topics = []
     for topic, numbers in _wanted(services, request):

@@ -1,16 +1,17 @@
-"""DescribeQuorum for two names of our own, which ask about all Raft groups at once.
+"""Handles DescribeQuorum for two special topic names of our own, which query all Raft groups at
+once.
 
-The response lists the groups that the answer is about, in place of the name that was asked for.
+In place of the requested name, the response lists the Raft groups that were found.
 
-- `__lagging`, partition 0: the groups that this broker leads, and in which a replica is not in
-  sync. These replicas are the `observers`.
-- `__needing`, with a broker's id as the partition: the groups that may take no writes once that
-  broker has stopped. Each has an error code of `CODES`, and a sentence. Its `observers` are the
-  brokers that are down or behind.
+- `__lagging`, partition 0, finds the groups that this broker leads and in which a replica is not in
+  sync. Those replicas are listed as `observers`.
+- `__needing`, with a broker's id as the partition, finds the groups that may be unable to accept
+  writes once that broker has stopped. Each has an error code from `CODES`, and a message. Its
+  `observers` are the brokers that are down or behind.
 
 A topic that the user may not describe is called `(hidden)`.
 
-Apache Kafka and earlier releases answer both with UNKNOWN_TOPIC_OR_PARTITION.
+Apache Kafka and earlier releases answer both names with UNKNOWN_TOPIC_OR_PARTITION.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ _UNKNOWN: Final = -1
 
 
 def lagging(services: AdminServices, context: RequestContext) -> schema.DescribeQuorumResponse:
-    """The answer for `__lagging`."""
+    """List the Raft groups that this broker leads and in which a replica is out of sync."""
     found = services.partitions.redundancy.lagging()
     partitions = [(lag.topic, _partition(lag.partition, lag.behind)) for lag in found]
     return _response(TopicFilter(services, context), partitions)
@@ -47,7 +48,8 @@ def lagging(services: AdminServices, context: RequestContext) -> schema.Describe
 def needing(
     services: AdminServices, context: RequestContext, node: int
 ) -> CancellablePending[schema.DescribeQuorumResponse]:
-    """The answer for `__needing`, once all brokers have been asked."""
+    """Ask all brokers which Raft groups may stop accepting writes if the broker `node` stops, and
+    list those groups."""
     pending: CancellablePending[schema.DescribeQuorumResponse] = CancellablePending()
 
     def found(risks: list[StopRisk]) -> None:

@@ -1,4 +1,4 @@
-"""What the handlers of administration use of the broker."""
+"""Defines what the handlers of the administration APIs may use of the broker."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ from partitions.api.framework.services import BaseServices, Configs, ControllerR
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AdminServices(BaseServices):
-    """The controller, and what this broker knows about itself."""
+    """This gives administration handlers access to the controller, and to this broker's replicas
+    and settings."""
 
     node_id: int
     cluster_id: str
@@ -25,5 +26,5 @@ class AdminServices(BaseServices):
     configs: Configs
     new_delay_topics: NewDelayTopics
     log_directory: str
-    """An absolute path."""
+    """This is the absolute path that DescribeLogDirs reports as the broker's only log directory."""
     store_view: Callable[[], StoreQuorumView | None]

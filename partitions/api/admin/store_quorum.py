@@ -1,7 +1,9 @@
-"""DescribeQuorum for `__store`, partition 0: the group of the brokers' store.
+"""Handles DescribeQuorum for `__store`, partition 0, which stands for the Raft group of the
+key-value store.
 
-A broker answers with its own view, also without a leader. A member that it does not reach, or whose
-copy is damaged, has no `last_fetch_timestamp`. A broker without a member does not know the name.
+A broker responds with its own view, even if the group has no leader. A member that the broker
+cannot reach, or whose replica is damaged, has no `last_fetch_timestamp`. A broker that is not a
+member of the store does not know the name.
 """
 
 from __future__ import annotations
@@ -17,7 +19,8 @@ UNKNOWN: Final = -1
 
 
 class StoreQuorumView(NamedTuple):
-    """The group as one broker knows it; empty if it has no copy yet."""
+    """This is one broker's view of the key-value store's Raft group. It is empty if the broker has
+    no replica yet."""
 
     leader: int | None = None
     term: int = 0
@@ -25,13 +28,14 @@ class StoreQuorumView(NamedTuple):
     voters: tuple[ReplicaId, ...] = ()
     learners: tuple[ReplicaId, ...] = ()
     serving: frozenset[ReplicaId] = frozenset()
-    """Members that are reachable and intact."""
+    """These members of the store are reachable and have an intact replica."""
     damage: str = ""
-    """Why this broker's copy is out of service."""
+    """This is the reason why this broker's replica of the store is out of service, or empty if it
+    works."""
 
 
 def response(view: StoreQuorumView, now_ms: int) -> schema.DescribeQuorumResponse:
-    """The whole response."""
+    """Build the DescribeQuorum response for the key-value store's Raft group."""
 
     def state(member: ReplicaId) -> schema.ReplicaState:
         return schema.ReplicaState(

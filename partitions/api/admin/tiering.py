@@ -1,7 +1,8 @@
-"""Our own requests about tiered storage: the object store, its owner, and the state of partitions.
+"""Handles our own requests about tiered storage: the object store's contents, its owner, and the
+state of partitions.
 
-With the first two, `quorate topic restore` needs no key to the object store. They read folders and
-manifests, and never another object.
+Thanks to ListStoredFolders and DescribeStoredTopic, `quorate topic restore` needs no credentials
+for the object store. These two read only folder names and manifests, and never another object.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ from partitions.wire import (
 from raftlog.tasks import run
 
 PARTITIONS_MAX: Final = 32
-"""In one request."""
+"""One DescribeStoredTopic request may name at most this many partitions."""
 FOLDERS_MAX: Final = 50_000
 TIMEOUT_US: Final = 20_000_000
 _LATE: Final = "the object store did not respond in time"
@@ -57,7 +58,8 @@ def list_folders(
     context: RequestContext,
     request: list_stored_folders.ListStoredFoldersRequest,
 ) -> Answer[_Folders]:
-    """ListStoredFolders."""
+    """Handle ListStoredFolders, which lists the clusters in the object store, or the topics of one
+    cluster."""
     gather = Gather[_Folders]()
     body = read_folders(services, context, request.folder, gather)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
@@ -68,7 +70,8 @@ def describe_stored(
     context: RequestContext,
     request: describe_stored_topic.DescribeStoredTopicRequest,
 ) -> Answer[_Stored]:
-    """DescribeStoredTopic."""
+    """Handle DescribeStoredTopic, which summarizes the manifests of a topic's partitions in the
+    object store."""
     gather = Gather[_Stored]()
     body = read_manifests(services, context, request, gather)
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)
@@ -77,7 +80,8 @@ def describe_stored(
 def read_folders(
     services: AdminServices, context: RequestContext, folder: str, gather: Gather[R]
 ) -> _Folders:
-    """The response, which is complete when `gather` is."""
+    """Start to list a folder of the object store, and return the response, which is filled in
+    before `gather` completes."""
     store = _object_store(services, context)
     if folder and not (is_key(folder) and "/" not in folder):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "name a cluster's folder, or none")
@@ -93,7 +97,8 @@ def read_manifests(
     request: describe_stored_topic.DescribeStoredTopicRequest,
     gather: Gather[R],
 ) -> _Stored:
-    """The response, which is complete when `gather` is."""
+    """Start to read the partitions' manifests, and return the response, which is filled in before
+    `gather` completes."""
     store, numbers = _object_store(services, context), request.partitions
     is_topic = re.fullmatch(TOPIC_FOLDER, request.folder)
     if not is_topic or not 0 < len(numbers) <= PARTITIONS_MAX or min(numbers) < 0:
@@ -109,8 +114,8 @@ def read_manifests(
 
 
 def _object_store(services: AdminServices, context: RequestContext) -> ObjectStore:
-    """The permission is that of a restore: the object store may have the topics of other
-    clusters."""
+    """Return the object store, after requiring ALTER on the cluster. A restore needs that
+    permission too, because the object store may hold the topics of other clusters."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     store = services.configs.stored()
     if store is None:
@@ -175,7 +180,8 @@ def _summary(
 def describe(
     services: AdminServices, context: RequestContext, request: describe_tiers.DescribeTiersRequest
 ) -> describe_tiers.DescribeTiersResponse:
-    """DescribeTiers. A topic that is named twice is described once."""
+    """Handle DescribeTiers, which reports the tiering state of the partitions that this broker
+    leads. A topic that is named twice is described once."""
     topics = [describe_tiers.TopicTiers(name=name) for name in dict.fromkeys(request.topics)]
     for topic in topics:
         try:
@@ -188,7 +194,7 @@ def describe(
 
 
 def known_topic(services: AdminServices, name: str) -> bytes:
-    """The id of a topic. Raises UNKNOWN_TOPIC_OR_PARTITION."""
+    """Return the id of the named topic, or raise UNKNOWN_TOPIC_OR_PARTITION."""
     topic_id = services.image().topic_ids.get(name)
     if topic_id is None:
         raise KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "there is no such topic")
@@ -205,7 +211,8 @@ def _tiers(number: int, state: PartitionTiers) -> describe_tiers.PartitionTiers:
 def resume(
     services: AdminServices, context: RequestContext, request: resume_tiering.ResumeTieringRequest
 ) -> resume_tiering.ResumeTieringResponse:
-    """ResumeTiering. It deletes records, so it takes the permission of DeleteRecords."""
+    """Handle ResumeTiering, which restarts a partition's stopped tiering. That deletes records, so
+    it requires the same permission as DeleteRecords."""
     topic, number = request.topic, request.partition
     services.access.require(context, Operation.DELETE, topic_resource(topic))
     if not services.configs.resume_tiering(topic, number, request.stop_id):
@@ -220,7 +227,8 @@ def take_over(
     context: RequestContext,
     request: take_over_object_store.TakeOverObjectStoreRequest,
 ) -> Answer[_TakenOver]:
-    """TakeOverObjectStore."""
+    """Handle TakeOverObjectStore, which makes this cluster the owner of its objects in tiered
+    storage."""
     _object_store(services, context)
     try:
         require_level(services.image(), OBJECT_STORE_OWNER, "take-overs of the object store")

@@ -1,10 +1,13 @@
-"""The requests of `tiering` as the commands of earlier releases send them: disguised as settings.
+"""Serves the requests of the module `tiering` in the form that commands of earlier releases send:
+disguised as settings.
 
 DescribeConfigs with one resource of the type STORED names a folder of the object store. The entries
-of "" are the folders of clusters, and those of a cluster its topics. Of a topic, the request's keys
-name partitions, and each value sums up a manifest as JSON; it is null if there is none.
-IncrementalAlterConfigs with the same type names a topic, and each entry has a partition and the id
-of its stop.
+of the folder "" are the folders of clusters, and the entries of a cluster are its topics. For a
+topic, the request's keys name partitions, and each value summarizes a manifest as JSON, or is null
+if there is none.
+
+IncrementalAlterConfigs with the type STORED resumes tiering. It names a topic, and each entry has a
+partition and the id that was reported when its tiering stopped.
 """
 
 from __future__ import annotations
@@ -26,12 +29,14 @@ from partitions.wire import describe_configs as schema
 from partitions.wire import describe_stored_topic, list_stored_folders, resume_tiering
 
 STORED: Final = 100
-"""Kafka's types of resources are powers of two."""
+"""This is our own resource type for the object store. It cannot collide with Kafka's, which are
+powers of two."""
 _NUMBER = re.compile(r"0|[1-9][0-9]{0,8}")
 
 
 class _Translation(Gather[schema.DescribeConfigsResponse]):
-    """Turns the typed response into settings when it is complete."""
+    """This waits for a ListStoredFolders or DescribeStoredTopic response, and converts it to a
+    DescribeConfigs response."""
 
     typed: (
         list_stored_folders.ListStoredFoldersResponse
@@ -55,7 +60,7 @@ class _Translation(Gather[schema.DescribeConfigsResponse]):
 def describe(
     services: AdminServices, context: RequestContext, resource: schema.DescribeConfigsResource
 ) -> Answer[schema.DescribeConfigsResponse]:
-    """ListStoredFolders or DescribeStoredTopic."""
+    """Serve a DescribeConfigs request that stands for ListStoredFolders or DescribeStoredTopic."""
     folder, gather = resource.resource_name, _Translation()
     if "/" in folder:
         gather.keys = resource.configuration_keys or ()
@@ -78,7 +83,8 @@ def resume(
     stops: Sequence[tuple[str, str]],
     validate_only: bool,
 ) -> None:
-    """ResumeTiering, for several partitions."""
+    """Resume the tiering of several partitions. `stops` has pairs of a partition number and the id
+    of its stop."""
     services.access.require(context, Operation.DELETE, topic_resource(topic))
     if validate_only or not all(_NUMBER.fullmatch(number) for number, _ in stops):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "name partitions, and do not only validate")
@@ -90,7 +96,8 @@ def resume(
 
 
 def states(services: AdminServices, topic: str) -> Mapping[str, str]:
-    """DescribeTiers, as JSON for each partition."""
+    """Return the tiering state of each partition that this broker leads, as a setting with a JSON
+    value."""
     led = services.configs.tiers(tiering.known_topic(services, topic))
     return {f"{REMOTE_STATE}.{number}": json.dumps(led[number]._asdict()) for number in led}
 

@@ -1,8 +1,9 @@
-"""CreateTopics (19), DeleteTopics (20) and CreatePartitions (37): the controller decides.
+"""Handles CreateTopics (19), DeleteTopics (20) and CreatePartitions (37), on which the controller
+decides.
 
-Every broker accepts and forwards these. There is one result per requested topic, in the same
-order: some clients abort if one is missing or repeated. Invalid items (unknown topic, duplicate,
-not allowed) are answered here; only the others are forwarded.
+Any broker accepts these requests. There is one result for each requested topic, in the same order,
+because some clients abort if one is missing or repeated. Invalid items (an unknown topic, a
+duplicate, a missing permission) are refused here, and only the others are forwarded.
 """
 
 from __future__ import annotations
@@ -74,7 +75,7 @@ def _check_create(
     check_not_internal(topic.name)
     services.access.require(context, Operation.CREATE, CLUSTER, topic_resource(topic.name))
     if any(config.name == RESTORE_FROM and config.value for config in topic.configs):
-        # It gives access to the records of every topic in the store.
+        # A restore gives access to the records of every topic in the object store.
         services.access.require(context, Operation.ALTER, CLUSTER)
     require_permissions(services, context, topic.name, [(c.name, c.value) for c in topic.configs])
     if topic.assignments and (
@@ -87,7 +88,7 @@ def _check_create(
 
 
 def _creation(topic: create_topics.CreatableTopic) -> dict[str, Any]:
-    """One topic to create, as an item for the controller."""
+    """Convert a requested topic to the item that is sent to the controller."""
     configs: dict[str, str] = {}
     for config in topic.configs:
         if config.value is None:
@@ -103,7 +104,8 @@ def _creation(topic: create_topics.CreatableTopic) -> dict[str, Any]:
 
 
 def _assignments(topic: create_topics.CreatableTopic) -> list[list[int]]:
-    """Node ids per partition; the request may list the partitions in any order."""
+    """Return the broker ids of each partition, in order. The request may list the partitions in any
+    order."""
     by_index = {a.partition_index: list(a.broker_ids) for a in topic.assignments}
     count = len(topic.assignments)
     if sorted(by_index) != list(range(count)):
@@ -121,7 +123,8 @@ def _show_created(
     values: Mapping[str, Any],
     given: Mapping[str, str],
 ) -> None:
-    """`given`: the settings of the request. After `validate_only` the image does not have them."""
+    """Write the new topic's id, size and settings into its result. The request's own settings are
+    passed as `given`, because after `validate_only` the metadata does not have them."""
     answer.topic_id = values.get("topic_id", NO_ID)
     resource = topic_resource(answer.name)
     if not services.access.is_allowed(context, Operation.DESCRIBE_CONFIGS, resource):
@@ -181,7 +184,8 @@ def _check_not_registry(services: AdminServices, topic: Topic) -> None:
 
 
 def _deletions(request: delete_topics.DeleteTopicsRequest) -> list[tuple[str | None, bytes]]:
-    """(name or None, topic id or zero) of each item, from the field that this version uses."""
+    """Return the name (or None) and the id (or zeros) of each topic to delete, whichever field the
+    request's version uses."""
     by_name: list[tuple[str | None, bytes]] = [(name, NO_ID) for name in request.topic_names]
     return by_name + [(topic.name, topic.topic_id) for topic in request.topics]
 
@@ -189,7 +193,8 @@ def _deletions(request: delete_topics.DeleteTopicsRequest) -> list[tuple[str | N
 def _found(
     services: AdminServices, context: RequestContext, name: str | None, topic_id: bytes
 ) -> Topic:
-    """The topic to delete, if the client may describe and delete it."""
+    """Return the topic to delete. Raise KafkaError if it does not exist, or if the client may not
+    delete it."""
     if (name is None) == (topic_id == NO_ID):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "give either the topic's name or its id")
     image = services.image()
@@ -197,6 +202,7 @@ def _found(
     known = name if topic is None else topic.name
     if known is not None:
         resource = topic_resource(known)
+        # A client that knows only the id must not learn that the topic exists, or its name.
         if name is None and not services.access.may_access(context, Operation.DESCRIBE, resource):
             raise KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, "no topic has this id")
         services.access.require(context, Operation.DELETE, resource)
@@ -270,14 +276,14 @@ def _added(services: AdminServices, item: Mapping[str, Any]) -> int:
 
 
 def _possible(count: int) -> int:
-    """The controller refuses other numbers."""
+    """Clamp a number of partitions to the range that the controller accepts."""
     return max(0, min(count, PARTITIONS_PER_REQUEST_MAX))
 
 
 def refuse_create(
     context: RequestContext, request: create_topics.CreateTopicsRequest, error: KafkaError
 ) -> create_topics.CreateTopicsResponse:
-    """The error for every topic."""
+    """Build a response in which every requested topic has this error."""
     return create_topics.CreateTopicsResponse(
         topics=[
             create_topics.CreatableTopicResult(
@@ -291,7 +297,7 @@ def refuse_create(
 def refuse_delete(
     context: RequestContext, request: delete_topics.DeleteTopicsRequest, error: KafkaError
 ) -> delete_topics.DeleteTopicsResponse:
-    """The error for every topic."""
+    """Build a response in which every requested topic has this error."""
     return delete_topics.DeleteTopicsResponse(
         responses=[
             delete_topics.DeletableTopicResult(
@@ -308,7 +314,7 @@ def refuse_delete(
 def refuse_grow(
     context: RequestContext, request: create_partitions.CreatePartitionsRequest, error: KafkaError
 ) -> create_partitions.CreatePartitionsResponse:
-    """The error for every topic."""
+    """Build a response in which every requested topic has this error."""
     return create_partitions.CreatePartitionsResponse(
         results=[
             create_partitions.CreatePartitionsTopicResult(

@@ -1,7 +1,7 @@
-"""UpdateFeatures (57): raises the cluster's feature level, `quorate.version`.
+"""Handles UpdateFeatures (57), which raises the cluster's feature level, `quorate.version`.
 
-All changes of a request are made, or none. Kafka's own features are part of the release: they can
-only be "changed" to the level that they have.
+Either all changes of a request are made, or none. The levels of Kafka's own features are fixed by
+the release, so they can only be "changed" to the level that they have.
 """
 
 from __future__ import annotations
@@ -21,13 +21,14 @@ from partitions.wire import update_features as schema
 FEATURES_MAX = 100
 _CHANGEABLE = f"The only feature that can be changed is {LEVEL_FEATURE}"
 _UPGRADE_TYPES = (1, 2, 3)
-"""Upgrade, safe downgrade and unsafe downgrade."""
+"""These numbers stand for upgrade, safe downgrade and unsafe downgrade."""
 
 
 def handle(
     services: AdminServices, context: RequestContext, request: schema.UpdateFeaturesRequest
 ) -> Answer[schema.UpdateFeaturesResponse]:
-    """The controller decides, after it has asked the brokers."""
+    """Forward a new feature level to the controller, which asks the brokers whether they support
+    it."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     updates = request.feature_updates
     if len(updates) > FEATURES_MAX:

@@ -1,6 +1,7 @@
-"""ListGroups (16), DescribeGroups (15) and DeleteGroups (42): groups for operators.
+"""Handles ListGroups (16), DescribeGroups (15) and DeleteGroups (42), with which operators manage
+groups.
 
-Each broker answers for the groups that it coordinates: a client that wants all groups asks all
+Each broker answers for the groups that it coordinates, so a client that wants all groups asks all
 brokers.
 """
 
@@ -19,14 +20,15 @@ from partitions.wire import delete_groups, describe_groups
 from partitions.wire import list_groups as listing
 
 UNKNOWN_GROUP_VERSION = 6
-"""First version of DescribeGroups with GROUP_ID_NOT_FOUND; before, an unknown group is a dead
-one."""
+"""From this version, DescribeGroups returns GROUP_ID_NOT_FOUND. Earlier versions show an unknown
+group as dead."""
 
 
 def list_groups(
     services: GroupServices, context: RequestContext, request: listing.ListGroupsRequest
 ) -> Answer[listing.ListGroupsResponse]:
-    """Every group here that matches the filters and that the client may describe."""
+    """List the groups that this broker coordinates, that match the filters, and that the client may
+    describe."""
     states = {state.strip().lower() for state in request.states_filter}
     types = {kind.lower() for kind in request.types_filter}
     everything = services.access.is_allowed(context, Operation.DESCRIBE, CLUSTER)
@@ -52,7 +54,7 @@ def list_groups(
 def describe(
     services: GroupServices, context: RequestContext, request: describe_groups.DescribeGroupsRequest
 ) -> Answer[describe_groups.DescribeGroupsResponse]:
-    """Members, their subscriptions and assignments."""
+    """Describe classic groups, with their members' subscriptions and assignments."""
 
     def described(group_id: str) -> tuple[describe_groups.DescribedGroup, int]:
         group = _described(services, context, group_id)
@@ -114,7 +116,7 @@ def _not_described(group_id: str, error: KafkaError) -> describe_groups.Describe
 def refuse_describe(
     context: RequestContext, request: describe_groups.DescribeGroupsRequest, error: KafkaError
 ) -> describe_groups.DescribeGroupsResponse:
-    """The error for every group."""
+    """Build a response in which every requested group has this error."""
     return describe_groups.DescribeGroupsResponse(
         groups=[_not_described(group_id, error) for group_id in request.groups]
     )
@@ -123,7 +125,7 @@ def refuse_describe(
 def delete(
     services: GroupServices, context: RequestContext, request: delete_groups.DeleteGroupsRequest
 ) -> Answer[delete_groups.DeleteGroupsResponse]:
-    """Delete groups without members, with their offsets; answered when the deletion is
+    """Delete groups that have no members, with their offsets, and respond once the deletion is
     committed."""
     gather, results = Gather[delete_groups.DeleteGroupsResponse](), []
     for group_id in dict.fromkeys(request.groups_names):
@@ -145,7 +147,8 @@ def _delete(
     gather: Gather[delete_groups.DeleteGroupsResponse],
     result: delete_groups.DeletableGroupResult,
 ) -> None:
-    """Begin to delete one group. Raises KafkaError."""
+    """Start to delete one group, and write the outcome into `result`. Raise KafkaError if the
+    deletion cannot start."""
     group_id = result.group_id
     services.access.require(context, Operation.DELETE, group_resource(group_id))
     coordinator = services.groups.find(group_id)
@@ -162,8 +165,11 @@ def _delete(
             done(error)
 
     def caught_up(sure: bool) -> None:
-        """The states first: otherwise a new group with this name would continue there. An outdated
-        image may not have their topic."""
+        """Delete a share group's per-partition state, and then the group.
+
+        The state goes first, or a new group with the same name would continue from it. The metadata
+        had to catch up before, because an outdated image may lack the topic that holds the state.
+        """
         group = coordinator.get(group_id, ShareGroupKind)
         if not sure:
             done(ErrorCode.COORDINATOR_NOT_AVAILABLE)
@@ -182,7 +188,7 @@ def _delete(
 def refuse_delete(
     context: RequestContext, request: delete_groups.DeleteGroupsRequest, error: KafkaError
 ) -> delete_groups.DeleteGroupsResponse:
-    """The error for every group."""
+    """Build a response in which every requested group has this error."""
     return delete_groups.DeleteGroupsResponse(
         results=[
             delete_groups.DeletableGroupResult(

@@ -1,6 +1,7 @@
-"""ConsumerGroupHeartbeat (68) and ConsumerGroupDescribe (69): consumer groups whose partitions the
-broker assigns. `partitions.coordinators.groups.consumer` decides; these handlers check and
-translate.
+"""Handles ConsumerGroupHeartbeat (68) and ConsumerGroupDescribe (69), for consumer groups whose
+partitions the broker assigns (KIP-848).
+
+These handlers validate and translate; `partitions.coordinators.groups.consumer` decides.
 """
 
 from __future__ import annotations
@@ -29,9 +30,9 @@ from partitions.wire import consumer_group_describe as described
 from partitions.wire import consumer_group_heartbeat as beats
 
 OWN_ID_VERSION = 1
-"""First version in which clients choose their member ids."""
+"""From this version of ConsumerGroupHeartbeat, clients choose their own member ids."""
 CLASSIC_MEMBER, CONSUMER_MEMBER = 0, 1
-"""The types of members, by their protocol."""
+"""ConsumerGroupDescribe uses these numbers to show which protocol a member speaks."""
 
 
 def heartbeat(
@@ -64,7 +65,7 @@ def _check(
     request: beats.ConsumerGroupHeartbeatRequest,
     assignors: tuple[str, ...],
 ) -> None:
-    """What Kafka checks, and limits of names."""
+    """Validate a heartbeat as Kafka does, and also limit the length of its names."""
     joins, names = request.member_epoch == JOINS, request.subscribed_topic_names
     subscribes = names is not None or request.subscribed_topic_regex is not None
     refuse_faults(

@@ -1,4 +1,4 @@
-"""Descriptions of groups, for operators: one handler for consumer, share and streams groups."""
+"""Describes groups for operators, with one handler for consumer, share and streams groups."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, group_resource, topic_resource
 
 DESCRIBED_BYTES_MAX = 16 * 1024 * 1024
-"""Metadata and assignments in one response; exceeded by at most one group."""
+"""This limits the members' metadata and assignments in one response. The last group may exceed the
+limit."""
 
 _Request = (
     wire.consumer_group_describe.ConsumerGroupDescribeRequest
@@ -44,9 +45,12 @@ def describe_each(
     operations: bool,
     may_be_unnamed: bool = False,
 ) -> list[E]:
-    """Each group once, or its error. `describe` also returns the approximate size of the members.
-    `operations`: say what the client may do with it. `may_be_unnamed`: old clients commit offsets
-    with an empty group id."""
+    """Return a description or an error for each distinct group id.
+
+    `describe` returns a group's description and the approximate size of its members in bytes. With
+    `operations`, each description also lists what the client may do with the group.
+    `may_be_unnamed` allows the empty group id, with which old clients commit offsets.
+    """
     groups, size = [], 0
     for group_id in dict.fromkeys(group_ids):
         try:
@@ -69,16 +73,18 @@ def describe_each(
 
 @dataclass(frozen=True, slots=True)
 class Descriptions(Generic[G, D, R]):
-    """Describes the groups of one kind."""
+    """This handles the describe request for one kind of group: consumer, share or streams."""
 
     kind: type[G]
     empty: Callable[[], D]
     own_fields: Callable[[MetadataImage, G], D]
-    """Makes a description with the members, and what else only this kind has."""
+    """This function builds a description with the members and the other fields that are specific to
+    the kind of group."""
     response: Callable[[list[D]], R]
 
     def handle(self, services: GroupServices, context: RequestContext, request: _Request) -> R:
-        """The client has to know all topics of a group."""
+        """Describe each requested group. The client needs the permission DESCRIBE on all topics
+        that the group names."""
 
         def describe(group_id: str) -> tuple[D, int]:
             group = services.groups.find(group_id).get(group_id, self.kind)
@@ -99,7 +105,7 @@ class Descriptions(Generic[G, D, R]):
         )
 
     def refuse(self, context: RequestContext, request: _Request, error: KafkaError) -> R:
-        """The error for every group."""
+        """Build a response in which every requested group has this error."""
         return self.response([self._failed(one, error) for one in dict.fromkeys(request.group_ids)])
 
     def _failed(self, group_id: str, error: KafkaError) -> D:
@@ -110,6 +116,6 @@ class Descriptions(Generic[G, D, R]):
 
 
 def with_names(image: MetadataImage, assignment: Assignment) -> list[tuple[bytes, str, list[int]]]:
-    """Id, name and partitions of each topic that still exists."""
+    """Return the id, the name and the partitions of each assigned topic that still exists."""
     topics, found = image.topics, by_topic(assignment).items()
     return [(one, topics[one].name, partitions) for one, partitions in found if one in topics]

@@ -1,4 +1,5 @@
-"""What the heartbeats of consumer, share and streams groups have in common."""
+"""Holds the validation and the responses that the heartbeats of consumer, share and streams groups
+have in common."""
 
 from __future__ import annotations
 
@@ -33,8 +34,8 @@ def require_access(
     topics: Iterable[str],
     level: int = CONSUMER_GROUPS,
 ) -> None:
-    """KafkaError unless the client may read with this group, and knows these topics. Such groups
-    need this feature `level`."""
+    """Raise KafkaError unless the client may read with the group and describe the topics, and the
+    cluster has the feature `level` that this kind of group needs."""
     services.access.require(context, Operation.READ, group_resource(group_id))
     if 0 < services.image().feature_level < level:  # an empty image has no coordinator either
         text = "some brokers may not know these groups yet: run `quorate cluster upgrade`"
@@ -49,7 +50,8 @@ def member_faults(
     *,
     gets_id: bool = False,
 ) -> dict[str, bool]:
-    """What Kafka checks first in groups that may have static members."""
+    """Run Kafka's first checks on the heartbeat of a group that may have static members. Return a
+    map from each error message to whether it applies."""
     epoch = request.member_epoch
     return {
         "group_id: empty": not request.group_id,
@@ -64,7 +66,7 @@ def member_faults(
 
 
 def refuse_faults(faults: dict[str, bool]) -> None:
-    """KafkaError with the first fault that is there."""
+    """Raise INVALID_REQUEST with the first message in `faults` whose value is true."""
     for fault, is_so in faults.items():
         if is_so:
             raise KafkaError(ErrorCode.INVALID_REQUEST, fault)
@@ -72,11 +74,11 @@ def refuse_faults(faults: dict[str, bool]) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Heartbeats(Generic[R, A, H]):
-    """Answers the heartbeats of one kind of groups."""
+    """This responds to the heartbeats of one kind of group: consumer, share or streams."""
 
     kind: type[Assigned[R, A]]
     empty: Callable[[], H]
-    """Makes a response that assigns nothing."""
+    """This function creates a heartbeat response without an assignment."""
 
     def answer(
         self,
@@ -86,8 +88,11 @@ class Heartbeats(Generic[R, A, H]):
         topics: VisibleTopics,
         fill: Callable[[H, A], None],
     ) -> Answer[H]:
-        """At once if nothing has changed. `fill` adds what only this kind tells its members. If the
-        client leaves meanwhile, its member stays until its session ends."""
+        """Pass a heartbeat to the coordinator, and respond at once if it changes nothing.
+
+        `fill` adds the fields that are specific to this kind of group. If the client disconnects
+        while it waits, its member stays until the session expires.
+        """
         waiting: CancellablePending[H] = CancellablePending()
 
         def respond(answer: A | ErrorCode) -> H:
@@ -108,7 +113,7 @@ class Heartbeats(Generic[R, A, H]):
         return waiting if answer is None else respond(answer)
 
     def refuse(self, context: RequestContext, request: wire.Request[H], error: KafkaError) -> H:
-        """The error for the whole request."""
+        """Build a heartbeat response that carries only this error."""
         response = self.empty()
         response.error_code, response.error_message = error.code.value, error.message
         return response

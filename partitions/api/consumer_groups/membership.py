@@ -1,4 +1,5 @@
-"""JoinGroup (11), Heartbeat (12), LeaveGroup (13) and SyncGroup (14): members of consumer groups.
+"""Handles JoinGroup (11), Heartbeat (12), LeaveGroup (13) and SyncGroup (14), the classic protocol
+of consumer groups.
 
 These handlers only translate; `partitions.coordinators.groups` decides.
 """
@@ -28,24 +29,25 @@ from partitions.wire import heartbeat as heartbeats
 from partitions.wire import join_group, leave_group, sync_group
 
 NAME_BYTES_MAX = 4096
-"""Limit of instance ids, protocol types and protocol names."""
+"""This limits the length of instance ids, protocol types and protocol names."""
 CLIENT_ID_CHARACTERS_MAX = 255
-"""Longer client ids are cut to this."""
+"""A group truncates its members' client ids to this length."""
 MEMBER_ID_REQUIRED_VERSION = 4
 SKIP_ASSIGNMENT_VERSION = 9
 NULL_PROTOCOL_VERSION = 7
-"""First version whose JoinGroup response may omit the protocol's name."""
+"""From this version, the protocol name in a JoinGroup response may be null."""
 SYNC_PROTOCOL_VERSION = 5
-"""First version of SyncGroup that names the protocol (KIP-559)."""
+"""From this version, SyncGroup names the protocol (KIP-559)."""
 MEMBERS_VERSION = 3
-"""First version of LeaveGroup with several members."""
+"""From this version, LeaveGroup can name several members."""
 
 
 A = TypeVar("A")
 
 
 class VisibleTopics:
-    """The topics as one client may see them."""
+    """This shows the cluster's topics to a group coordinator. A pattern matches only topics that
+    the client may describe."""
 
     def __init__(self, services: GroupServices, context: RequestContext) -> None:
         self._access = services.access
@@ -65,7 +67,7 @@ class VisibleTopics:
 
 
 class _Waiting(CancellablePending[R], Generic[A, R]):
-    """A JoinGroup or SyncGroup that the group answers later."""
+    """This is the pending response to a JoinGroup or SyncGroup, which the group completes later."""
 
     __slots__ = ("_coordinator", "_group_id", "_respond")
 
@@ -78,12 +80,13 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
         self._respond = respond
 
     def answered(self, answer: A) -> None:
-        """The group's answer has arrived."""
+        """Send the group's answer to the client, unless the client has disconnected."""
         if not self.done:
             self.resolve_with(lambda: self._respond(answer))
 
     def cancel(self) -> None:
-        """The client has left: its member stays until its session expires."""
+        """Forget the request, because the client has disconnected. Its member stays until the
+        session expires."""
         if not self.done:
             self.done = True
             if group := self._coordinator.groups.get(self._group_id):
@@ -93,7 +96,8 @@ class _Waiting(CancellablePending[R], Generic[A, R]):
 def find_coordinator(
     services: GroupServices, context: RequestContext, group_id: str, operation: Operation
 ) -> GroupCoordinator:
-    """Raises KafkaError, also if the client may not do this with the group."""
+    """Return the group's coordinator on this broker. Raise KafkaError if there is none, or if the
+    client may not perform `operation` on the group."""
     services.access.require(context, operation, group_resource(group_id))
     if not group_id:
         raise KafkaError(ErrorCode.INVALID_GROUP_ID, "group_id: empty")
@@ -101,7 +105,7 @@ def find_coordinator(
 
 
 def client_of(context: RequestContext) -> tuple[str, str]:
-    """The client's id and host, as groups record them."""
+    """Return the client's id and host, in the form in which groups record them."""
     client_id = (context.client_id or "")[:CLIENT_ID_CHARACTERS_MAX]
     return client_id, "/" + context.peer.rpartition(":")[0]
 
@@ -111,7 +115,7 @@ def unique_id(services: GroupServices) -> str:
 
 
 def check_names(*names: str | None) -> None:
-    """Raise KafkaError if one is too long."""
+    """Raise INVALID_REQUEST if any name is longer than `NAME_BYTES_MAX`."""
     for name in names:
         if name is not None and len(name.encode()) > NAME_BYTES_MAX:
             raise KafkaError(
@@ -125,7 +129,7 @@ def check_names(*names: str | None) -> None:
 def join(
     services: GroupServices, context: RequestContext, request: join_group.JoinGroupRequest
 ) -> Answer[join_group.JoinGroupResponse]:
-    """Answered when the join phase ends."""
+    """Handle JoinGroup, and respond when the join phase of the rebalance is over."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
     instance = request.group_instance_id
     check_names(instance, request.protocol_type, *[p.name for p in request.protocols])
@@ -188,7 +192,8 @@ def _not_joined(
 def refuse_join(
     context: RequestContext, request: join_group.JoinGroupRequest, error: KafkaError
 ) -> join_group.JoinGroupResponse:
-    """The error code; the response has no field for the text."""
+    """Build a JoinGroup response with the error's code. The response has no field for the
+    message."""
     is_allowed = error.code is not ErrorCode.GROUP_AUTHORIZATION_FAILED
     return _not_joined(context, error.code, request.member_id if is_allowed else "")
 
@@ -199,7 +204,7 @@ def refuse_join(
 def sync(
     services: GroupServices, context: RequestContext, request: sync_group.SyncGroupRequest
 ) -> Answer[sync_group.SyncGroupResponse]:
-    """Answered when the leader's assignments are committed."""
+    """Handle SyncGroup, and respond once the group leader's assignments are committed."""
     protocol = request.protocol_type, request.protocol_name
     if context.api_version >= SYNC_PROTOCOL_VERSION and None in protocol:
         text = "protocol_type and protocol_name are required"
@@ -248,7 +253,8 @@ def heartbeat(
 def leave(
     services: GroupServices, context: RequestContext, request: leave_group.LeaveGroupRequest
 ) -> Answer[leave_group.LeaveGroupResponse]:
-    """One result per member; before version 3 one member, whose error is the response's."""
+    """Handle LeaveGroup, with one result for each member. Before version 3 there is only one
+    member, and its error is that of the whole response."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.READ)
     group = coordinator.or_empty(request.group_id)
     if context.api_version < MEMBERS_VERSION:

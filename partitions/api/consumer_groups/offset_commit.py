@@ -1,7 +1,9 @@
-"""OffsetCommit (8) and TxnOffsetCommit (28): answered when the record is committed.
+"""Handles OffsetCommit (8) and TxnOffsetCommit (28), and responds once Raft has committed the
+offsets' record.
 
-Offsets of a transaction take effect when it commits. Its coordinator must know of them before they
-are written, so that it ends the transaction here too.
+Offsets that are committed in a transaction take effect when the transaction commits. The
+transaction coordinator must know of them before they are written, so that it also ends the
+transaction in this partition of `__consumer_offsets`.
 """
 
 from __future__ import annotations
@@ -29,19 +31,22 @@ from partitions.wire import offset_commit as plain
 from partitions.wire import txn_offset_commit as txn
 
 TIMEOUT_US = 5_000_000
-"""Kafka's offsets.commit.timeout.ms. A commit that times out may still succeed."""
+"""This corresponds to Kafka's `offsets.commit.timeout.ms`. A commit that times out may still
+succeed."""
 UNKNOWN_GROUP_VERSION = 9
-"""First version that answers commits for an unknown group with GROUP_ID_NOT_FOUND."""
+"""From this version, OffsetCommit returns GROUP_ID_NOT_FOUND for an unknown group."""
 MEMBER_EPOCH_VERSION = 9
-"""First version whose clients know STALE_MEMBER_EPOCH (KIP-848)."""
+"""From this version of OffsetCommit, clients know STALE_MEMBER_EPOCH (KIP-848)."""
 TOPIC_ID_VERSION = 10
-"""First version of OffsetCommit and OffsetFetch with topic ids (KIP-848)."""
+"""From this version, OffsetCommit and OffsetFetch identify topics by id (KIP-848)."""
 ADDS_OFFSETS_VERSION = 5
-"""First version of TxnOffsetCommit that needs no AddOffsetsToTxn before it (KIP-890)."""
+"""From this version, TxnOffsetCommit needs no AddOffsetsToTxn before it (KIP-890)."""
 TRANSACTION_TOPIC_ID_VERSION = 6
-"""First version of TxnOffsetCommit with topic ids, and with OffsetCommit's errors (KIP-1319)."""
+"""From this version, TxnOffsetCommit has topic ids, and the same errors as OffsetCommit
+(KIP-1319)."""
 INT64_MAX = 2**63 - 1
-"""The latest time that a record can hold. Clients use larger values to keep an offset for ever."""
+"""This is the latest expiry time that a record can hold. Clients request later ones to keep an
+offset for ever."""
 
 _Part = plain.OffsetCommitRequestPartition | txn.TxnOffsetCommitRequestPartition
 _Result = plain.OffsetCommitResponsePartition | txn.TxnOffsetCommitResponsePartition
@@ -54,7 +59,8 @@ def topic_fault(
     name: str,
     operation: Operation = Operation.READ,
 ) -> ErrorCode:
-    """The error of a topic without this permission."""
+    """Return TOPIC_AUTHORIZATION_FAILED if the client may not perform `operation` on the topic, and
+    otherwise NONE."""
     allowed = services.access.may_access(context, operation, topic_resource(name))
     return ErrorCode.NONE if allowed else ErrorCode.TOPIC_AUTHORIZATION_FAILED
 
@@ -62,7 +68,8 @@ def topic_fault(
 def meant(
     services: GroupServices, name: str, topic_id: bytes | None
 ) -> tuple[str, Topic | None, ErrorCode]:
-    """The requested topic (see `asked_topic`) and its name, or the error."""
+    """Look up a topic by name or id, as `asked_topic` does. Return its name, the topic or None, and
+    the lookup's error code."""
     try:
         topic = asked_topic(services.image(), name, topic_id)
     except KafkaError as error:
@@ -71,12 +78,13 @@ def meant(
 
 
 def has_partition(topic: Topic | None, partition: int) -> bool:
-    """Does the partition exist?"""
+    """Return whether the topic exists and has this partition."""
     return topic is not None and 0 <= partition < len(topic.partitions)
 
 
 class _Wanted:
-    """The offsets of a request, and its answers."""
+    """This collects the valid offsets of a commit request, and the results that wait for their
+    write."""
 
     def __init__(
         self,
@@ -89,7 +97,7 @@ class _Wanted:
         self._context = context
         self.offsets: dict[TopicPartition, CommittedOffset] = {}
         self.answers: list[_Result] = []
-        """Those of valid partitions, which get the result."""
+        """These are the results of the valid partitions, which all get the outcome of the write."""
 
     def read(
         self,
@@ -99,7 +107,8 @@ class _Wanted:
         keep_ms: int,
         answer: type[P],
     ) -> list[P]:
-        """Read one topic of the request, and return its answers."""
+        """Validate and collect the offsets of one requested topic, and return a result for each of
+        its partitions."""
         name, topic, fault = meant(self._services, name, topic_id)
         fault = fault or topic_fault(self._services, self._context, name)
         answers = []
@@ -137,7 +146,12 @@ class _Wanted:
         )
 
     def _history(self, topic: Topic, partition: int) -> int:
-        """A broker that has just started may know less than the group's last commit."""
+        """Return the epoch that records in which history of the partition the offset was committed.
+
+        A new history begins when a forced recovery or a restore rewinds the log. A broker that has
+        just started may not know the latest one, so the epoch never falls below that of the group's
+        last commit.
+        """
         epoch = self._services.groups.rewinds.present_epoch(topic.partitions[partition].group)
         before = self._stored.get((topic.name, partition))
         return epoch if before is None else max(epoch, before.history_epoch)
@@ -150,7 +164,12 @@ def when_written(
     answers: Sequence[_Result | wire.offset_delete.OffsetDeleteResponsePartition],
     response: R,
 ) -> Answer[R]:
-    """`begin` writes the offsets of the partitions with these `answers`, which get the result."""
+    """Call `begin` to write offsets, and return `response` once the outcome is copied into all
+    `answers`.
+
+    Nothing is written if `answers` is empty. After a timeout they have COORDINATOR_NOT_AVAILABLE,
+    so that the client retries.
+    """
     if not answers:
         return response
     gather: Gather[R] = Gather()
@@ -170,7 +189,8 @@ def when_written(
 def commit(
     services: GroupServices, context: RequestContext, request: plain.OffsetCommitRequest
 ) -> Answer[plain.OffsetCommitResponse]:
-    """Write the offsets of the existing partitions; the others get an error each."""
+    """Handle OffsetCommit. Write the offsets of the valid partitions, and give each other partition
+    its own error."""
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     coordinator = services.groups.find(request.group_id)
     by_id = context.api_version >= TOPIC_ID_VERSION
@@ -212,7 +232,7 @@ def commit(
 def refuse_commit(
     context: RequestContext, request: plain.OffsetCommitRequest, error: KafkaError
 ) -> plain.OffsetCommitResponse:
-    """The error for every partition."""
+    """Build a response in which every requested partition has this error."""
     return plain.OffsetCommitResponse(
         topics=[
             plain.OffsetCommitResponseTopic(
@@ -254,7 +274,8 @@ def commit_in_transaction(
     member = OffsetCommitter(request.member_id, request.group_instance_id, request.generation_id)
 
     def begin(settled: Done) -> None:
-        """Ask the transaction's coordinator, then write the offsets."""
+        """Have the transaction coordinator admit this partition of `__consumer_offsets`, unless the
+        transaction is already open here. Then write the offsets."""
         last = coordinator.last_batch_of(producer)
 
         def done(error: ErrorCode) -> None:
@@ -264,7 +285,8 @@ def commit_in_transaction(
         def admitted(error: ErrorCode) -> None:
             if last != coordinator.last_batch_of(producer) and not adds:
                 if not coordinator.in_transaction(producer):
-                    # It has ended here meanwhile: nobody would end one that begins now.
+                    # A marker has ended the transaction here while its coordinator was being asked.
+                    # A write now would open a transaction that nobody ends.
                     error = error or ErrorCode.INVALID_TXN_STATE
             if error is ErrorCode.NONE:
                 told = guarded(context, done)
@@ -287,7 +309,8 @@ def commit_in_transaction(
 def _in_detail(
     coordinator: GroupCoordinator, request: txn.TxnOffsetCommitRequest, error: ErrorCode
 ) -> ErrorCode:
-    """The errors for which earlier versions have ILLEGAL_GENERATION."""
+    """Replace ILLEGAL_GENERATION with STALE_MEMBER_EPOCH or GROUP_ID_NOT_FOUND where they apply,
+    for newer versions."""
     if error is not ErrorCode.ILLEGAL_GENERATION:
         return error
     group = coordinator.groups.get(request.group_id)
@@ -299,7 +322,7 @@ def _in_detail(
 def refuse_commit_in_transaction(
     context: RequestContext, request: txn.TxnOffsetCommitRequest, error: KafkaError
 ) -> txn.TxnOffsetCommitResponse:
-    """The error for every partition."""
+    """Build a response in which every requested partition has this error."""
     return txn.TxnOffsetCommitResponse(
         topics=[
             txn.TxnOffsetCommitResponseTopic(

@@ -1,7 +1,8 @@
-"""OffsetFetch (9) and OffsetDelete (47): positions of consumer groups.
+"""Handles OffsetFetch (9) and OffsetDelete (47), which read and delete the committed offsets of
+consumer groups.
 
-OffsetFetch is answered when a majority has
-confirmed that this broker still leads: a deposed coordinator must not return old offsets.
+OffsetFetch responds only after a majority has confirmed that this broker still leads the group's
+partition of `__consumer_offsets`, because a deposed coordinator would return stale offsets.
 """
 
 from __future__ import annotations
@@ -33,18 +34,18 @@ from partitions.wire import offset_delete
 from partitions.wire import offset_fetch as fetching
 
 GROUPS_VERSION = 8
-"""First version of OffsetFetch for several groups."""
+"""From this version, one OffsetFetch can name several groups."""
 MEMBER_VERSION = 9
-"""First version of OffsetFetch with the member's id and epoch (KIP-848)."""
+"""From this version, OffsetFetch has the member's id and epoch (KIP-848)."""
 TOP_ERROR_VERSION = 2
-"""First version of OffsetFetch with an error for the whole request."""
+"""From this version, an OffsetFetch response has an error code for the whole request."""
 NO_OFFSET = -1
 
 
 _Asked = fetching.OffsetFetchRequest | fetching.OffsetFetchRequestGroup
 _AskedTopic = fetching.OffsetFetchRequestTopic | fetching.OffsetFetchRequestTopics
 _Result = fetching.OffsetFetchResponse | fetching.OffsetFetchResponseGroup
-"""Older versions have the fields of their only group in the request and the response themselves."""
+"""Before version 8, the fields of the only group are in the request and the response themselves."""
 P = TypeVar("P", fetching.OffsetFetchResponsePartition, fetching.OffsetFetchResponsePartitions)
 _NOTHING = CommittedOffset(NO_OFFSET, -1, "", -1)
 
@@ -53,7 +54,7 @@ _NOTHING = CommittedOffset(NO_OFFSET, -1, "", -1)
 
 
 class _Topic(NamedTuple):
-    """Partitions of one topic whose offsets are requested."""
+    """This lists the partitions of one topic whose committed offsets are requested."""
 
     name: str
     topic_id: bytes
@@ -62,16 +63,24 @@ class _Topic(NamedTuple):
 
 
 class _GroupFetch(NamedTuple):
-    """One group's part of an OffsetFetch, in any version."""
+    """This serves one consumer group's part of an OffsetFetch, in any version."""
 
     services: GroupServices
     context: RequestContext
     asked: _Asked
     result: _Result
     stable: bool
-    """The client waits for open transactions (KIP-447)."""
+    """If true, an offset that an open transaction has changed gets UNSTABLE_OFFSET_COMMIT
+    (KIP-447)."""
 
     def start(self, gather: Gather[fetching.OffsetFetchResponse]) -> None:
+        """Fill in the group's result in three steps, of which the first two may wait.
+
+        1. A majority confirms that this broker is still the coordinator.
+        2. If a partition was rewound since its offset was committed, learn where its new history
+           begins.
+        3. Read the offsets, and correct those of rewound partitions.
+        """
         group_id = self.asked.group_id
         try:
             self.services.access.require(self.context, Operation.DESCRIBE, group_resource(group_id))
@@ -107,7 +116,8 @@ class _GroupFetch(NamedTuple):
         coordinator.confirm(guarded(self.context, confirmed))
 
     def _fault(self, coordinator: GroupCoordinator) -> ErrorCode:
-        """Members of consumer groups may say who they are; operators do not."""
+        """Validate the member's id and epoch, if the request has them. Administration tools send
+        none."""
         asked, group = self.asked, coordinator.groups.get(self.asked.group_id)
         if group is None or isinstance(asked, fetching.OffsetFetchRequest):
             return ErrorCode.NONE
@@ -118,7 +128,8 @@ class _GroupFetch(NamedTuple):
         return group.check_fetch(asked.member_id or "", asked.member_epoch)
 
     def _positions(self, coordinator: GroupCoordinator) -> Iterator[tuple[int, int | None]]:
-        """The partition's Raft group and the epoch of each requested offset."""
+        """Yield the partition's Raft group and the stored epoch for each requested offset that
+        exists."""
         rewinds, offsets = self.services.groups.rewinds, coordinator.offsets(self.asked.group_id)
         partitions: Iterable[TopicPartition] = offsets
         if self.asked.topics is not None:
@@ -139,8 +150,12 @@ class _GroupFetch(NamedTuple):
         return None
 
     def _corrected(self, partition: TopicPartition, stored: CommittedOffset) -> CommittedOffset:
-        """The leader epoch of an earlier history is left out, because some clients commit the one
-        that they have fetched with all their later offsets."""
+        """Adjust a committed offset if its partition was rewound since, by a forced recovery or a
+        restore.
+
+        The leader epoch from before the rewind is left out, because some clients commit the epoch
+        that they have fetched with all their later offsets.
+        """
         rewinds = self.services.groups.rewinds
         group, epoch = rewinds.group_of(*partition), rewinds.epoch_of(stored)
         if not rewinds.is_outdated(group, epoch):
@@ -149,7 +164,8 @@ class _GroupFetch(NamedTuple):
         return stored._replace(offset=offset, leader_epoch=-1) if rewinds.knows(group) else stored
 
     def _fill(self, coordinator: GroupCoordinator) -> None:
-        """The requested offsets, or all."""
+        """Write the requested offsets into the result, or all of the group's offsets if no topics
+        are named."""
         group_id, result = self.asked.group_id, self.result
         offsets = coordinator.offsets(group_id)
 
@@ -184,7 +200,8 @@ class _GroupFetch(NamedTuple):
             ]
 
     def _all(self, topic_partitions: Iterable[TopicPartition]) -> Iterator[_Topic]:
-        """All offsets, except of topics that the client may not describe or that have no id."""
+        """Group the partitions by topic, leaving out topics that the client may not describe, and
+        deleted topics if the response needs topic ids."""
         services, context = self.services, self.context
         names: dict[str, list[int]] = {}
         for name, partition in topic_partitions:
@@ -196,7 +213,8 @@ class _GroupFetch(NamedTuple):
                 yield _Topic(name, b"" if topic is None else topic.topic_id, sorted(partitions))
 
     def _wanted(self) -> Iterator[_Topic]:
-        """Each partition once, since its metadata may be long."""
+        """Yield the requested topics with each partition only once, since an offset's metadata may
+        be long."""
         services, context = self.services, self.context
         by_id = context.api_version >= TOPIC_ID_VERSION
         once: dict[tuple[str, bytes], dict[int, None]] = {}
@@ -224,7 +242,8 @@ def _part(make: type[P], index: int, error: ErrorCode, offset: CommittedOffset =
 
 
 def _fail(context: RequestContext, asked: _Asked, result: _Result, error: ErrorCode) -> None:
-    """Only the error; in versions with errors per partition only, on each partition."""
+    """Write an error into a group's result. Versions without a top-level error code get it on every
+    partition."""
     result.error_code = error.value
     if context.api_version < TOP_ERROR_VERSION and isinstance(result, fetching.OffsetFetchResponse):
         part = partial(_part, fetching.OffsetFetchResponsePartition, error=error)
@@ -239,7 +258,8 @@ def _fail(context: RequestContext, asked: _Asked, result: _Result, error: ErrorC
 def fetch(
     services: GroupServices, context: RequestContext, request: fetching.OffsetFetchRequest
 ) -> Answer[fetching.OffsetFetchResponse]:
-    """The committed offsets of groups; a duplicated group is answered once."""
+    """Handle OffsetFetch, which returns the committed offsets of groups. A group that is named
+    twice gets one result."""
     gather: Gather[fetching.OffsetFetchResponse] = Gather()
     response = fetching.OffsetFetchResponse()
     if context.api_version < GROUPS_VERSION:
@@ -254,7 +274,7 @@ def fetch(
 def refuse_fetch(
     context: RequestContext, request: fetching.OffsetFetchRequest, error: KafkaError
 ) -> fetching.OffsetFetchResponse:
-    """The error for every group."""
+    """Build a response in which every requested group has this error."""
     response = fetching.OffsetFetchResponse(
         groups=[
             fetching.OffsetFetchResponseGroup(group_id=group.group_id, error_code=error.code.value)
@@ -312,7 +332,8 @@ def delete(
 
 
 def _topics_in_use(coordinator: GroupCoordinator, group_id: str) -> frozenset[str]:
-    """Raises KafkaError if no offset of the group may be deleted."""
+    """Return the topics that the group's members subscribe to. Raise KafkaError if none of the
+    group's offsets may be deleted."""
     group = coordinator.find(group_id)
     if group is None:
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, f"there is no group {group_id}")

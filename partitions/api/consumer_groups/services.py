@@ -1,4 +1,4 @@
-"""What the handlers of all kinds of groups use of the broker."""
+"""Defines what the handlers of all kinds of groups may use of the broker."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from partitions.coordinators.transactions.admission import TransactionAdmission
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GroupServices(BaseServices):
-    """The coordinators of groups."""
+    """This gives the handlers of group APIs access to this broker's group coordinators."""
 
     groups: GroupCoordinators
     catch_up: CatchUp
-    """Comes before every decision on the image whose result is stored for good."""
+    """This brings the broker's metadata up to date. Call it before any decision that depends on the
+    metadata and is stored permanently."""
     admission: TransactionAdmission
     share_groups: ShareLeader

@@ -1,4 +1,5 @@
-"""DescribeCommittedSequence: tells a writer that was interrupted whether its batch has arrived."""
+"""Handles DescribeCommittedSequence, our own request with which an interrupted producer learns
+whether its last batch was committed."""
 
 from __future__ import annotations
 
@@ -19,7 +20,11 @@ def handle(
     context: RequestContext,
     request: schema.DescribeCommittedSequenceRequest,
 ) -> Answer[schema.DescribeCommittedSequenceResponse]:
-    """A replaced leader may lack the batch, and an uncommitted one may yet be lost."""
+    """Return the producer's last sequence number in the partition, once that answer is final.
+
+    A majority first confirms the leadership, because a deposed leader may lack the batch. An
+    uncommitted batch gives an error, because it may still be lost.
+    """
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     topic = services.image().topic(request.topic)
     replica = services.leadership.leading_replica(topic, request.partition)

@@ -1,4 +1,5 @@
-"""A delay topic stands for its target: it refuses at once what would be refused later."""
+"""Applies a target topic's rules to its delay topic, so that a record that the target would refuse
+later is refused when it is produced."""
 
 from __future__ import annotations
 
@@ -12,7 +13,8 @@ from partitions.api.framework.leader_calls import BATCH_BYTES_MAX
 
 
 class DelayTopicRules:
-    """The rules of the topics that a delay topic's records pass. A deleted target has none."""
+    """This combines the settings of a delay topic with those of the topics to which it delivers. A
+    deleted target adds no rules."""
 
     def __init__(
         self, image: Callable[[], MetadataImage], layers: Callable[[], BrokerLayers]
@@ -21,24 +23,29 @@ class DelayTopicRules:
         self._layers = layers
 
     def config(self, topic: str) -> TopicConfig:
-        """Return the settings in force of a topic that need not be on this broker."""
+        """Return a topic's effective settings, even if this broker has no replica of it."""
         return topic_config(self._image().topic_config(topic), self._layers(), topic)
 
     def for_producers(self, delay_topic: TopicConfig) -> TopicConfig:
-        """Return a delay topic's settings with the sizes, keys and schemas that its targets
-        demand."""
+        """Return a delay topic's settings, tightened by what its targets require of batch sizes,
+        keys and schemas."""
         return _joined(delay_topic, *self._targets(delay_topic).values())
 
     def subject_topics(self, topic: str, field: str) -> list[str]:
-        """Return the topics of whose subjects one must have the schema of a "key" or a "value".
-        If only the delay topic checks schemas, the target's serve as well as its own."""
+        """Return the topics under whose subjects the schema of a record's `field` ("key" or
+        "value") may be registered.
+
+        That is the last target that validates schemas. If only the delay topic validates them, the
+        subjects of its final target count as well as its own.
+        """
         targets = self._targets(self.config(topic))
         setting = f"confluent_{field}_schema_validation"
         checking = [name for name, config in targets.items() if getattr(config, setting)]
         return checking[-1:] or [topic, *list(targets)[-1:]]
 
     def _targets(self, config: TopicConfig) -> dict[str, TopicConfig]:
-        """A target can be a delay topic itself. Delay topics form no circle, so the walk ends."""
+        """Return the settings of each topic in the chain of targets, since a target can be a delay
+        topic itself. The chain never has a cycle."""
         found, topics = {}, self._image().topics
         while (target := topics.get(bytes.fromhex(config.delay_target_id))) is not None:
             config = found[target.name] = self.config(target.name)

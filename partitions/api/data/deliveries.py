@@ -1,10 +1,14 @@
-"""The targets of delay topics: what they would refuse, and appending to them.
+"""Delivers the due records of delay topics: checks them against the target's rules, and appends
+them.
+
+The delay topic's leader makes this call to the target's leader:
 
     deliver  [topic id, partition, batches]  ->  [error, message, last sequence number]
 
-The delay topic's leader applies the target's rules before it commits a step, so that every
-repetition of the step has the same records. The target's leader only compares the batches' numbers
-with its last sequence. Below feature level 9, a call has one batch.
+Delivery proceeds in numbered steps, each of which becomes one batch. The delay topic's leader
+applies the target's rules before it commits a step, so that every retry of the step has the same
+records. The target's leader only skips the batches whose numbers are not above its last sequence
+number. Below feature level 9, a call has one batch.
 """
 
 from __future__ import annotations
@@ -45,7 +49,8 @@ OPERATION: Final = "deliver"
 TIMEOUT_US: Final = 3_000_000
 _NULL_KEY: Final = b"\x01"
 _RECORD: Final = "the record"
-"""The reason for a refusal names no position, because the batch that was checked is not kept."""
+"""A refusal calls its subject just "the record", without an index, because the batch that was
+checked is not kept."""
 _NO_CONNECTION: Final = -1
 _EMPTY_BODY: Final = b"\x01\x01\x00"
 _BEFORE_APPEND: Final = (
@@ -53,11 +58,12 @@ _BEFORE_APPEND: Final = (
     ErrorCode.NOT_ENOUGH_REPLICAS,
     ErrorCode.POLICY_VIOLATION,
 )
-"""A leader only has these errors before it has appended anything of a call."""
+"""A leader returns these errors only before it has appended any batch of a call."""
 
 
 class DelayedDeliveries:
-    """One per broker. Implements `partitions.delays.targets.Targets`."""
+    """This connects a broker's delay topics to their targets, and appends what other brokers
+    deliver. It implements `partitions.delays.targets.Targets`."""
 
     def __init__(
         self,
@@ -138,7 +144,7 @@ class DelayedDeliveries:
         if config.compacts or config.kind is DELAY_TOPIC:
             found = [(each.offset, _reason(each.body, config, now_ms)) for each in records]
             reasons = {offset: reason for offset, reason in found if reason}
-        # A check ends at the first unknown schemas, so it is repeated without their records.
+        # A check stops at the first unknown schemas, so it is repeated without their records.
         while more := await self._screen_schemas(group, records, reasons):
             reasons |= more
         return reasons
@@ -190,6 +196,8 @@ class DelayedDeliveries:
     ) -> None:
         topic, partition = self._partition(group)
         producer_id = delay_producer_id(delay_topic_id)
+        # With nothing to deliver, send a probe with the number 0. It is never appended, but returns
+        # the target's last sequence number, or the reason why the target takes no records.
         batches = batches or {0: delivery_batch([_EMPTY_BODY], time_ms)}
         for number, batch in batches.items():
             stamp_delivery(batch, time_ms, producer_id, *epoch_and_sequence(number))
@@ -197,6 +205,8 @@ class DelayedDeliveries:
 
         def answered(result: Sequence[int] | KafkaError) -> None:
             if isinstance(result, KafkaError):
+                # NotAppended promises that nothing was or will be appended. That is certain only if
+                # the call never left, or was refused before the append.
                 kind = KafkaError if is_sent and result.code not in _BEFORE_APPEND else NotAppended
                 done(
                     kind(result.code, f"its target {topic.name} takes no records: {result.message}")
@@ -227,7 +237,8 @@ class DelayedDeliveries:
 
 
 def _reply_as_leader(replica: Replica, reply: Reply, result: Sequence[int] | KafkaError) -> None:
-    """A deposed leader would name a last sequence that is too low."""
+    """Reply to a probe only after a majority has confirmed the leadership, because a deposed leader
+    could report a last sequence number that is too low."""
     deposed = KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER, "its leader has changed")
     replica.confirm(lambda leads: reply(result if leads else deposed))
 
@@ -237,7 +248,8 @@ def _bytes_max(config: TopicConfig) -> int:
 
 
 def _reason(body: bytes, config: TopicConfig, now_ms: int) -> str:
-    """Why the target refuses a record, its schemas and size aside; empty if it does not."""
+    """Return why the target would refuse a record, or "" if it would not. Schemas and size are
+    checked elsewhere."""
     if config.compacts and body.startswith(_NULL_KEY):
         return f"{_RECORD} {NO_KEY}"
     if config.kind is DELAY_TOPIC:

@@ -1,4 +1,5 @@
-"""DescribeProducers (key 61): the idempotent producers that this broker's replicas remember."""
+"""Handles DescribeProducers (61), which lists the idempotent producers that this broker's replicas
+remember."""
 
 from __future__ import annotations
 
@@ -12,14 +13,16 @@ from partitions.security import Operation, topic_resource
 from partitions.wire import describe_producers as schema
 
 PRODUCERS_MAX = 100_000
-"""Producers in one response: a partition remembers at most a tenth of that."""
+"""One response lists at most this many producers. A single partition remembers at most a tenth as
+many."""
 NO_COORDINATOR = -1
 
 
 def handle(
     services: DataServices, context: RequestContext, request: schema.DescribeProducersRequest
 ) -> schema.DescribeProducersResponse:
-    """One result per requested partition. Any replica answers, leader or follower."""
+    """List the producers of each requested partition. Any replica can serve the request, leader or
+    follower."""
     listing = _Listing(services, context)
     topics = [
         schema.TopicResponse(
@@ -32,7 +35,8 @@ def handle(
 
 
 class _Listing:
-    """A response under construction."""
+    """This builds the results of one DescribeProducers request, and enforces `PRODUCERS_MAX` across
+    them."""
 
     def __init__(self, services: DataServices, context: RequestContext) -> None:
         self._services = services
@@ -41,7 +45,7 @@ class _Listing:
         self._seen: set[tuple[str, int]] = set()
 
     def partition(self, name: str, number: int) -> schema.PartitionResponse:
-        """The partition's producers, or the error."""
+        """Return the result for one partition, with its producers or an error."""
         try:
             return _result(number, ErrorCode.NONE, None, self._producers(name, number))
         except KafkaError as error:
@@ -100,7 +104,7 @@ def _result(
 def refuse(
     context: RequestContext, request: schema.DescribeProducersRequest, error: KafkaError
 ) -> schema.DescribeProducersResponse:
-    """The error for every requested partition."""
+    """Build a response in which every requested partition has this error."""
     return schema.DescribeProducersResponse(
         topics=[
             schema.TopicResponse(

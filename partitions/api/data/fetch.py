@@ -1,11 +1,13 @@
-"""Fetch (key 1): committed batches as stored in the log, at once or when there are enough.
+"""Handles Fetch (1), which returns committed batches as they are stored in the log, at once or when
+there are enough.
 
-A long poll keeps the targets, not the records: when a watched high watermark moves, it reads again,
-at most once per pass of the loop. Targets need tens of times the memory of their request, so polls
-have a budget: beyond it, a Fetch is answered at once with the available records. Large
-responses, and records that are not in memory, take several passes (`fetch_plan`).
+A long poll keeps only the list of its partitions, not their records. When the high watermark of one
+moves, the poll reads again, at most once per iteration of the event loop. That list takes tens of
+times the memory of the request, so polls have a memory budget. Beyond the budget, a Fetch responds
+at once with the available records. Large responses, and records that are not in memory, take
+several iterations (`fetch_plan`).
 
-Clients whose `replica_id` is a broker's are refused: replication has its own path.
+A request with a broker's `replica_id` is refused, because replication has its own protocol.
 """
 
 from __future__ import annotations
@@ -24,7 +26,8 @@ from partitions.wire import fetch as schema
 def handle(
     services: DataServices, context: RequestContext, request: schema.FetchRequest
 ) -> Answer[schema.FetchResponse]:
-    """Answer at once if there are enough records, there is an error, or waiting is not allowed."""
+    """Handle Fetch. Respond at once if there are enough records, an error, or no permission to
+    wait, and otherwise start a long poll."""
     _check(services, request)
     session = services.fetch_sessions.of(context, request)
     plan = FetchPlan(services, context, request, session)
@@ -36,6 +39,8 @@ def handle(
         and not services.poll_budget.is_short(address)
         and plan.quota_bytes() != 0
     )
+    # A leader that has not heard from a majority lately may be deposed. Then `FetchWait` confirms
+    # the leadership before it reads.
     unsure = bool(plan.doubtful(context.received_us))
     found = None
     if not (may_wait and plan.idle) and not unsure:
@@ -87,7 +92,8 @@ def _check_each_once(request: schema.FetchRequest, asked: int) -> None:
 def refuse(
     context: RequestContext, request: schema.FetchRequest, error: KafkaError
 ) -> schema.FetchResponse:
-    """The error for the request (version 7 on) and, for older clients, for every partition."""
+    """Build a response with this error at the top level (from version 7) and, for older clients, in
+    every partition. An error of the fetch session comes without partitions."""
     if error.code in fetch_sessions.ERRORS:
         return schema.FetchResponse(error_code=error.code.value)
     return schema.FetchResponse(

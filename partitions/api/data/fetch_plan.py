@@ -1,14 +1,17 @@
-"""A Fetch request, resolved once into targets that can be read repeatedly.
+"""Resolves a Fetch request once into targets (its partitions), which can then be read repeatedly.
 
-Partitions are read in the order of the request, which clients vary so that a large partition cannot
-use up the response's byte limit every time (KIP-74). Where they cannot, each request of a
-connection starts at another target: within a session, and under the broker's own limits. Records
-are not copied.
+Partitions are read in the order of the request. Clients vary that order, so that one large
+partition cannot use up the response's byte limit every time (KIP-74). They cannot do so within a
+fetch session, or under the broker's own limits, so there each request of a connection starts at
+another target. Records are not copied.
 
-A consumer with a rack may be redirected to the replica there, since followers serve reads
-(KIP-392). They learn the high watermark a little later than the leader. A follower whose high
-watermark is below the consumer's offset answers without records; one whose log is shorter redirects
-the consumer to the leader.
+Reads share the event loop in turns (`partitions.storage.readers.budget`). When the current turn's
+budget of bytes is spent, further reads wait for a later turn, so that other work can run.
+
+A consumer with a rack may be redirected to the replica in that rack, since followers serve reads
+(KIP-392). Followers learn the high watermark a little later than the leader. A follower whose high
+watermark is below the consumer's offset responds without records, and one whose log is shorter
+redirects the consumer to the leader.
 """
 
 from __future__ import annotations
@@ -47,45 +50,55 @@ from raftlog.types import Buffer
 
 LEADER_HINT_VERSION = 12
 STORAGE_ERROR_VERSION = 6
-"""Earlier clients do not know KAFKA_STORAGE_ERROR, and would give up. They get an error that they
-retry, as from Kafka."""
+"""Clients before this version of Fetch do not know KAFKA_STORAGE_ERROR, and would give up. As in
+Kafka, they get a retriable error instead."""
 RACK_CHARACTERS_MAX = 255
-"""Limit of `broker.rack`: no replica is in a rack with a longer name."""
+"""This is the longest valid `broker.rack`, so a consumer's longer `rack_id` matches no replica."""
 READ_BYTES_MAX = 4 * 1024 * 1024
-"""A response has at most so much of one partition, unless `min_bytes` is more. Its first partitions
-share one turn while their limits fit into this, because further turns cost as much as the reads."""
+"""A Fetch response has at most this many bytes of one partition, unless `min_bytes` is larger.
+
+The first partitions of a request are read in one turn of the event loop while their limits add up
+to no more than this, because further turns would cost as much as the reads.
+"""
 FEW_RECORDS, FEW_BYTES = 16, 64 * 1024
-"""A consumer that lacks no more does not wait for its turn."""
+"""A consumer that is at most this far behind is served even if the event loop's read budget is
+spent."""
 PATIENCE_US = 50_000
-"""A response that has enough waits so long for its other partitions. Their reads go on."""
+"""A Fetch that has enough bytes waits this long for its other partitions. Their reads continue
+after the response."""
 OVERDUE_US = 500_000
-"""The same for the object store, if the last response was without that partition too, long ago."""
+"""A Fetch that has enough bytes waits this long for a partition in the object store, if the
+previous response, long ago, lacked that partition too."""
 WIDE_PARTITIONS = threshold(64, tiny=(1, 2))
-"""A Fetch without a session may linger if so many of its partitions have no news."""
+"""A Fetch without a session may linger (delay its response) if this many of its partitions have no
+new records."""
 LINGER_US, LINGER_US_MAX = 40, 100_000
-"""It lingers so long for each of them, which is about ten times what that partition costs."""
+"""A lingering Fetch waits `LINGER_US` for each partition without new records, which is about ten
+times the CPU time that such a partition costs."""
 
 _NO_BYTES = b""
 _NO_END = 1 << 63
 _Part = schema.PartitionData
 _new = object.__new__
 _UNREAD = _Part()
-"""Holds the place of an answer."""
+"""This is the placeholder for the result of a partition that has not been read yet."""
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 _NOT_READ = (
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
     ErrorCode.UNKNOWN_TOPIC_ID,
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
 )
-"""With these errors Kafka sends an empty list of aborted transactions, with others none."""
+"""With these errors Kafka sends an empty list of aborted transactions, and with other errors
+null."""
 
 
 class _NoTurn(Exception):
-    """Other work comes first."""
+    """The event loop's read budget is spent, so this read has to wait for a later turn."""
 
 
 class FetchPlan:
-    """A resolved Fetch request: everything that repeated reads need, without the request body."""
+    """This is a resolved Fetch request. It has all that repeated reads need, without the request's
+    body."""
 
     __slots__ = (
         "_context",
@@ -120,7 +133,8 @@ class FetchPlan:
         self._read_bytes_max = max(READ_BYTES_MAX, request.min_bytes)
         self.targets: list[FetchTarget] = []
         self._shape: list[tuple[str, bytes, int]] = []
-        """(name, topic id, number of targets) per topic of the response, in request order."""
+        """This has the name, the id and the number of targets of each topic, in the order of the
+        request."""
         self._session = session
         if session is None:
             for wanted in request.topics:
@@ -169,17 +183,20 @@ class FetchPlan:
                     self._context.listener, self._rack, replica, target.offset
                 )
         except KafkaError as error:
-            # with its traceback it would keep stack frames alive, and with them the request's bytes
+            # The traceback would keep stack frames alive, and with them the request's bytes.
             target.replica, target.error = None, error.with_traceback(None)
 
     def watch(self, changed: Callable[[], None]) -> list[Callable[[], None]]:
-        """Call `changed` once when a high watermark or a leader changes. Returns functions that
-        cancel it."""
+        """Call `changed` once, when the high watermark or the leader of a requested partition
+        changes. Return the functions that cancel the watches."""
         return [each.replica.watch(changed) for each in self.targets if each.replica is not None]
 
     def refresh(self) -> None:
-        """Find the replicas again: the leadership may have moved since the poll began, or returned
-        in a term that fences the client. The client may have lost the permission to read, too."""
+        """Look up the replicas and check the permissions again, before a long poll reads.
+
+        The leadership may have moved since the poll began, or returned in a term that fences the
+        client. The client may also have lost the permission to read.
+        """
         allowed: Topic | None = None
         for target in self.targets:
             if target.error is None and target.topic is not allowed:
@@ -197,7 +214,8 @@ class FetchPlan:
             target.replica, target.error = None, error.with_traceback(None)
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """The replicas whose leadership must be confirmed before the response."""
+        """Return the leader replicas that may have been deposed, whose leadership must be confirmed
+        before the response."""
         unheard = self._services.partitions.unheard(self._led(), now_us)
         if not unheard:
             return []
@@ -210,18 +228,18 @@ class FetchPlan:
                 yield target.replica.group
 
     def refuse(self, groups: set[int]) -> None:
-        """Answer the partitions of these groups with the error that this broker does not lead
-        them."""
+        """Fail the partitions of these Raft groups, because this broker's leadership of them was
+        not confirmed."""
         for target in self.targets:
             if target.replica is not None and target.replica.group in groups:
                 target.replica, target.error = None, not_confirmed()
 
     @property
     def idle(self) -> bool:
-        """True if all answers would be empty and without errors.
+        """Return whether a read would find no records and no errors in any partition.
 
-        This is the usual case for a consumer that has caught up, so it is checked first, right
-        after the plan is made.
+        That is the usual case for a consumer that has caught up, so it is checked right after the
+        plan is made.
         """
         for target in self.targets:
             replica = target.replica
@@ -234,11 +252,12 @@ class FetchPlan:
         return True
 
     def linger_us(self) -> int:
-        """How long a Fetch that has found a few records should collect more.
+        """Return how long a Fetch that has found a few records should wait to collect more.
 
         Without a session, each request and each response names all partitions. A consumer that
-        follows a trickle over hundreds of them would ask again at once, and so fill the event loop
-        with the partitions that have no news. A consumer that is behind never lingers.
+        follows a trickle over hundreds of them would fetch again at once, and so keep the event
+        loop busy with the partitions that have nothing new. A consumer that is behind never
+        lingers.
         """
         if self._session is not None or len(self.targets) <= WIDE_PARTITIONS:
             return 0
@@ -252,7 +271,11 @@ class FetchPlan:
         return min(quiet * LINGER_US, LINGER_US_MAX) if quiet >= WIDE_PARTITIONS else 0
 
     def read(self) -> Result[_Part] | Reading:
-        """Read once, or begin to. Without news for a session, there are no answers."""
+        """Read all partitions, or return a `Reading` if some have to wait for the disk or for a
+        turn.
+
+        If nothing has changed for a fetch session, the list of results is empty.
+        """
         if self._session is not None and all(
             target.is_quiet(self.isolation) for target in self.targets
         ):
@@ -273,6 +296,8 @@ class FetchPlan:
                 answers[at] = self._found(target, target.replica, _NO_BYTES)
                 continue
             turn_bytes -= max(target.max_bytes, TURN_BYTES)
+            # As in Kafka, the first batch of a response may exceed the limits, so that a consumer
+            # always makes progress.
             first, until = not total and available > 0, _NO_END if turn_bytes >= 0 else None
             try:
                 answer = self._read_target(target, bytes_left - total, first, until)
@@ -294,9 +319,12 @@ class FetchPlan:
         return reading
 
     def with_backlog(self, answers: list[_Part], total: int) -> int:
-        """The bytes that count for `min_bytes`, if the answers have `total`. A read also ends with
-        a file, after many batches, or before one that does not fit. Waiting would not make it any
-        longer, so a partition with more to read counts with its limit, as in Kafka."""
+        """Return the bytes that count towards `min_bytes`, given that `answers` hold `total` bytes.
+
+        A read also stops at the end of a file, after many batches, or before a batch that does not
+        fit. Waiting would not make such a read any longer, so a partition with more to read counts
+        with its whole limit, as in Kafka.
+        """
         if not 0 < total < self._min_bytes:
             return total
         for target, answer in zip(self.targets, answers, strict=True):
@@ -308,8 +336,12 @@ class FetchPlan:
         return total
 
     def read_again(self, at: int, total: int, held: int, end: int = _NO_END) -> _Part:
-        """The answer of a target after a wait, up to offset `end`. The response has `total` bytes,
-        of which the budget has counted `held`. Raises WouldBlock."""
+        """Read the target with index `at` after a wait, up to the offset `end`. Raise WouldBlock if
+        it has to wait again.
+
+        The response has `total` bytes so far, of which `held` are already charged to the response
+        budget.
+        """
         target = self.targets[at]
         if target.error is None:
             self._authorize(target)
@@ -320,24 +352,26 @@ class FetchPlan:
         return self._read_target(target, bytes_left, not total and available > 0, end)
 
     def is_urgent(self, at: int, answer: _Part) -> bool:
-        """Does the answer end a poll, since the client has to act?"""
+        """Return whether a partition's result is an error, a redirection or a divergence, which the
+        client must get at once."""
         moved = answer.diverging_epoch is not None or self.targets[at].elsewhere is not None
         return bool(answer.error_code) or moved
 
     def end_of(self, at: int) -> int:
-        """The offset up to which a target can be read now."""
+        """Return the offset up to which the target with index `at` can be read now."""
         replica = self.targets[at].replica
         return _NO_END if replica is None else readable_end(replica, self.isolation)
 
     def _available(self, held: int) -> int:
-        """The bytes that the budget and the quota allow in the response."""
+        """Return how many bytes the response budget and the client's quota allow in this
+        response."""
         available = self._services.response_budget.available(self.address) + held
         allowed = self.quota_bytes()
         return available if allowed is None else min(available, allowed)
 
     def quota_bytes(self) -> int | None:
-        """The bytes that the client's quota allows in one response; 0 while it is over it, None
-        without a quota."""
+        """Return how many bytes the client's quota allows in one response: 0 while it is exceeded,
+        and None without a quota."""
         services, context = self._services, self._context
         if not services.quotas.active:
             return None
@@ -347,7 +381,8 @@ class FetchPlan:
     def _read_target(
         self, target: FetchTarget, bytes_left: int, first: bool, until: int | None = None
     ) -> _Part:
-        """Raises _NoTurn if the turn is over, unless there is an offset `until` which to read."""
+        """Return the result for one partition. Raise `_NoTurn` if the read budget is spent, unless
+        `until` gives an offset to read up to."""
         replica = target.replica
         if target.error is not None:
             return self.failed(target, target.error)
@@ -364,7 +399,7 @@ class FetchPlan:
             return self.failed(target, error)
 
     def _ahead(self, target: FetchTarget, replica: Replica) -> _Part:
-        """The answer if the consumer's offset is above this follower's high watermark."""
+        """Return the result for a consumer whose offset is above this follower's high watermark."""
         if target.offset <= replica.end_offset:
             return self._found(target, replica, _NO_BYTES)
         raise KafkaError(
@@ -414,7 +449,7 @@ class FetchPlan:
     def _aborted(
         self, target: FetchTarget, replica: Replica, records: Buffer
     ) -> Sequence[schema.AbortedTransaction]:
-        """The aborted transactions that the consumer has to skip in `records`."""
+        """Return the aborted transactions that the consumer has to skip in `records`."""
         aborted = replica.aborted_transactions(target.offset, records)
         if not aborted:
             return []
@@ -424,7 +459,8 @@ class FetchPlan:
         ]
 
     def _diverged(self, target: FetchTarget, replica: Replica) -> _Part | None:
-        """KIP-595: the answer if the consumer's last batch is from a diverging epoch."""
+        """Return a result with `diverging_epoch` if the consumer's last batch is not in this log
+        (KIP-595), and otherwise None."""
         if replica.is_leader and target.last_epoch > replica.leader_epoch:
             text = f"last_fetched_epoch {target.last_epoch} has not begun"
             raise KafkaError(ErrorCode.OFFSET_OUT_OF_RANGE, text)
@@ -437,7 +473,8 @@ class FetchPlan:
         return answer
 
     def failed(self, target: FetchTarget, error: KafkaError) -> _Part:
-        """The answer with an error."""
+        """Build a partition's result for an error, with the current leader where the client can use
+        it."""
         code = error.code
         if code is ErrorCode.KAFKA_STORAGE_ERROR:
             if self._context.api_version < STORAGE_ERROR_VERSION:
@@ -460,8 +497,8 @@ class FetchPlan:
         return answer
 
     def body(self, answers: list[_Part]) -> schema.FetchResponse:
-        """The response with `answers`, in the order of the request. In a session, without those
-        that have no news."""
+        """Build the response from the partitions' results, in the order of the request. In a fetch
+        session, unchanged partitions are left out."""
         session, topics, position = self._session, [], 0
         if session is not None:
             news = [
@@ -484,7 +521,7 @@ class FetchPlan:
         )
 
     def _endpoints(self, answers: list[_Part]) -> list[schema.NodeEndpoint]:
-        """Addresses of the leaders that the answers name (KIP-951)."""
+        """Return the addresses of the leaders that the partitions' results name (KIP-951)."""
         nodes: dict[int, None] = {}
         for answer in answers:
             if answer.current_leader is not None:
@@ -496,14 +533,22 @@ class FetchPlan:
 
 
 class Reading:
-    """The rest of `FetchPlan.read`. Its records count against the budget of responses.
+    """This finishes a `FetchPlan.read` in which some partitions have to wait. Its records count
+    against the response budget.
 
-    Usually all partitions are read at once. Otherwise those that have to wait get an empty answer
-    first, so the response can be sent at any time. Each is looked up again before it is read: it
-    may have moved, or be deleted. Records that are there already are committed, and stay valid.
+    Each such partition first gets an empty result, so the response can be sent at any time. It is
+    looked up again before it is read, because it may have moved or been deleted. Records that were
+    already read are committed, and stay valid. An unfinished partition is in one of four
+    collections:
 
-    A response that has enough does not wait for the object store. Its pieces are requested all the
-    same, and the next Fetch finds them. If that comes so late that it does not, it waits a little.
+        _left     waits for a turn on the event loop
+        _waiting  waits for a read from the disk
+        _skipped  needs the disk too, and is read only if the others do not bring enough
+        _remote   waits for the object store
+
+    A response that has enough bytes does not wait for the object store. The data is requested
+    anyway, so that the next Fetch finds it. If that Fetch comes too late to find it, it waits up to
+    `OVERDUE_US`.
     """
 
     def __init__(
@@ -518,13 +563,14 @@ class Reading:
         self._plan = plan
         self._answers, self._total, self._failed = result
         self._left: deque[int] = deque()
-        """Targets that wait for a turn."""
+        """These are the indexes of the targets that wait for a turn on the event loop."""
         self._waiting: dict[int, int] = {}
-        """Targets that wait for the disk, with the bytes that they may bring."""
+        """This maps each target that waits for the disk to the most bytes that it may bring."""
         self._skipped: list[int] = []
-        """Targets that are on the disk too, while enough others wait."""
+        """These targets also need the disk, but are put off because enough other reads are
+        waiting."""
         self._remote: dict[int, RemoteWouldBlock] = {}
-        """Targets that wait for the object store."""
+        """These targets wait for the object store."""
         self._overdue: set[int] = set()
         self._held = 0
         self._min_bytes = 1
@@ -534,7 +580,8 @@ class Reading:
         self._done: Callable[[Result[_Part]], None] | None = None
 
     def postpone(self, targets: Iterable[tuple[int, WouldBlock | None]]) -> None:
-        """These wait for the disk, or else for a turn."""
+        """Queue targets that could not be read at once: for their I/O if they come with a
+        `WouldBlock`, and otherwise for a turn."""
         for at, blocked in targets:
             if blocked is None:
                 self._left.append(at)
@@ -547,17 +594,17 @@ class Reading:
                 self._wait(at, blocked, self._plan.end_of(at))
 
     def start(self, min_bytes: int, address: str, done: Callable[[Result[_Part]], None]) -> None:
-        """Call `done` when all is read, or soon after there are `min_bytes`."""
+        """Call `done` when all partitions are read, or soon after the response has `min_bytes`."""
         self._min_bytes, self._address, self._done = min_bytes, address, done
         self._go_on()
 
     def hurry(self) -> None:
-        """The time of the poll is over: any record is enough."""
+        """Accept any number of bytes as enough, because the poll's `max_wait` has passed."""
         self._min_bytes = 1
         self._go_on()
 
     def look_again(self) -> None:
-        """Partitions that had no records may have some now."""
+        """Read the partitions again that had no records, since they may have some now."""
         busy = {*self._left, *self._waiting, *self._skipped, *self._remote}
         for at, answer in enumerate(self._answers):
             if not answer.records and at not in busy:
@@ -565,7 +612,8 @@ class Reading:
         self._go_on()
 
     def cancel(self) -> None:
-        """`done` is not called any more."""
+        """Stop reading and release the response budget. The callback of `start` is not called any
+        more."""
         self._done, self._answers = None, []
         if self._timer is not None:
             self._timer.cancel()
@@ -575,7 +623,8 @@ class Reading:
         self._services.response_budget.release(held, self._address)
 
     def _wait(self, at: int, blocked: WouldBlock, end: int) -> None:
-        """`end` stays as it is, or the read might never catch up with a partition that grows."""
+        """Retry a target when its I/O is done. The read's `end` stays fixed, or it might never
+        catch up with a growing partition."""
         if isinstance(blocked, RemoteWouldBlock):
             self._remote[at] = blocked
             if blocked.is_overdue:

@@ -1,9 +1,10 @@
-"""Fetch sessions (KIP-227): clients with many partitions only send and receive what has changed.
+"""Implements fetch sessions (KIP-227), with which clients of many partitions send and receive only
+what has changed.
 
-A session has the partitions of a client, and what the last responses said about them. A request
-names the partitions to add, to change or to remove, and a response omits those without news. After
-an error, the client sends a full request, which begins a new session. A session ends with its last
-partition.
+A session holds a client's partitions, and what the last responses reported about them. A request
+names the partitions to add, change or remove, and a response omits those with nothing new. After an
+error the client sends a full request, which opens a new session. A session is closed when its last
+partition is removed.
 """
 
 from __future__ import annotations
@@ -19,33 +20,35 @@ from partitions.wire import fetch as schema
 from raftlog.seams import Reactor
 
 FIRST_EPOCH, FINAL_EPOCH = 0, -1
-"""A full request that begins a session, and one that wants none. Both end the client's old one."""
+"""A full request has the session epoch 0 to open a session, or -1 to do without. Both close the
+client's old session."""
 EPOCH_MAX: Final = 2**31 - 1
 EVICTED_AFTER_US: Final = 120_000_000
-"""Unused sessions make space for new ones after this time, as in Kafka."""
+"""A session that has been unused for this long may be evicted for a new one, as in Kafka."""
 PARTITIONS_MAX: Final = 50_000
-"""Partitions of all sessions: 28 MB, or twice that if each one has a topic with a long name."""
+"""All sessions together hold at most this many partitions. They take 28 MB, or twice that if each
+has its own topic with a long name."""
 
 _Key = tuple[str, bytes]
-"""A topic's name or, from TOPIC_ID_VERSION on, its id."""
+"""A session identifies a topic by its name or, from `TOPIC_ID_VERSION` on, by its id."""
 
 
 class FetchSession:
-    """The session of one connection."""
+    """This is one fetch session, which only the connection that opened it may use."""
 
     def __init__(self, number: int, context: RequestContext) -> None:
         self.id = number
         self.connection = context.connection_id
         self.by_id = context.api_version >= TOPIC_ID_VERSION
         self.epoch = 1
-        """The epoch of the next request."""
+        """The client's next request must have this session epoch."""
         self.used_us = context.received_us
         self.size = 0
-        """The number of partitions."""
+        """This counts the partitions in the session."""
         self.topics: dict[_Key, dict[int, FetchTarget]] = {}
 
     def update(self, request: schema.FetchRequest) -> None:
-        """Add, change and remove partitions."""
+        """Add, change and remove the session's partitions as the request specifies."""
         for topic in request.topics:
             if not topic.partitions:
                 continue  # it would not count towards the limits
@@ -66,21 +69,25 @@ class FetchSession:
 
 
 class FetchSessions:
-    """All sessions of a broker."""
+    """This is the broker's cache of fetch sessions, limited in sessions and in partitions."""
 
     def __init__(self, reactor: Reactor, settings: ApiSettings) -> None:
         self._reactor = reactor
         self._settings = settings
         self._sessions: dict[int, FetchSession] = {}
-        """The least recently used first."""
+        """The sessions are keyed by id, and ordered from the least to the most recently used."""
         self.partitions = 0
-        """The number in all sessions."""
+        """This counts the partitions of all sessions."""
 
     def __len__(self) -> int:
         return len(self._sessions)
 
     def of(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession | None:
-        """The session of this request, updated by it; None if there is none. Raises KafkaError."""
+        """Open or continue the request's fetch session, and apply the request to it.
+
+        Return None if the Fetch runs without a session. Raise KafkaError if the session is unknown,
+        has another epoch, or has outgrown a limit.
+        """
         if request.session_epoch in (FIRST_EPOCH, FINAL_EPOCH):
             self._end(request.session_id)
             wanted = request.session_epoch == FIRST_EPOCH and context.api_version >= 7
@@ -109,7 +116,8 @@ class FetchSessions:
             self.partitions -= session.size
 
     def _begin(self, context: RequestContext, request: schema.FetchRequest) -> FetchSession | None:
-        """A new session, if there is space."""
+        """Open a session, evicting idle ones if necessary. Return None if the cache has no
+        space."""
         sessions, slots = self._sessions, self._settings.fetch_sessions_max
         size = sum(len(topic.partitions) for topic in request.topics)
         while len(sessions) >= slots or self.partitions + size > PARTITIONS_MAX:
@@ -150,4 +158,5 @@ ERRORS: Final = frozenset(
         ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR,
     ]
 )
-"""Errors of a session, whose response has no partitions."""
+"""These errors concern the fetch session itself, so a response with one of them has no
+partitions."""

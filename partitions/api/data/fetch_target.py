@@ -1,4 +1,5 @@
-"""One partition of a Fetch: a plan reads it, and a session keeps it between requests."""
+"""Represents one partition of a Fetch. A `FetchPlan` reads it, and a fetch session keeps it between
+requests."""
 
 from __future__ import annotations
 
@@ -9,18 +10,19 @@ from partitions.replicas.interface import Replica
 from partitions.wire import fetch as schema
 
 TOPIC_ID_VERSION = 13
-"""First version with topic ids (KIP-516)."""
+"""From this version, Fetch identifies topics by id (KIP-516)."""
 READ_COMMITTED = 1
 NO_NODE = -1
 
 
 def readable_end(replica: Replica, isolation: int) -> int:
-    """The offset up to which a consumer may read."""
+    """Return the offset up to which a consumer with this isolation level may read."""
     return replica.last_stable_offset if isolation == READ_COMMITTED else replica.high_watermark
 
 
 class FetchTarget:
-    """One requested partition: where to read, or the error."""
+    """This holds one partition of a Fetch: the requested position, and either the replica to read
+    or an error."""
 
     __slots__ = (
         "elsewhere",
@@ -36,7 +38,7 @@ class FetchTarget:
     )
 
     def __init__(self, part: schema.FetchPartition) -> None:
-        """`part` is not kept."""
+        """Copy the fields of `part`, without keeping a reference to the request."""
         self.index = part.partition
         self.offset = part.fetch_offset
         self.max_bytes = part.partition_max_bytes
@@ -47,21 +49,26 @@ class FetchTarget:
         self.replica: Replica | None = None
         self.error: KafkaError | None = None
         self.elsewhere: int | None = None
-        """The node that the client should read from instead."""
+        """This is the broker to which the consumer is redirected (its preferred read replica), if
+        any."""
         self.sent: tuple[int, int, int] | None = None
-        """In a session: high watermark, last stable offset and log start offset in the last
-        response."""
+        """In a fetch session, these are the high watermark, last stable offset and log start offset
+        that the client last received."""
 
     def lacking(self) -> int:
-        """The number of committed records from the client's offset on. It is negative if the client
-        is ahead, or may have to be told something else."""
+        """Return the number of committed offsets from the consumer's position on.
+
+        The result is negative if the consumer is ahead, or may need an error, a redirection or a
+        check for divergence.
+        """
         replica = self.replica
         if replica is None or self.last_epoch != NO_EPOCH or self.elsewhere is not None:
             return -1
         return replica.high_watermark - self.offset
 
     def is_quiet(self, isolation: int) -> bool:
-        """True if a session's client has read everything, and knows the offsets."""
+        """Return whether a fetch session's client has read the whole partition, and knows its
+        current offsets."""
         replica, sent = self.replica, self.sent
         return (
             replica is not None
@@ -75,7 +82,8 @@ class FetchTarget:
         )
 
     def is_news(self, answer: schema.PartitionData) -> bool:
-        """Does the answer tell the client of a session something new? It counts as sent."""
+        """Return whether a fetch session's response must include this result, and remember the
+        result as sent."""
         if answer.error_code:
             self.sent = None
             return True

@@ -1,5 +1,5 @@
-"""The long poll of Fetch and ShareFetch: a response that waits for enough bytes, an error, or the
-time-out."""
+"""Implements the long poll of Fetch and ShareFetch: a response that waits for enough bytes, an
+error, or the timeout."""
 
 from __future__ import annotations
 
@@ -15,19 +15,22 @@ from partitions.storage.readers.pool import ReadPool
 from raftlog.seams import Reactor
 
 TARGET_BYTES = 512
-"""Memory of a partition in a long poll: target, watch and their containers. Measured."""
+"""This is the measured memory of one partition in a long poll: its target, its watch and their
+containers."""
 
 
 _A = TypeVar("_A")
-"""The answer for one partition."""
+"""This is the type of the result for one partition."""
 _R_co = TypeVar("_R_co", covariant=True)
 
 Result = tuple[list[_A], int, bool]
-"""(answers, bytes that count for `min_bytes`, is there an error)."""
+"""A read returns the partitions' results, the bytes that count towards `min_bytes`, and whether an
+error forces a response."""
 
 
 class LongRead(Protocol[_A]):
-    """A read that waits for the disk or for its turn: `fetch_plan.Reading`."""
+    """This is a read that waits for the disk or for its turn on the event loop.
+    `fetch_plan.Reading` implements it."""
 
     def start(self, min_bytes: int, address: str, done: Callable[[Result[_A]], None]) -> None: ...
     def hurry(self) -> None: ...
@@ -36,33 +39,37 @@ class LongRead(Protocol[_A]):
 
 
 class Plan(Protocol[_A, _R_co]):
-    """A resolved request that can be read repeatedly."""
+    """This is a resolved Fetch or ShareFetch request, which a long poll can read repeatedly."""
 
     @property
     def targets(self) -> Sized:
-        """The requested partitions."""
+        """Return the requested partitions, whose number determines the poll's memory."""
 
     def watch(self, changed: Callable[[], None]) -> Iterable[Callable[[], None]]:
-        """Call `changed` once when another read may find more. Returns functions that cancel it."""
+        """Call `changed` once, when another read may find more. Return the functions that cancel
+        the watches."""
 
     def refresh(self) -> None:
-        """Leaders and permissions may have changed."""
+        """Look up the leaders and check the permissions again, since they may have changed during
+        the poll."""
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """The replicas whose leadership must be confirmed before the response."""
+        """Return the leader replicas that may have been deposed, whose leadership must be confirmed
+        before the response."""
 
     def refuse(self, groups: set[int]) -> None:
-        """They do not lead any more."""
+        """Fail the partitions of these Raft groups, because this broker's leadership of them was
+        not confirmed."""
 
     def read(self) -> Result[_A] | LongRead[_A]:
-        """Read once, or begin to."""
+        """Read all partitions, or return a `LongRead` if the read cannot finish at once."""
 
     def body(self, answers: list[_A]) -> _R_co:
-        """The response."""
+        """Build the response from the partitions' results."""
 
 
 class PollServices(Protocol):
-    """What a long poll uses of its family's services."""
+    """A long poll uses these parts of `DataServices`, or of the share groups' services."""
 
     @property
     def reactor(self) -> Reactor: ...
@@ -77,10 +84,11 @@ class PollServices(Protocol):
 
 
 class FetchWait(CancellablePending[R], Generic[_A, R]):
-    """Watches every partition of a plan; a change makes it read again at the end of the pass.
+    """This is a long poll. It watches every partition of a plan, and after a change reads again at
+    the end of the event loop's iteration.
 
-    Its memory counts against the budget of polls. The caller checks the budget before
-    (`fetch.handle`): here it may be overdrawn.
+    Its memory counts against the poll budget. The caller must check that budget first, as
+    `fetch.handle` does, because the constructor may overdraw it.
     """
 
     __slots__ = (
@@ -110,7 +118,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         *,
         watches: bool = True,
     ) -> None:
-        """`address` is the client's. Without `watches`, the plan is first read at `until_us`."""
+        """Start the poll for the client at `address`. With `watches=False`, the plan is not read
+        before `until_us`."""
         super().__init__()
         self._context = context
         self._address = address
@@ -122,14 +131,14 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._scheduled = self._expired = self._is_confirming = False
         self._reading: LongRead[_A] | None = None
         self._is_outdated = False
-        """Has a partition changed since `_reading` began?"""
+        """This is true if a partition has changed since the running `_reading` began."""
         self._watches: list[Callable[[], None]] = []
         self._timer = services.reactor.call_at(until_us, self._expire)
         if watches:
             self._watch()
 
     def cancel(self) -> None:
-        """The client has left: forget watches and timer."""
+        """Drop the poll's watches, timer and memory, because the client has disconnected."""
         self.done = True
         self._release()
 
@@ -146,13 +155,15 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
         self._watches.clear()
 
     def check(self) -> None:
-        """Read at the end of the pass, and answer if there is enough."""
+        """Schedule a read for the end of the event loop's iteration, and respond if it finds
+        enough."""
         if not self._scheduled and not self.done:
             self._scheduled = True
             self._services.reactor.call_soon(self._read_again)
 
     def check_in_turn(self) -> None:
-        """The same, after those who read much and came earlier."""
+        """Schedule a read like `check`, but behind the large reads that already wait for their
+        turn."""
         self._scheduled = True
         self._services.readers.budget.later(self._read_again)
 
@@ -162,8 +173,8 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self._read_when_sure()
 
     def _read_when_sure(self) -> None:
-        """Read when all doubtful leaders are confirmed or refused; at once if there are none. It
-        does what `guarded` does, without another call."""
+        """Read once every doubtful leadership is confirmed or refused, or at once if there is none.
+        This inlines `guarded` to save a call."""
         if self._is_confirming:
             return
         services = self._services
@@ -199,7 +210,7 @@ class FetchWait(CancellablePending[R], Generic[_A, R]):
             self.follow(found)
 
     def follow(self, reading: LongRead[_A]) -> None:
-        """The plan's read has begun, and takes longer."""
+        """Wait for a read of the plan that has begun but could not finish at once."""
         self._reading = reading
         reading.start(
             1 if self._expired else self._min_bytes, self._address, self._answer_if_enough

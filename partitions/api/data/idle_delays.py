@@ -1,4 +1,4 @@
-"""Notices records with a delay in an ordinary topic that is named like a delay topic.
+"""Detects records with a delay header in an ordinary topic that is only named like a delay topic.
 
 That happens when a producer has created `delay.X` automatically. Such records never reach X.
 """
@@ -25,14 +25,16 @@ WARNED_MS: Final = 86_400_000
 
 
 class IdleDelays:
-    """Looks at a few batches each second."""
+    """This samples a few produced batches each second, and remembers the ordinary topics that got
+    records with a delay."""
 
     def __init__(self) -> None:
         self._seen_ms: dict[bytes, int] = {}
         self._second = self._looks = 0
 
     def look(self, replica: Replica, batch: memoryview, now_ms: int) -> None:
-        """Inspect a batch for a topic whose name begins with DELAY_PREFIX."""
+        """Warn if a batch for an ordinary topic has a delay header. Call this for topics whose
+        names begin with `DELAY_PREFIX`."""
         if replica.config.kind is not ORDINARY:
             return
         if now_ms // 1000 != self._second:
@@ -49,7 +51,7 @@ class IdleDelays:
             del self._seen_ms[next(iter(self._seen_ms))]
 
     def topics(self, image: MetadataImage, now_ms: int) -> list[str]:
-        """Return the topics that got such records in the last day, and still are not delay
+        """Return the topics that got records with a delay in the last day, and still are not delay
         topics."""
         names = [
             image.topics[topic_id].name
@@ -60,7 +62,8 @@ class IdleDelays:
 
 
 def _has_delay(batch: memoryview) -> bool:
-    """Search for the names as they are encoded, after their lengths. No record is decoded."""
+    """Search the batch's bytes for the delay headers' names, each after its encoded length. No
+    record is decoded."""
     try:
         data = bytes(decompress(parse_header(batch).codec, batch[HEADER_BYTES:], LOOKED_BYTES))
     except KafkaError:

@@ -1,7 +1,9 @@
-"""ImportBatches, our own request: appends the batches of another log at their offsets.
+"""Handles ImportBatches, our own request that appends the batches of another log at their original
+offsets.
 
-It is safe to repeat, because what the log has already is skipped. A request may be carried out only
-in part. The response says how far the log is committed, and the client goes on from there.
+The request is safe to retry, because offsets that the log already has are skipped. It may be
+carried out only in part. The response reports how far the log is committed, and the client
+continues from there.
 """
 
 from __future__ import annotations
@@ -25,11 +27,13 @@ from partitions.security import CLUSTER, Operation, topic_resource
 from partitions.wire import import_batches as schema
 
 ENTRIES_MAX: Final = 2048
-"""After so many entries, the other partitions of a request only learn where their logs end."""
+"""Once a request has appended this many Raft entries, its remaining partitions only report where
+their logs end."""
 
 
 class _Import(Gather[schema.ImportBatchesResponse]):
-    """The state of one request."""
+    """This serves one ImportBatches request, and completes its response when all partitions are
+    committed."""
 
     __slots__ = ("_context", "_entries", "_services")
 
@@ -40,7 +44,7 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         self._entries = 0
 
     def topic(self, wanted: schema.ImportTopic) -> schema.ImportedTopic:
-        """Append to the partitions of one topic; its part of the response."""
+        """Append the batches for one topic, and return the topic's part of the response."""
         result = schema.ImportedTopic(name=wanted.name)
         try:
             topic = self._permitted(wanted)
@@ -66,7 +70,8 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         fail(answer, ErrorCode.REQUEST_TIMED_OUT, "not committed in time")
         try:
             replica = self._services.leadership.leading_replica(topic, part.partition)
-            # An open topic is refused as such, and not for its offsets.
+            # Check this first, so that a topic that is open to producers is refused for that
+            # reason, and not for its offsets.
             check_writer(
                 "the topic", replica.config.kind, replica.config.state, PartitionWriter.COPIER
             )
@@ -94,7 +99,8 @@ class _Import(Gather[schema.ImportBatchesResponse]):
         answer: schema.ImportedPartition,
         outcome: AppendOutcome,
     ) -> None:
-        """Trim only now: a log takes a trim as proof that the offsets below are committed."""
+        """Advance the log start offset after the import is committed. Doing so earlier would be
+        wrong, because a log takes a trim as proof that the offsets below it are committed."""
         log_start = min(log_start, answer.end)
         if outcome.error or log_start <= replica.log_start_offset:
             self._end(answer, TrimOutcome(outcome.error, replica.log_start_offset), outcome.message)
@@ -115,8 +121,8 @@ class _Import(Gather[schema.ImportBatchesResponse]):
 def handle(
     services: DataServices, context: RequestContext, request: schema.ImportBatchesRequest
 ) -> Answer[schema.ImportBatchesResponse]:
-    """Answer when everything is committed, or at the time-out. Without topics, it only checks the
-    permission and the feature level."""
+    """Import the batches, and respond when all are committed or at the timeout. A request without
+    topics only checks the permission and the feature level."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     level = services.image().feature_level
     if not request.topics and not level:

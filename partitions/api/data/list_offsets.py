@@ -1,7 +1,8 @@
-"""ListOffsets (2), OffsetForLeaderEpoch (23) and DeleteRecords (21): requests to partition leaders.
+"""Handles ListOffsets (2), OffsetForLeaderEpoch (23) and DeleteRecords (21), which partition
+leaders serve.
 
 `replica_id` is ignored: no broker sends these requests, but kafka-python 3.0 claims to be broker 0.
-Every client gets a consumer's answer, up to the high watermark.
+Every client is treated as a consumer, and sees offsets up to the high watermark.
 """
 
 from __future__ import annotations
@@ -36,7 +37,8 @@ from raftlog.errors import ReadFailed, WouldBlock
 
 LATEST, EARLIEST, MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -3, -4, -5
 EARLIEST_PENDING_UPLOAD = -6
-"""Timestamps with a special meaning, and below the versions that introduced them."""
+"""These negative timestamps have special meanings in ListOffsets. `_SINCE` has the version that
+introduced each."""
 _SINCE = {
     LATEST: 0,
     EARLIEST: 0,
@@ -46,22 +48,26 @@ _SINCE = {
     EARLIEST_PENDING_UPLOAD: 11,
 }
 HIGH_WATERMARK = -1
-"""DeleteRecords: all committed records."""
+"""In DeleteRecords, this offset means all committed records."""
 SEARCH_US = 20_000_000
-"""Time for the searches of one request. Clients ask again for the rest."""
+"""The searches of one ListOffsets may take this long. Unfinished partitions then get a retriable
+error."""
 NOT_AVAILABLE_VERSION = 5
-"""Earlier clients do not know OFFSET_NOT_AVAILABLE, and get an error that they retry (KIP-207)."""
+"""Clients before this version of ListOffsets do not know OFFSET_NOT_AVAILABLE, and get another
+retriable error (KIP-207)."""
 TURN_US = 2_000
-"""They decode batches on the event loop: after this time, other work comes first."""
+"""Searches by timestamp decode batches on the event loop, and yield to other work after this
+time."""
 WAITING_MAX = 4
-"""Searches of one request that wait for the disk at the same time."""
+"""At most this many searches of one ListOffsets wait for the disk at the same time."""
 _READ_COMMITTED = 1
 
 
 def _check(
     services: DataServices, context: RequestContext, operation: Operation, name: str
 ) -> KafkaError | None:
-    """Check the client's permission on a topic; the error is for all its partitions."""
+    """Check the client's permission on a topic. Return the error for all its partitions, or None if
+    access is allowed."""
     try:
         services.access.require(context, operation, topic_resource(name))
     except KafkaError as error:
@@ -72,10 +78,13 @@ def _check(
 def list_offsets(
     services: DataServices, context: RequestContext, request: wire.list_offsets.ListOffsetsRequest
 ) -> Answer[wire.list_offsets.ListOffsetsResponse]:
-    """The offset at a timestamp, or at one end of the log, per partition."""
+    """Handle ListOffsets, which finds each partition's offset at a timestamp or at one end of its
+    log."""
     if not 0 <= request.isolation_level <= _READ_COMMITTED:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "isolation_level is neither 0 nor 1")
     listing = _Listing(services, context, request)
+    # A deposed leader would report a stale end offset. So a leader that has not heard from a
+    # majority lately is confirmed first.
     groups = (replica.group for replica in _led(services, request.topics))
     unheard = services.partitions.unheard(groups, context.received_us)
     if unheard:
@@ -90,7 +99,7 @@ def list_offsets(
 def _led(
     services: DataServices, topics: Sequence[wire.list_offsets.ListOffsetsTopic]
 ) -> Iterator[Replica]:
-    """The leading replicas here of the named partitions."""
+    """Yield the replicas of the requested partitions that this broker leads."""
     for wanted in topics:
         topic = services.image().topic(wanted.name)
         if topic is None:
@@ -102,7 +111,8 @@ def _led(
 
 
 class _Part(NamedTuple):
-    """One partition of a ListOffsets."""
+    """This holds one partition of a ListOffsets: the request, the result, and the progress of its
+    search."""
 
     topic: str
     wanted: wire.list_offsets.ListOffsetsPartition
@@ -111,7 +121,8 @@ class _Part(NamedTuple):
 
 
 class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
-    """Looks up the partitions in turns, while a few wait for the disk."""
+    """This serves one ListOffsets. It yields the event loop between searches, and lets a few wait
+    for the disk at a time."""
 
     __slots__ = ("_context", "_isolation", "_left", "_lost", "_response", "_services", "_waiting")
 
@@ -126,7 +137,7 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         self._context = context
         self._isolation = request.isolation_level
         self._lost: set[int] = set()
-        """Groups whose leadership here was not confirmed."""
+        """These are the Raft groups for which this broker's leadership was not confirmed."""
         self._left: deque[_Part] = deque()
         self._waiting = 0
         knows = context.api_version >= NOT_AVAILABLE_VERSION
@@ -146,17 +157,20 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
                     self.expect()
 
     def answer(self) -> Answer[wire.list_offsets.ListOffsetsResponse]:
-        """The response, or this if it has to wait."""
+        """Return the response if it is complete, and otherwise this object as the pending
+        response."""
         until_us = self._context.received_us + SEARCH_US
         return self.start(self._response, self._services.timeouts, until_us)
 
     def confirmed(self, lost: set[int]) -> None:
-        """All leaders are confirmed, except those of `lost`."""
+        """Start the lookups, now that this broker's leadership is confirmed for all Raft groups
+        except `lost`."""
         self._lost = lost
         self._later(None, None)
 
     def go_on(self) -> None:
-        """Look up as many as the turn allows; those that read nothing need none."""
+        """Look up partitions until the read budget or `TURN_US` is spent. Lookups that read no
+        batches are not limited."""
         budget, now_us = self._services.readers.budget, self._services.reactor.now_us
         until_us = now_us() + TURN_US
         while self._left and self._waiting < WAITING_MAX:
@@ -171,7 +185,8 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
     def _later(
         self, part: _Part | None, failure: ReadFailed | None, *, on_disk: bool = False
     ) -> None:
-        """A wait has ended: for a read if there is a `part`, else for leaders or a turn."""
+        """Continue after a wait: for a read if `part` is given, and otherwise for a confirmation or
+        a turn on the event loop."""
         if self.done:
             return
         try:
@@ -215,8 +230,8 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
 def _times(
     topics: Sequence[wire.list_offsets.ListOffsetsTopic | wire.delete_records.DeleteRecordsTopic],
 ) -> Counter[tuple[str, int]]:
-    """How often each partition is named. Duplicates are refused: a look-up reads from the disk, a
-    trim writes an entry."""
+    """Count how often each partition is named. Callers refuse duplicates, because each lookup may
+    read the disk, and each trim writes a Raft entry."""
     return Counter(
         (topic.name, part.partition_index) for topic in topics for part in topic.partitions
     )
@@ -230,7 +245,8 @@ def _once(times: int) -> None:
 def _offset_at(
     context: RequestContext, replica: Replica, timestamp: int, isolation: int, search: TimeSearch
 ) -> TimestampedOffset:
-    """NO_OFFSET when there is no such record."""
+    """Return the offset for a real or special timestamp, or `NO_OFFSET` if the consumer can see no
+    such record."""
     nothing = TimestampedOffset(NO_TIMESTAMP, NO_OFFSET)
     if timestamp < 0 and context.api_version < _SINCE.get(timestamp, 1 << 15):
         raise KafkaError(
@@ -262,7 +278,7 @@ def _offset_at(
 def refuse_list_offsets(
     context: RequestContext, request: wire.list_offsets.ListOffsetsRequest, error: KafkaError
 ) -> wire.list_offsets.ListOffsetsResponse:
-    """The error for every partition."""
+    """Build a response in which every requested partition has this error."""
     return wire.list_offsets.ListOffsetsResponse(
         topics=[
             wire.list_offsets.ListOffsetsTopicResponse(
@@ -284,7 +300,8 @@ def offset_for_epoch(
     context: RequestContext,
     request: wire.offset_for_leader_epoch.OffsetForLeaderEpochRequest,
 ) -> wire.offset_for_leader_epoch.OffsetForLeaderEpochResponse:
-    """The end of a leader epoch, by which a consumer detects a truncated log (KIP-320)."""
+    """Handle OffsetForLeaderEpoch, which returns where a leader epoch ends, so that consumers can
+    detect a truncated log (KIP-320)."""
     topics = []
     for wanted in request.topics:
         denied = _check(services, context, Operation.DESCRIBE, wanted.topic)
@@ -331,7 +348,7 @@ def refuse_offset_for_epoch(
     request: wire.offset_for_leader_epoch.OffsetForLeaderEpochRequest,
     error: KafkaError,
 ) -> wire.offset_for_leader_epoch.OffsetForLeaderEpochResponse:
-    """The error for every partition."""
+    """Build a response in which every requested partition has this error."""
     return wire.offset_for_leader_epoch.OffsetForLeaderEpochResponse(
         topics=[
             wire.offset_for_leader_epoch.OffsetForLeaderTopicResult(
@@ -353,7 +370,8 @@ def delete_records(
     context: RequestContext,
     request: wire.delete_records.DeleteRecordsRequest,
 ) -> Answer[wire.delete_records.DeleteRecordsResponse]:
-    """Move log start offsets up; answered when every trim is committed, or at the time-out."""
+    """Handle DeleteRecords, which advances log start offsets. Respond when all are committed, or at
+    the timeout."""
     late = KafkaError(ErrorCode.REQUEST_TIMED_OUT, "the trim is not committed yet")
     response = refuse_delete_records(context, request, late)
     trimmed: list[str] = []
@@ -404,7 +422,7 @@ def _trim_offset(replica: Replica, offset: int) -> int:
 def refuse_delete_records(
     context: RequestContext, request: wire.delete_records.DeleteRecordsRequest, error: KafkaError
 ) -> wire.delete_records.DeleteRecordsResponse:
-    """The error for every partition."""
+    """Build a response in which every requested partition has this error."""
     return wire.delete_records.DeleteRecordsResponse(
         topics=[
             wire.delete_records.DeleteRecordsTopicResult(

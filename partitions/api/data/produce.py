@@ -1,12 +1,22 @@
-"""Produce (key 0): validate each batch's header and CRC, append, answer when durable enough.
+"""Handles Produce (0): validates each batch's header and CRC, appends it, and responds when it is
+as durable as `acks` demands.
 
-Cost is per batch: single records are only decoded where `record_checks` says so, and batches only
-recompressed if the topic's `compression.type` differs from the producer's. Batches of one
-connection are appended in order, without waiting for the response to an earlier request, so a
-client may pipeline. The frame's memory belongs to the connection: nothing here keeps a view of it.
+The cost is per batch. Single records are decoded only where `record_checks` requires it, and a
+batch is recompressed only if the topic's `compression.type` differs from the producer's. The
+batches of one connection are appended in order, without waiting for the response to an earlier
+request, so a client may pipeline. The request's memory belongs to the connection, and nothing here
+keeps a view of it.
 
-While a leadership moves away from here, a refused batch is answered when the new leader is known:
-the client then continues there at once, instead of retrying here after its back-off.
+A batch passes these stages, and is copied if it has to wait in the second or third:
+
+1. `accepted` checks its size, CRC and records, and recompresses it.
+2. `schema_checks` looks up its schemas, if the topic validates them.
+3. `transactional_batches` has the transaction coordinator admit it, if it opens a transaction here.
+4. The replica appends it, unless it follows a refused batch (`refused_batches`).
+
+While this broker is handing over a leadership, the response to a refused batch waits until the new
+leader is known. The client then continues there at once, instead of retrying here after its
+backoff.
 """
 
 from __future__ import annotations
@@ -37,30 +47,32 @@ from partitions.storage.errors import OutOfOrderSequence
 from partitions.wire import produce as schema
 
 ALL, LEADER, NONE = -1, 1, 0
-"""The values of `acks`."""
+"""These are the valid values of a Produce request's `acks`."""
 
 STORAGE_ERROR_VERSION = 4
-"""Earlier clients do not know KAFKA_STORAGE_ERROR, and get an error that they retry (KIP-112)."""
+"""Clients before this version of Produce do not know KAFKA_STORAGE_ERROR, and get a retriable error
+instead (KIP-112)."""
 ZSTD_VERSION = 7
-"""First version with zstd (KIP-110)."""
+"""From this version, Produce may carry batches compressed with zstd (KIP-110)."""
 LEADER_HINT_VERSION = 10
-"""First version whose response names the current leader (KIP-951)."""
+"""From this version, a Produce response names the current leader (KIP-951)."""
 TOPIC_ID_VERSION = 13
-"""First version with topic ids (KIP-516)."""
+"""From this version, Produce identifies topics by id (KIP-516)."""
 
 SUCCESSOR_WAIT_US = 250_000
-"""Limit of the wait for a new leader. Responses are sent in order, so other partitions wait as
-well."""
+"""A refused batch waits at most this long for its partition's new leader to be known. It is short
+because responses are sent in order, so other partitions wait too."""
 
 RECOMPRESSION_US = 100_000
-"""Time for the batches of one request. The last one may take longer."""
+"""One request starts to recompress batches only for this long. The last batch may take longer."""
 _OPEN_CODE = ErrorCode.REQUEST_TIMED_OUT.value
 _OPEN_MESSAGE = "not committed in time; the batch may still become visible"
 _Part = schema.PartitionProduceResponse
 
 
 class _Unfinished:
-    """One appended batch that is not committed yet; until then its answer has REQUEST_TIMED_OUT."""
+    """This tracks an appended batch until it is committed. Until then, its result has
+    REQUEST_TIMED_OUT."""
 
     __slots__ = ("_answer", "_header", "_produce", "_topic")
 
@@ -71,7 +83,7 @@ class _Unfinished:
         self._topic = topic
 
     def done(self, outcome: AppendOutcome) -> None:
-        """The append's callback. It does what `guarded` does, without another call."""
+        """Write the append's outcome into the response. This inlines `guarded` to save a call."""
         produce, topic = self._produce, self._topic
         try:
             if outcome.error is not ErrorCode.NONE:
@@ -84,7 +96,8 @@ class _Unfinished:
 
 
 class _Produce(Gather[schema.ProduceResponse]):
-    """The state of one request."""
+    """This serves one Produce request, and completes its response when every batch has an
+    outcome."""
 
     __slots__ = (
         "_checks",
@@ -104,7 +117,8 @@ class _Produce(Gather[schema.ProduceResponse]):
     ) -> None:
         super().__init__()
         self.transactional: TransactionalBatches | None = None
-        """Set if the producer has a transactional id."""
+        """This handles the request's transactional batches. It is None unless the producer has a
+        transactional id."""
         if transactional_id is not None:
             self.transactional = TransactionalBatches(
                 services.admission, services.waiting_batches, transactional_id, context.api_version
@@ -113,24 +127,26 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._context = context
         self._checks = RecordChecks(services.settings.validates_records)
         self._endpoints: dict[int, schema.NodeEndpoint] = {}
-        """By node id, the leaders that the answers name."""
+        """This has the addresses of the leaders that the partitions' results name, by broker id."""
         self._moving: list[tuple[Topic, _Part]] = []
-        """Refused answers whose partitions have no known new leader yet."""
+        """These are the results of refused batches that wait until their partition's new leader is
+        known."""
         self._late_us = 0
-        """Deadline for the new leaders."""
+        """At this time, the results in `_moving` stop waiting for new leaders."""
         self._recompress_until_us = 0
         self._leaders = LeaderWatch(services.reactor, services.partitions)
         self.failed: str | None = None
-        """The last refusal, for acks=0, which has no response."""
+        """This is the reason of the last refusal. With acks=0 there is no response, so the
+        connection is closed with it."""
 
     def fault(self, error: Exception) -> None:
-        """End the connection after an unexpected exception."""
+        """Report an unexpected exception, which closes the connection."""
         self._context.on_fault(self._context.api_key, error)
 
     def append_topic(
         self, wanted: schema.TopicProduceData, acks: int
     ) -> schema.TopicProduceResponse:
-        """Append all batches of one topic; the topic's part of the response."""
+        """Append all batches of one topic, and return the topic's part of the response."""
         topic, fault = self._topic(wanted)
         name = wanted.name if topic is None else topic.name
         answers = []
@@ -159,10 +175,10 @@ class _Produce(Gather[schema.ProduceResponse]):
         )
 
     def _topic(self, wanted: schema.TopicProduceData) -> tuple[Topic | None, KafkaError | None]:
-        """The requested topic, and the error if none of its partitions may be written to.
+        """Return the requested topic, and an error if none of its partitions may be written to.
 
-        Do not raise the error: its traceback would keep stack frames alive, and the request's
-        bytes.
+        Do not raise that error: its traceback would keep stack frames alive, and with them the
+        request's bytes.
         """
         by_id = self._context.api_version >= TOPIC_ID_VERSION
         try:
@@ -205,6 +221,8 @@ class _Produce(Gather[schema.ProduceResponse]):
             if error.code in (ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP):
                 answer.log_start_offset = replica.log_start_offset
             raise
+        # Even a batch without schemas must queue behind an earlier batch of its connection and
+        # partition that waits for a lookup.
         if (self._checks.starts is not None or self._services.schemas.waiting) and not has_waited:
             if self._waits_for_schemas(topic, replica, rules, sent, acks, answer):
                 return
@@ -247,8 +265,11 @@ class _Produce(Gather[schema.ProduceResponse]):
         records: memoryview,
         error: KafkaError | None,
     ) -> None:
-        """The schemas of a batch have been looked up. It goes on like a request of its own."""
+        """Continue with a batch whose schemas have been looked up, as if it were a request of its
+        own."""
         header = parse_header(records)
+        # The request has timed out or its client is gone. The batch is dropped, so the producer's
+        # next batch must not be appended in its place.
         if self.done:
             self.note_refused(topic.name, answer.index, header, ErrorCode(_OPEN_CODE))
             return
@@ -270,7 +291,8 @@ class _Produce(Gather[schema.ProduceResponse]):
         self.arrived()
 
     def _may_recompress(self) -> bool:
-        """For a moment; later batches of the request keep the codec of their producer."""
+        """Return whether the request still has time to recompress. If not, its batches keep the
+        producer's codec."""
         now_us = self._services.reactor.now_us()
         self._recompress_until_us = self._recompress_until_us or now_us + RECOMPRESSION_US
         return now_us < self._recompress_until_us
@@ -284,8 +306,8 @@ class _Produce(Gather[schema.ProduceResponse]):
         acks: int,
         answer: _Part,
     ) -> None:
-        """Append the batch when the transaction's coordinator has admitted it. If it is not, or too
-        late, the next batch of the connection must not take its place."""
+        """Append the batch once the transaction coordinator has admitted it. If it is refused or
+        admitted too late, the connection's next batch must not take its place."""
         assert self.transactional is not None
         answer.error_code, answer.error_message = _OPEN_CODE, _OPEN_MESSAGE
         self.expect()
@@ -324,6 +346,10 @@ class _Produce(Gather[schema.ProduceResponse]):
         answer: _Part,
     ) -> None:
         answer.log_start_offset = replica.log_start_offset
+        # If the previous batch was refused, this one must not be appended before it
+        # (`refused_batches`). A partition that knows the producer sees a gap by itself, and only
+        # the error code is replaced below. One that does not know it would accept any sequence
+        # number, so the batch is refused here.
         after_refused = self._code_after_refused(replica, header)
         if after_refused is not None and not replica.knows_producer(header.producer_id):
             raise _follows_refused(after_refused, header)
@@ -344,7 +370,8 @@ class _Produce(Gather[schema.ProduceResponse]):
             self.fill(topic, answer, outcome)
 
     def _code_after_refused(self, replica: Replica, header: BatchHeader) -> ErrorCode | None:
-        """The error for a batch that follows a refused one."""
+        """Return the error code for a batch that directly follows a refused one, or None for any
+        other batch."""
         refused = self._services.refused_batches
         if header.base_sequence <= 0 or not len(refused):
             return None
@@ -359,7 +386,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         self._services.refused_batches.note(origin, header, error)
 
     def fill(self, topic: Topic, answer: _Part, outcome: AppendOutcome) -> None:
-        """Write an append's outcome into its answer."""
+        """Write an append's outcome into the partition's part of the response."""
         if outcome.error is not ErrorCode.NONE:
             self._refuse(topic, answer, outcome.error, outcome.message)
             return
@@ -390,11 +417,14 @@ class _Produce(Gather[schema.ProduceResponse]):
             self._hint(topic, answer)
 
     def _is_moving(self, topic: Topic, answer: _Part) -> bool:
+        """Return whether the leader table still names this broker, although its replica has refused
+        the batch."""
         leader = self._services.leadership.current_leader(topic, answer.index)
         return leader is not None and leader.node == self._services.node_id
 
     def _check(self) -> None:
-        """Answer the partitions that have a new leader; all at the deadline."""
+        """Complete the refused partitions whose new leader is known, or all of them once the
+        deadline has passed."""
         self._leaders.stop()
         late = self._services.reactor.now_us() >= self._late_us
         moving, self._moving = self._moving, []
@@ -408,7 +438,8 @@ class _Produce(Gather[schema.ProduceResponse]):
             self._leaders.until(self._late_us, guarded(self._context, self._check))
 
     def _hint(self, topic: Topic | None, answer: _Part) -> None:
-        """Add the current leader if known; never this broker, which has just refused."""
+        """Add the current leader to a partition's result, if it is known and is not this broker,
+        which has just refused."""
         leader = self._services.leadership.current_leader(topic, answer.index)
         if leader is None or leader.node == self._services.node_id:
             return
@@ -428,7 +459,7 @@ class _Produce(Gather[schema.ProduceResponse]):
         )
 
     def cancel(self) -> None:
-        """The client has left."""
+        """Stop waiting, because the client has disconnected or the handler has failed."""
         self._leaders.stop()
         super().cancel()
 
@@ -442,7 +473,8 @@ class _Produce(Gather[schema.ProduceResponse]):
 def handle(
     services: DataServices, context: RequestContext, request: schema.ProduceRequest
 ) -> Answer[schema.ProduceResponse]:
-    """Append everything, then answer: at once, when committed, or at the time-out."""
+    """Handle Produce. Append all batches, and respond when each has its outcome or at the timeout.
+    With acks=0 there is no response."""
     acks = request.acks
     if not NONE <= acks <= LEADER and acks != ALL:
         code = ErrorCode.INVALID_REQUIRED_ACKS
@@ -494,8 +526,11 @@ def accepted(
     header: BatchHeader | None = None,
     rules: TopicConfig | None = None,
 ) -> tuple[memoryview, BatchHeader]:
-    """The batch as the topic stores it. Raises KafkaError if the topic refuses it, or the `rules`
-    of a delay topic do."""
+    """Validate a batch, and return it with its header in the form in which the topic stores it.
+
+    Raise KafkaError if the topic refuses the batch. For a delay topic, `rules` are the settings
+    that include its target's limits.
+    """
     header, rules = _checked(replica, records, header), rules or replica.config
     if rules is not replica.config and len(records) > rules.max_message_bytes:
         raise KafkaError(
@@ -516,8 +551,8 @@ def accepted(
 
 
 def _only_batch(records: memoryview | None, version: int) -> BatchHeader:
-    """The header of the one batch that `records` must be. As in Kafka, clients do not repeat a
-    request with another shape."""
+    """Return the batch's header, or raise KafkaError unless `records` is exactly one batch. As in
+    Kafka, the errors are not retriable."""
     size = len(records) if records else 0
     if records is not None and size > MAGIC_AT and records[MAGIC_AT] != MAGIC:
         check_magic(records[MAGIC_AT])
@@ -540,7 +575,8 @@ def _only_batch(records: memoryview | None, version: int) -> BatchHeader:
 def _checked(
     replica: Replica, records: memoryview, header: BatchHeader | None = None
 ) -> BatchHeader:
-    """The header of a valid batch that the topic has space for."""
+    """Check a batch's size against `max.message.bytes`, validate its header and CRC, and return the
+    header."""
     if len(records) > replica.max_message_bytes:
         raise KafkaError(
             ErrorCode.MESSAGE_TOO_LARGE,
@@ -553,7 +589,7 @@ def _checked(
 
 
 def _readable(records: memoryview | None) -> BatchHeader | None:
-    """The header of a refused batch, if it has one."""
+    """Return the header of a refused batch, or None if it cannot be parsed."""
     try:
         return parse_header(records) if records else None
     except KafkaError:
@@ -563,7 +599,8 @@ def _readable(records: memoryview | None) -> BatchHeader | None:
 def refuse(
     context: RequestContext, request: schema.ProduceRequest, error: KafkaError
 ) -> schema.ProduceResponse:
-    """The same error for every partition of the request."""
+    """Build a response in which every partition has this error. With acks=0, close the connection
+    instead."""
     if request.acks == NONE:
         raise CloseConnection(f"a request with acks=0 was refused: {error.message}")
     return schema.ProduceResponse(

@@ -1,8 +1,8 @@
-"""`compression.type` of a topic: batches with another codec are recompressed.
+"""Recompresses batches whose codec differs from their topic's `compression.type`.
 
-The codec runs on the event loop, and some data takes long. So the compression levels are limited,
-and larger batches keep the codec of their producer: consumers read all codecs. The records
-themselves are not decoded.
+The codec runs on the event loop, and some data takes long to compress. So the compression levels
+are limited, and large batches keep their producer's codec, which is safe because consumers read all
+codecs. The records themselves are not decoded.
 """
 
 from __future__ import annotations
@@ -23,9 +23,11 @@ from partitions.records.validation import write_crc
 from raftlog.types import Buffer
 
 EXPANDED_BYTES_MAX = 1024 * 1024
-"""The slowest codec takes up to 0.5 s for this, which does not cause an election."""
+"""A batch that decompresses to more than this is not recompressed. The slowest codec takes up to
+0.5 s for it, which is too short to cause an election."""
 LEVEL_MAX = {Codec.GZIP: 6, Codec.LZ4: 6, Codec.ZSTD: 9}
-"""Above these levels, some data takes several seconds. Kafka's level 9 of LZ4 is the fast one."""
+"""Compression levels are capped at these, above which some data takes several seconds. Kafka's
+level 9 of LZ4 selects the fast mode."""
 
 _CODECS = {
     "uncompressed": Codec.NONE,
@@ -39,8 +41,8 @@ _PUT_ATTRIBUTES = struct.Struct(">h").pack_into
 
 
 def recompressed(batch: Buffer, header: BatchHeader, config: TopicConfig) -> bytearray | None:
-    """The batch in the topic's codec, to be validated as any other; None if it stays as it is.
-    Raises KafkaError CORRUPT_MESSAGE."""
+    """Return the batch in the topic's codec, or None if it stays as it is. The caller must validate
+    the result like any batch. Raise CORRUPT_MESSAGE if it cannot be decompressed."""
     codec = _CODECS[config.compression_type]
     if codec == header.codec:
         return None

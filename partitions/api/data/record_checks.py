@@ -1,9 +1,9 @@
-"""The checks of a produced batch that need its records: their form, keys and timestamps.
+"""Runs the checks of a produced batch that need its records: their format, keys and timestamps.
 
-Usually the header is trusted, and no record is decoded. They are decoded if the topic is compacted
-or checks schemas, if it is a delay topic, with `log.record.validation=records`, and if the
-header's timestamps are unset or out of the topic's range. The header then gets the true maximum,
-as in Kafka, and a refusal names the records (KIP-467).
+Usually the header is trusted, and no record is decoded. Records are decoded if the topic is
+compacted, validates schemas or is a delay topic, with `log.record.validation=records`, and if the
+header's timestamps are unset or out of the topic's range. The header then gets the true maximum
+timestamp, as in Kafka, and a refusal names the records (KIP-467).
 """
 
 from __future__ import annotations
@@ -27,13 +27,14 @@ from partitions.records.scan import (
 )
 
 RECORDS_MAX = 100_000
-"""Records of one request that are decoded: that takes 0.1 s, on the event loop."""
+"""At most this many records of one request are decoded, which blocks the event loop for 0.1 s."""
 NAMED_MAX = 10_000
-"""Records that one response names."""
+"""One response names at most this many refused records."""
 _EXPANDED_RECORD_BYTES = 80
-"""Decompressed bytes that count as one record."""
+"""This many bytes gained by decompression count as one record towards `RECORDS_MAX`."""
 _TIMESTAMP_MIN = -(2**62)
-"""Compaction stores a timestamp as its distance from another one, in 64 bits."""
+"""Earlier timestamps are refused, because compaction stores a timestamp as a 64-bit distance from
+another one."""
 NO_KEY = "has no key, and the topic is compacted (cleanup.policy)"
 _NO_KEY_FOR_TARGET = "has no key, and the target of this delay topic is compacted (cleanup.policy)"
 
@@ -50,13 +51,15 @@ class RecordsRefused(KafkaError):
     ) -> None:
         super().__init__(code, message)
         self.records = records
-        """(number in the batch, sentence)."""
+        """This lists each refused record's index in the batch, with its error message."""
         self.reasons = reasons
-        """Here the same sentences lack their subject, such as "record 3 of the batch"."""
+        """This lists the entries of `records` with messages that lack their subject, such as
+        "record 3 of the batch"."""
 
 
 class Starts:
-    """How the keys and values of a batch begin, for `schema_checks`."""
+    """This holds the first bytes of a batch's keys and values, in which `schema_checks` looks for
+    schema ids."""
 
     __slots__ = ("keys", "may_have_headers", "values")
 
@@ -64,33 +67,38 @@ class Starts:
         self.keys = found.key_starts
         self.values = found.value_starts
         self.may_have_headers = b"_schema_id" in data
-        """Headers that name a schema."""
+        """This is true if a record of the batch may have a header that names a schema."""
 
 
 class _TooMuchWork(KafkaError):
-    """The batch was not decoded."""
+    """The batch was not checked, because decoding it would block the event loop for too long."""
 
 
 class RecordChecks:
-    """The checks for one request. A few hundred bytes may expand to a million records, so their
-    number is limited."""
+    """This checks the records of one Produce request. It limits their number, because a few hundred
+    bytes may decompress to a million records."""
 
     __slots__ = ("_always", "_left", "_names_left", "starts")
 
     def __init__(self, always: bool = False) -> None:
-        """`always`: decode the records of every batch."""
+        """With `always`, the records of every batch are decoded, whatever the topic requires."""
         self._always = always
         self._left = RECORDS_MAX
         self._names_left = NAMED_MAX
         self.starts: Starts | None = None
-        """Of the last batch, if its topic checks schemas."""
+        """This has the first bytes of the last checked batch's keys and values, or None unless its
+        topic validates schemas."""
 
     def check(
         self, batch: memoryview, header: BatchHeader, config: TopicConfig, now_ms: int
     ) -> tuple[memoryview, BatchHeader]:
-        """The batch as it is stored; it may be changed in place. Raises KafkaError: INVALID_RECORD,
-        INVALID_TIMESTAMP, CORRUPT_MESSAGE or MESSAGE_TOO_LARGE. Producers repeat a batch that gets
-        NOT_ENOUGH_REPLICAS: the ones before it took too long."""
+        """Check a batch's records where necessary, and return the batch as it is to be stored. It
+        may be changed in place.
+
+        Raise KafkaError with INVALID_RECORD, INVALID_TIMESTAMP, CORRUPT_MESSAGE or
+        MESSAGE_TOO_LARGE. If earlier batches have used up the request's limit, the code is
+        NOT_ENOUGH_REPLICAS, which makes producers retry.
+        """
         self.starts = None
         has_schemas = (
             config.confluent_value_schema_validation or config.confluent_key_schema_validation
@@ -178,7 +186,8 @@ class RecordChecks:
             raise self.refused(code, sorted(reasons.items()))
 
     def refused(self, code: ErrorCode, reasons: list[tuple[int, str]]) -> RecordsRefused:
-        """The error for records, each with its number and the rest of a sentence."""
+        """Build the error for refused records. Each of `reasons` is a record's index and the rest
+        of a sentence about it."""
         named = [
             (number, f"record {number} of the batch {reason}")
             for number, reason in reasons[: max(1, self._names_left)]
@@ -189,7 +198,7 @@ class RecordChecks:
 
 
 def _is_plausible(header: BatchHeader, accepted: range) -> bool:
-    """Can the header's timestamps stand for those of the records?"""
+    """Return whether the header's timestamps can be trusted in place of those of the records."""
     first, latest = header.base_timestamp, header.max_timestamp
     if header.attributes & APPEND_TIME:
         return False
@@ -201,8 +210,8 @@ def _is_plausible(header: BatchHeader, accepted: range) -> bool:
 def _by_header(
     batch: memoryview, header: BatchHeader, accepted: range, now_ms: int
 ) -> tuple[memoryview, BatchHeader]:
-    """For a batch that is too large to be decoded. An unknown maximum counts as now, so that
-    retention does not come early."""
+    """Check the timestamps of a batch that is too large to decode, using only its header. The
+    maximum is raised to now, so that retention does not delete the batch early."""
     for timestamp in (header.base_timestamp, header.max_timestamp):
         if timestamp != NO_TIMESTAMP and timestamp not in accepted:
             text = f"a record of the batch {_out_of_range(timestamp, accepted)}"
@@ -223,7 +232,8 @@ def _with_latest(
 def _with_offsets_in_order(
     header: BatchHeader, data: bytes, found: Scanned
 ) -> tuple[memoryview, BatchHeader]:
-    """Consumers take a record's offset from its delta: they would skip records, or repeat them."""
+    """Renumber the records' offset deltas from 0. Consumers compute offsets from them, and would
+    otherwise skip or repeat records."""
     if header.codec and len(data) > EXPANDED_BYTES_MAX:
         raise invalid(f"record {found.misnumbered[0]} of the batch has the wrong offset delta")
     batch = encode_batch(header, renumbered(data, header.records_count))

@@ -1,15 +1,21 @@
-"""Refused batches of idempotent producers, so that a later batch cannot take their place.
+"""Remembers the refused batches of idempotent producers, so that a later batch cannot take their
+place.
 
-A client has several batches of a partition in flight. The first may be refused for a reason that
-ends before the second is handled (this broker has become the leader, the topic has been created
-again). A partition that does not know the producer would accept the second, since it may begin at
-any sequence. librdkafka then treats the first as written, because its successor was: an
-acknowledged write would be lost. So the batch that directly follows a refused one on the same
-connection is refused too, until the refused one is sent again.
+A client has several batches of a partition in flight. For example:
 
-If clients send the first one again by themselves, the second gets an error on which they do the
-same, and not OUT_OF_ORDER_SEQUENCE_NUMBER. That makes librdkafka start a new epoch, in which it
-sends all that it has in flight again: batches whose result is unknown would be written twice.
+1. The batch with the sequence numbers 0 to 9 is refused, because this broker does not lead yet.
+2. The broker becomes the leader (or the missing topic is created again).
+3. The batch 10 to 19 arrives. A partition that does not know the producer would accept it, since a
+   producer may begin at any sequence number.
+4. librdkafka then reports 0 to 9 as written, because their successor was. An acknowledged write
+   would be lost.
+
+So the batch that directly follows a refused one on the same connection is refused too, until the
+refused one is sent again.
+
+If the first error is retriable, the second batch also gets a retriable error, and not
+OUT_OF_ORDER_SEQUENCE_NUMBER. That error makes librdkafka start a new epoch and resend all that it
+has in flight, so batches with an unknown outcome would be written twice.
 """
 
 from __future__ import annotations
@@ -20,21 +26,24 @@ from partitions.errors import ErrorCode
 from partitions.records import BatchHeader
 
 KEPT_MAX = 10_000
-"""Number of refusals kept; the oldest are dropped. A refusal matters for seconds only, while the
-client has requests in flight that it sent before it knew of the refusal."""
+"""At most this many refusals are remembered, and the oldest are dropped. A refusal matters only for
+seconds, while the client has requests in flight that it sent before it knew of the refusal."""
 _OUT_OF_ORDER = ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
 _SEQUENCE_MASK = 0x7FFF_FFFF
 
 Origin = tuple[int, str, int]
-"""Connection, topic, partition. The name and not the id, since the topic may be created again."""
+"""A batch's origin is its connection id, topic name and partition. The topic's id is not used,
+since the topic may be created again."""
 
 
 class RefusedBatches:
-    """The last refusal by origin and producer, over all connections of a broker."""
+    """This remembers the last refused batch of each producer, for each connection and partition of
+    a broker."""
 
     def __init__(self) -> None:
         self._last: OrderedDict[tuple[Origin, int], tuple[int, int, ErrorCode]] = OrderedDict()
-        """Epoch and sequence of the batch that follows, and the error that it gets."""
+        """Each value has the producer epoch and first sequence number of the batch that would
+        follow the refused one, and the error for it."""
 
     def __len__(self) -> int:
         return len(self._last)
@@ -51,8 +60,8 @@ class RefusedBatches:
             self._last.popitem(last=False)
 
     def error_after(self, origin: Origin, header: BatchHeader) -> ErrorCode | None:
-        """The error for a batch that directly follows a refused one. If it does not, the refusal is
-        dropped."""
+        """Return the error for a batch that directly follows a refused one. For any other batch,
+        forget the refusal and return None."""
         last = self._last.get((origin, header.producer_id))
         if last is None:
             return None

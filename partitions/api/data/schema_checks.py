@@ -1,11 +1,12 @@
 """Refuses records that name no schema of their topic (`confluent.value.schema.validation`).
 
 A record names its schema by a zero byte and an id in front of its key or value, or by an id or a
-guid in a header. A batch whose schemas are all known here is appended at once. Any other waits for
-a look-up, and so do the later batches of its connection and partition, which keep their order.
+GUID in a header. A batch whose schemas are all cached as valid is appended at once. Any other batch
+waits for a lookup in the registry, and the later batches of its connection and partition queue
+behind it, to keep their order.
 
-What is known is looked up again while it is in use, so that a deletion takes effect. If that fails,
-it still passes, and what is unknown gets an error on which producers try again.
+A cached schema is looked up again while it is in use, so that its deletion takes effect. If the
+lookup fails, cached schemas still pass, and unknown ones get a retriable error.
 """
 
 from __future__ import annotations
@@ -28,38 +29,45 @@ from raftlog.boundary import boundary_of
 from raftlog.seams import Reactor
 
 REFRESH_US: Final = 10_000_000
-"""A known schema is looked up again after this time, while its batches pass."""
+"""After this time, a cached schema is looked up again in the background, while batches that use it
+still pass."""
 STALE_US: Final = 60_000_000
-"""If it has not been in use for this long, they wait for the answer."""
+"""If a cached schema has not been looked up for this long, batches that use it wait for a new
+lookup."""
 KNOWN_MAX: Final = 100_000
 ASKED_MAX: Final = 100
-"""Schemas in one look-up."""
+"""One lookup in the registry covers at most this many schemas."""
 WAITING_BYTES_MAX: Final = 64 * 1024 * 1024
 _BATCH_BYTES, _RECORD_BYTES = 2048, 64
-"""What a waiting batch and each of its records take besides their data."""
+"""These estimate the memory of a waiting batch, and of each of its records, besides their data."""
 _SIZES: Final = {b"\0": 5, b"\1": 17}
 
 Origin = tuple[int, int]
-"""The connection, and the partition's Raft group."""
+"""Batches keep their order within one origin: a connection id and the partition's Raft group."""
 Continue = Callable[[memoryview, KafkaError | None], None]
 
 
 class Use(NamedTuple):
-    """A schema as the keys or the values of a topic use it."""
+    """This identifies one schema as used by the keys or the values of one topic. It is the key of
+    the cache."""
 
     topic_id: bytes
     field: str
     strategy: str
     schema: bytes
-    """A zero and the id, or a one and the guid. Empty if a record names none."""
+    """This is a zero byte and the schema's id, or a one and its GUID. It is empty if a record names
+    no schema."""
 
 
 class Lookup(Protocol):
-    """The registry's schemas."""
+    """This is the interface through which `SchemaChecks` queries the schema registry."""
 
     def ask(self, topic: str, uses: list[Use], on_done: Callable[[list[bool] | str], None]) -> None:
-        """`on_done` runs once, later and within a bounded time: with whether each belongs to the
-        topic, or with the reason why that is unknown."""
+        """Look up whether each schema in `uses` is registered for the topic.
+
+        `on_done` runs once, later and within a bounded time. It gets one boolean for each schema,
+        or the reason why the lookup failed.
+        """
 
 
 @dataclass(slots=True)
@@ -68,26 +76,30 @@ class _Waiting:
     batch: bytearray
     size: int
     unchecked: dict[Use, list[int]]
-    """With the numbers of the records."""
+    """This maps each schema that is still to be checked to the indexes of the records that use
+    it."""
     go_on: Continue
     refused: dict[Use, list[int]] = field(default_factory=dict)
     failure: str = ""
 
 
 class SchemaChecks:
-    """One per broker."""
+    """This validates the schemas of produced batches for one broker, with a cache, and queues the
+    batches that need a lookup."""
 
     def __init__(
         self, reactor: Reactor, lookup: Lookup, subject_topics: Callable[[str, str], list[str]]
     ) -> None:
-        """`subject_topics` is that of `DelayTopicRules`."""
+        """`subject_topics` is `DelayTopicRules.subject_topics`, which returns the topics whose
+        subjects count for a topic."""
         self._subject_topics = subject_topics
         self.waiting: dict[Origin, deque[_Waiting]] = {}
         self._reactor = reactor
         self._lookup = lookup
         self._waiting_bytes = 0
         self._known: dict[Use, int] = {}
-        """The time of the last look-up, the oldest first."""
+        """This maps each valid schema to the time of its last lookup, ordered from oldest to
+        newest."""
 
     def holds(
         self,
@@ -98,8 +110,12 @@ class SchemaChecks:
         starts: Starts | None,
         go_on: Continue,
     ) -> bool:
-        """False if this valid batch may be appended now. Otherwise `go_on` runs later, with a copy
-        and perhaps its error. Raises KafkaError if too many wait."""
+        """Return False if the validated batch may be appended now, or queue it for a lookup and
+        return True.
+
+        A queued batch is passed to `go_on` later, as a copy and with its error or None. Raise
+        KafkaError if too many bytes are queued.
+        """
         is_first = origin not in self.waiting
         if is_first and (starts is None or self._begin_with_known(topic, config, starts)):
             return False
@@ -118,7 +134,8 @@ class SchemaChecks:
         return True
 
     def _begin_with_known(self, topic: Topic, config: TopicConfig, starts: Starts) -> bool:
-        """The usual case, whose cost does not depend on the number of records."""
+        """Return whether all keys and values begin with cached schema ids. The cost of this usual
+        case does not depend on the number of records."""
         uses = (
             Use(topic.topic_id, name, strategy, start)
             for name, strategy in _checked_fields(config)
@@ -135,6 +152,7 @@ class SchemaChecks:
             if now_us - asked_us > REFRESH_US:
                 aged.append(use)
         if aged := sorted(aged)[:ASKED_MAX]:
+            # Renew the times first, so that the next batches do not start the same lookup again.
             self._note(aged, "")
             self._ask(topic, aged, partial(self._note, aged))
         return True
@@ -162,7 +180,8 @@ class SchemaChecks:
             self._lookup.ask(name, asked, partial(answered, name))
 
     def _note(self, uses: list[Use], answer: list[bool] | str) -> None:
-        """Without an answer, what was known stays so."""
+        """Update the cache with a lookup's result. If `answer` is a string, there is no result, and
+        cached schemas are renewed."""
         for at, use in enumerate(uses):
             was_known = self._known.pop(use, None) is not None
             if was_known if isinstance(answer, str) else answer[at]:
@@ -177,7 +196,8 @@ class SchemaChecks:
         boundary_of(self._reactor).run("schemas of records", self._advance, origin)
 
     def _advance(self, origin: Origin) -> None:
-        """Ask about the first batch, or let it go on."""
+        """Look up the unknown schemas of the origin's first queued batch, or release that batch if
+        its outcome is decided."""
         queue = self.waiting[origin]
         first = queue[0]
         if not first.refused and not first.failure:
@@ -208,7 +228,8 @@ class SchemaChecks:
 
 
 def _checked_fields(config: TopicConfig) -> list[tuple[str, str]]:
-    """With their strategies."""
+    """Return the fields ("key", "value") whose schemas the topic validates, each with its subject
+    name strategy."""
     fields = []
     if config.confluent_key_schema_validation:
         fields.append(("key", config.confluent_key_subject_name_strategy))
@@ -218,7 +239,8 @@ def _checked_fields(config: TopicConfig) -> list[tuple[str, str]]:
 
 
 def _uses(topic: Topic, config: TopicConfig, batch: memoryview) -> dict[Use, list[int]]:
-    """As for deserializers, the last header counts before the data."""
+    """Map each schema in the batch to the indexes of its records. As in deserializers, the last
+    schema header overrides the id in the data."""
     fields = [(name, strategy, f"__{name}_schema_id") for name, strategy in _checked_fields(config)]
     found: dict[Use, list[int]] = {}
     for number, record in enumerate(iter_records(batch, errors="replace") if fields else ()):

@@ -1,4 +1,5 @@
-"""What the handlers of records and offsets use of the broker."""
+"""Defines what the handlers of Produce, Fetch and the other APIs for records may use of the
+broker."""
 
 from __future__ import annotations
 
@@ -19,16 +20,17 @@ from partitions.storage.readers.pool import ReadPool
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DataServices(BaseServices):
-    """The replicas, memory for reads, and what is kept between requests."""
+    """This gives the handlers of Produce and Fetch the replicas, the memory budgets, and the state
+    that outlives a request."""
 
     node_id: int
     partitions: Partitions
     leadership: PartitionLeadership
     readers: ReadPool
     response_budget: ByteBudget
-    """Bytes of unsent responses, over all connections."""
+    """This limits the bytes of unsent responses, over all connections."""
     poll_budget: ByteBudget
-    """Memory of waiting Fetches."""
+    """This limits the memory of Fetch requests that wait in a long poll."""
     quotas: ClientQuotas
     admission: TransactionAdmission
     fetch_sessions: FetchSessions

@@ -1,4 +1,10 @@
-"""Our own requests about a partition of a delay topic, which its leader answers."""
+"""Handles our own requests about a partition of a delay topic. The partition's leader serves them.
+
+waiting  lists and cancels the records that wait for their due time
+refused  lists, retries and drops the records that the target topic has refused
+copies   exports and imports the state of delivery, for backups and mirrors
+request  what these handlers share: finding the leader, waiting, and responding
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""DescribeRoomState and ImportRoomState: what a backup or a mirror needs besides the records."""
+"""Handles DescribeRoomState and ImportRoomState, with which backups and mirrors copy a delay topic.
+
+Besides the records, a copy needs to know which of them were delivered, cancelled or refused. "Room"
+is the former word for a delay topic.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,8 @@ CANCELLED_PER_PAGE: Final = 10_000
 def describe_state(
     services: AdminServices, context: RequestContext, request: describing.DescribeRoomStateRequest
 ) -> Answer[describing.DescribeRoomStateResponse]:
-    """Tell the committed progress, and a page of the cancellations that it has not passed."""
+    """Return the committed progress of delivery, and a page of the cancelled records that delivery
+    has not passed yet."""
     services.access.require(context, Operation.READ, topic_resource(request.topic))
     asked = DelayRequest(services, context, request.topic, request.partition)
     body, waiting = describing.DescribeRoomStateResponse(), asked.delay_partition.waiting
@@ -47,7 +52,8 @@ def describe_state(
 def import_state(
     services: AdminServices, context: RequestContext, request: importing.ImportRoomStateRequest
 ) -> Answer[importing.ImportRoomStateResponse]:
-    """Merge a page of another delay topic's state, and answer when that is committed."""
+    """Merge one page of another delay topic's state into this partition, and respond after the
+    commit."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     _check_page(request)

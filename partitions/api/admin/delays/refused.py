@@ -1,4 +1,5 @@
-"""ListRefused, RetryRefused and DropRefused: the records that a delay topic keeps."""
+"""Handles ListRefused, RetryRefused and DropRefused. They deal with the records that a delay topic
+keeps because its target topic has refused them."""
 
 from __future__ import annotations
 
@@ -19,7 +20,8 @@ from partitions.wire import retry_refused as retrying
 def list_refused(
     services: AdminServices, context: RequestContext, request: listing.ListRefusedRequest
 ) -> Answer[listing.ListRefusedResponse]:
-    """List a page of the kept records."""
+    """List one page of the records that the target topic has refused, with their contents if
+    requested."""
     operation = Operation.READ if request.with_contents else Operation.DESCRIBE
     services.access.require(context, operation, topic_resource(request.topic))
     asked = DelayRequest(services, context, request.topic, request.partition)
@@ -55,7 +57,8 @@ def _shown(row: DeliveryRefusal, stored: WaitingRecord | None) -> listing.KeptRe
 def retry_refused(
     services: AdminServices, context: RequestContext, request: retrying.RetryRefusedRequest
 ) -> Answer[retrying.RetryRefusedResponse]:
-    """Answer when each record has arrived, or was refused again."""
+    """Deliver refused records again, and respond when each has arrived or has been refused
+    again."""
     services.access.require(context, Operation.WRITE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
     asked = DelayRequest(services, context, request.topic, request.partition)
@@ -85,13 +88,16 @@ def retry_refused(
 def drop_refused(
     services: AdminServices, context: RequestContext, request: dropping.DropRefusedRequest
 ) -> Answer[dropping.DropRefusedResponse]:
-    """Answer when it is committed that the records never arrive."""
+    """Discard refused records, and respond once it is committed that they will never be
+    delivered."""
     services.access.require(context, Operation.DELETE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
     asked = DelayRequest(services, context, request.topic, request.partition)
     body, offsets = dropping.DropRefusedResponse(), set(request.offsets)
 
     async def work() -> None:
+        # A retry in flight may still arrive. Wait for its outcome, so that a record that was
+        # delivered is not reported as dropped.
         await asked.until_settled(lambda: offsets & asked.delivery.being_retried())
         dropped = sorted(asked.state.kept.rows.keys() & offsets)
         asked.state.kept.change(removed=dropped)

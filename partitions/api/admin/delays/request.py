@@ -1,5 +1,5 @@
-"""A request to a delay topic's leader, which may wait for the disk, for a commit or for a
-delivery."""
+"""Runs a request on the leader of a delay topic's partition, where the request may have to wait for
+the disk, a commit or a delivery."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from raftlog import tasks
 from raftlog.errors import CorruptLog, ReadFailed
 
 RECORDS_MAX: Final = 1000
-"""One request lists or changes so many records."""
+"""One request lists or changes at most this many records."""
 TIMEOUT_US: Final = 20_000_000
 DELIVERY_WAIT_US: Final = 5_000_000
-"""A request waits so long for the outcome of a record that is on its way to the target."""
+"""A request waits this long for the outcome of a record that is in flight to the target topic."""
 _LOOK_AGAIN_US: Final = 10_000
 
 
@@ -42,7 +42,11 @@ def check_count(field: str, items: Sized, limit: int = RECORDS_MAX) -> None:
 
 
 class DelayRequest:
-    """One request. It ends with the leadership in which it has begun."""
+    """This serves one request about a delay topic's partition, and fails if the leadership changes.
+
+    The constructor raises KafkaError unless this broker leads the partition, and the topic is a
+    delay topic.
+    """
 
     def __init__(
         self, services: AdminServices, context: RequestContext, topic: str, partition: int
@@ -61,14 +65,16 @@ class DelayRequest:
         self._answer = Gather[Any]()
 
     def require_new_formats(self, what: str) -> None:
-        """Raise UNSUPPORTED_VERSION below feature level 9; `what` needs it, in plural."""
+        """Raise UNSUPPORTED_VERSION below feature level 9. `what` names the feature for the
+        message, in the plural."""
         try:
             require_level(self._services.image(), DELAY_TOPIC_STATE, what)
         except MetadataError as error:
             raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, error.message) from None
 
     def answer(self, body: R, work: Coroutine[object, None, None]) -> Answer[R]:
-        """Respond when `work` has filled the body or raised an error, or at the time limit."""
+        """Run `work`, which fills `body`, and respond when it returns, raises an error or times
+        out."""
 
         def ended(error: Exception | None) -> None:
             if isinstance(error, CorruptLog):
@@ -97,7 +103,7 @@ class DelayRequest:
             raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "nobody waits for the answer any more")
 
     async def read(self, read: Callable[[], T]) -> T:
-        """Repeat a read until it does not have to wait for the disk."""
+        """Call `read`, and repeat the call until it returns without having to wait for the disk."""
 
         async def attempt() -> T:
             self._check()
@@ -106,12 +112,17 @@ class DelayRequest:
         return await tasks.unblocked(attempt)
 
     async def pause(self, duration_us: int = 0) -> None:
-        """Let other work come first."""
+        """Yield to the event loop. Raise KafkaError if the request has timed out or the leadership
+        has changed."""
         await tasks.sleep(self._services.reactor, duration_us)
         self._check()
 
     async def until_settled(self, on_their_way: Callable[[], Sized]) -> None:
-        """Wait until none of the request's records is on its way to the target."""
+        """Wait until none of the request's records is in flight to the target topic.
+
+        `on_their_way` returns the records still in flight. REQUEST_TIMED_OUT is raised if their
+        number stays the same for `DELIVERY_WAIT_US`.
+        """
         reactor, count, due_us = self._services.reactor, 0, 0
         while left := len(on_their_way()):
             if left != count:
@@ -125,7 +136,7 @@ class DelayRequest:
             await self.pause(_LOOK_AGAIN_US)
 
     def audit(self, count: int) -> None:
-        """Note in the audit log that so many records were changed."""
+        """Record in the audit log that the request has changed `count` records."""
         replica = self.delay_partition.replica
         subject = f"topic:{replica.topic} partition:{replica.partition} records:{count}"
         self._services.access.audit.changed(self._context, [(subject, ErrorCode.NONE.name)])

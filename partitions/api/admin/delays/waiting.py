@@ -1,4 +1,5 @@
-"""DescribeDelays and CancelDelayed: the records that wait."""
+"""Handles DescribeDelays and CancelDelayed, which list and cancel the records that wait in a delay
+topic."""
 
 from __future__ import annotations
 
@@ -26,7 +27,8 @@ T = TypeVar("T")
 def describe(
     services: AdminServices, context: RequestContext, request: describe_delays.DescribeDelaysRequest
 ) -> Answer[describe_delays.DescribeDelaysResponse]:
-    """Tell the state of a partition that is led here."""
+    """Report the counts and problems of a delay topic's partition, and a page of its waiting
+    records if requested."""
     operation = Operation.READ if request.max_records > 0 else Operation.DESCRIBE
     services.access.require(context, operation, topic_resource(request.topic))
     asked = DelayRequest(services, context, request.topic, request.partition)
@@ -60,7 +62,8 @@ def describe(
 
 
 async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> WaitingPage:
-    """Go past the pages whose records are all cancelled."""
+    """Return up to `count` waiting records after the key `after`, skipping pages whose records are
+    all cancelled."""
     listed = asked.delay_partition.waiting.listed
     page = _loaded(await asked.read(partial(listed, after, count, PAGE_BYTES)))
     while not page.records and page.last is not None:
@@ -71,7 +74,8 @@ async def _next_page(asked: DelayRequest, after: Key | None, count: int) -> Wait
 
 
 def _open_transaction(delay_partition: DelayPartition) -> str | None:
-    """It is no fault, so health does not report it."""
+    """Describe the open transaction that holds up delivery, if there is one. That is no fault, so
+    the health check does not report it."""
     stable, end = delay_partition.replica.last_stable_offset, delay_partition.replica.high_watermark
     if stable >= end:
         return None
@@ -102,8 +106,11 @@ def _shown(waiting: WaitingRecord) -> describe_delays.WaitingRecord:
 def cancel(
     services: AdminServices, context: RequestContext, request: cancel_delayed.CancelDelayedRequest
 ) -> Answer[cancel_delayed.CancelDelayedResponse]:
-    """Answer when the cancellation is committed. For a record that a step has taken, it is first
-    decided whether that step arrives or is withdrawn."""
+    """Cancel waiting records, and respond once the cancellation is committed.
+
+    If a record is already being delivered, the handler first waits until that delivery has arrived
+    or is withdrawn.
+    """
     services.access.require(context, Operation.DELETE, topic_resource(request.topic))
     check_count("offsets", request.offsets)
     asked = DelayRequest(services, context, request.topic, request.partition)
