@@ -1,4 +1,4 @@
-"""The assembled broker, without sockets, threads or a clock of its own.
+"""`Broker` connects all components of a broker. It has no sockets, threads or clock of its own.
 
 The host (trio, or a simulation) provides a disk, a reactor and a transport, and reports peers and
 clients. Simulations run several brokers in one process.
@@ -108,10 +108,11 @@ class Peers(Transport, Protocol):
 
 
 class Fail(Protocol):
-    """Ends the process."""
+    """The host's callback that ends the broker's process after a fatal error."""
 
     def __call__(self, reason: str, cause: Exception | None = None) -> None:
-        """`cause`: an unexpected exception, logged with its traceback."""
+        """End the process because of `reason`. `cause` is an unexpected exception, which is logged
+        with its traceback."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,20 +129,24 @@ class BrokerHost:
     fail: Fail
     file_limits: FileLimits
     capacity: Capacity | None = None
-    """The number of replicas that the machine has memory for; None if there is no limit."""
+    """The machine has memory for this many replicas. None means that there is no limit."""
     budget_bytes: int = sys.maxsize
-    """The most memory for unsent responses, and as much again for waiting Fetches."""
+    """Unsent responses may use at most this much memory, and waiting Fetch requests as much
+    again."""
     run_syncs: RunAll = in_order
-    """Syncs the write-ahead log and the segments that it refers to, in parallel if it can."""
+    """This runs the syncs of the write-ahead log and of the segments that it refers to, in parallel
+    if it can."""
     run_checkpoints: RunAll = in_order
-    """The same for the logs that get a checkpoint, with other threads."""
+    """This runs the syncs of the logs that get a checkpoint, in parallel if it can, on other
+    threads than `run_syncs`."""
 
 
 class Broker:
-    """One broker: created, then `start`ed. Everything runs on the reactor's loop thread."""
+    """A whole broker. Creating it recovers its data directory, and `start` begins its work.
+    Everything runs on the thread of the reactor's event loop."""
 
     def __init__(self, settings: BrokerSettings, properties: Properties, host: BrokerHost) -> None:
-        """Recover the data directory (blocking)."""
+        """Build all components, and recover the data directory. This blocks on the disk."""
         me = self.me = properties.replica
         fs, fail, image = host.fs, host.fail, self._image
         self.properties, self._settings, self._fail = properties, settings, fail
@@ -271,7 +276,8 @@ class Broker:
             engine=engine, rpc=rpc, manager=manager, image=self._image, leader=notices.table.leader
         )
         self.certificates: Callable[[], list[CertificateExpiry]] = list
-        """Those of its ports with TLS; set by the host."""
+        """The host sets this to a function that returns when the certificates of the broker's TLS
+        ports expire."""
         self._recover(fs, properties, recovered)
 
     def _make_services(self, budget_bytes: int) -> BrokerServices:
@@ -319,7 +325,8 @@ class Broker:
         return self.metadata.image
 
     def _recover(self, fs: FileSystem, properties: Properties, recovered: Recovered) -> None:
-        """Start all groups. The metadata comes first: it has the partitions' settings."""
+        """Open and start all Raft groups. The metadata comes first, because it has the partitions'
+        settings."""
         self.manager.prepare()
         logged = LoggedSettings(live_static(self._settings, properties), self.me.node)
         initial_voters = Configuration(properties.founders)
@@ -347,7 +354,7 @@ class Broker:
     # --- running
 
     def start(self) -> None:
-        """Start: register, enforce retention."""
+        """Register with the controller, and start all periodic work."""
         self.control.start()
         self.store_copy.start()
         self._disk_changed()
@@ -365,8 +372,12 @@ class Broker:
         self._stranded.after(self._settings.integer("broker.session.timeout.ms") * 1000)
 
     def _check_stranded(self) -> None:
-        """A broker that has started beyond a network cut can be elected, but serves no clients
-        before it has reached a controller."""
+        """Drain this broker if it reaches some peers but has not reached a controller since its
+        start.
+
+        A broker that has started on the wrong side of a network partition can win elections, but
+        serves no clients before it has reached a controller.
+        """
         has_peers = bool(self.engine.reachability.connected_nodes())
         self._is_stranded = (
             not self.control.has_caught_up()
@@ -397,7 +408,8 @@ class Broker:
 
     @property
     def store(self) -> StoreMember | None:
-        """This broker's member of the embedded store, if it has a copy or a listener for it."""
+        """This broker's member of the embedded key-value store, or None if it has neither a replica
+        of the store nor a listener for it."""
         return self.store_copy.member
 
     @property
@@ -408,11 +420,12 @@ class Broker:
 
     @property
     def connected_controller(self) -> int | None:
-        """The controller's node, if it is known and connected."""
+        """The controller's broker id, or None if the controller is unknown or not connected."""
         return self.control.client.controller() if self.control.client.reachable() else None
 
     def warnings(self) -> list[HealthWarning]:
-        """What only this broker can know to be wrong. Racks are in everybody's metadata."""
+        """Return the health problems that only this broker can know of. Problems with racks are not
+        among them, since anyone can find those in the metadata."""
         node, now_s = self.me.node, self.engine.reactor.wall_ms() / 1000
         return [
             *self._outages(),
@@ -476,7 +489,7 @@ class Broker:
         return self.live.integer("log.dirs.sync.ms.max") * 1000
 
     def _reconfigure(self, image: MetadataImage) -> None:
-        """Dynamic settings of this broker changed: apply them to all parts."""
+        """Pass this broker's changed dynamic settings to all its components."""
         self.services.settings.refresh()
         self.manager.reconfigure(image, replica_settings(self._settings, self.live))
         self.upkeep.settings_changed()
@@ -518,7 +531,7 @@ class Broker:
     # --- events of peers, from the host
 
     def peer_connected(self, replica: ReplicaId) -> None:
-        """Both connections to another broker are up."""
+        """Tell the components that both connections to another broker are up."""
         self.engine.peer_connected(replica)
         self._marker.connected(replica.node)
         self.control.reconciler.connected(replica.node)
@@ -529,7 +542,7 @@ class Broker:
         self.engine.reactor.guard(self.manager.preferred.connected, replica)
 
     def peer_disconnected(self, replica: ReplicaId) -> None:
-        """The connection to another broker is gone."""
+        """Tell the components that the connection to another broker is lost."""
         self.engine.peer_disconnected(replica)
         self.leader_notices.disconnected(replica.node)
         self._statuses.disconnected(replica.node)
@@ -538,7 +551,8 @@ class Broker:
 
     @property
     def receive(self) -> Callable[[ReplicaId, memoryview], None]:
-        """What takes the frames of other brokers, and raises PeerFault."""
+        """The function to which the host passes each frame from another broker. It raises PeerFault
+        for an invalid frame."""
         return self.engine.receive
 
     # --- the end
@@ -552,6 +566,7 @@ class Broker:
     def _metadata_offline(self, reason: str) -> None:
         if not self._recovered:
             raise CorruptLog(reason)
+        # A rewound replica ends the broker too, but in `_rewound`, once that state is durable.
         if (
             cause_of(reason) is not OfflineCause.REWOUND
         ):  # For that, the record must be durable first.
@@ -564,6 +579,7 @@ class Broker:
             self.manager.replace_rewound(group)
 
     def close(self) -> None:
-        """Make everything durable and mark the shutdown as clean. The loop has ended."""
+        """Make everything durable, and mark the shutdown as clean. Call this after the event loop
+        has ended."""
         self.identities.close()
         self.engine.close()

@@ -1,4 +1,4 @@
-"""Converts the broker's settings to those of its parts."""
+"""Converts the broker's settings to those of its components."""
 
 from __future__ import annotations
 
@@ -20,13 +20,14 @@ VOTERS = "controller.quorum.voters"
 
 
 def live_static(settings: BrokerSettings, properties: Properties) -> dict[str, str]:
-    """The static settings of a running broker, with the voters from its data directory instead of
-    the file."""
+    """Return the static settings of a running broker, with the quorum's voters from its data
+    directory instead of its configuration file."""
     return {**settings.static, VOTERS: ",".join(map(str, properties.voters))}
 
 
 def timing(settings: BrokerSettings) -> Timing:
-    """The timing of Raft groups."""
+    """Return the timeouts and flow-control limits of all Raft groups, from the `raft.*`
+    settings."""
     return Timing(
         heartbeat_us=settings.integer("raft.heartbeat.interval.ms") * 1000,
         election_min_us=settings.integer("raft.election.timeout.min.ms") * 1000,
@@ -45,7 +46,8 @@ def timing(settings: BrokerSettings) -> Timing:
 
 
 def replica_settings(settings: BrokerSettings, live: LiveSettings) -> ReplicaSettings:
-    """The current settings of partitions' replicas."""
+    """Return the settings of the partitions' replicas, with the current values of dynamic
+    settings."""
     rebalance_s = live.integer("leader.imbalance.check.interval.seconds")
     return ReplicaSettings(
         settings.text("log.dirs"),
@@ -72,7 +74,7 @@ def replica_settings(settings: BrokerSettings, live: LiveSettings) -> ReplicaSet
 
 
 def compaction_settings(settings: BrokerSettings, live: LiveSettings) -> CompactionSettings:
-    """The current settings of compactions."""
+    """Return the settings of log compaction, with the current values of dynamic settings."""
     return CompactionSettings(
         live.integer("log.cleaner.threads") if settings.switch("log.cleaner.enable") else 0,
         live.integer("log.cleaner.dedupe.buffer.size"),
@@ -82,7 +84,7 @@ def compaction_settings(settings: BrokerSettings, live: LiveSettings) -> Compact
 
 
 def quota_windows(live: LiveSettings) -> QuotaWindows:
-    """The times in which clients can save their quotas."""
+    """Return the quota windows: for how long a client can save up unused quota for a burst."""
     clients_s = live.integer("quota.window.num") * live.integer("quota.window.size.seconds")
     prefix = "controller.quota.window"
     controller_s = live.integer(f"{prefix}.num") * live.integer(f"{prefix}.size.seconds")
@@ -90,12 +92,13 @@ def quota_windows(live: LiveSettings) -> QuotaWindows:
 
 
 def topic_defaults(live: LiveSettings) -> TopicDefaults:
-    """The current topic defaults, for the controller."""
+    """Return the current default numbers of partitions and replicas, with which the controller
+    creates topics."""
     return TopicDefaults(live.integer("num.partitions"), live.integer("default.replication.factor"))
 
 
 def balancing_settings(live: LiveSettings) -> BalancingSettings:
-    """The current settings of automatic balancing."""
+    """Return the current settings of the controller's automatic replica balancing."""
     return BalancingSettings(
         live.switch("auto.replica.rebalance.enable"),
         live.integer("auto.replica.rebalance.broker.failure.threshold.ms") * 1000,

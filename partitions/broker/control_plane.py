@@ -1,5 +1,5 @@
-"""A broker's part in the metadata quorum: a client of the controller, and the controller itself
-while it is elected."""
+"""Builds a broker's part in the metadata quorum: a client of the controller, and the controller
+itself while this broker is elected."""
 
 from __future__ import annotations
 
@@ -38,13 +38,14 @@ class Addresses(NamedTuple):
     """The addresses of this broker's listeners, once bound."""
 
     listeners: tuple[AdvertisedListener, ...]
-    """Advertised addresses, in the order of the settings."""
+    """These are the advertised addresses for clients, in the order of the settings."""
     peer_host: str
     peer_port: int
 
 
 class ControlPlane:
-    """Its parts follow the quorum's leadership, in the order in which they are built."""
+    """Holds the controller, its client and the components around them. They learn of changes of the
+    metadata quorum's leader in the order in which they are built."""
 
     def __init__(
         self,
@@ -127,5 +128,6 @@ class ControlPlane:
         return self._controller.active
 
     def has_caught_up(self) -> bool:
-        """Does the image have everything from before this process began?"""
+        """Return whether this broker's metadata includes everything that was committed before this
+        process started."""
         return self.life.caught_up

@@ -1,4 +1,4 @@
-"""Access of request handlers to the controller."""
+"""Lets request handlers call the controller, and hands out producer ids."""
 
 from __future__ import annotations
 
@@ -28,9 +28,11 @@ from raftlog.types import ReplicaId
 
 CALL_TIMEOUT_US = 30_000_000
 QUESTION_TIMEOUT_US = 5_000_000
-"""Time-out of read-only calls: the caller can retry, and should learn of a lost quorum soon."""
+"""Read-only calls to the controller time out this soon, because the caller can retry, and should
+learn of a lost quorum early."""
 LEADERS_WAIT_US = 5_000_000
-"""Time-out for the leaders of a new topic if no client request waits for it."""
+"""Creating a topic waits this long for its first leaders, if no client's request sets a
+deadline."""
 WAITING_FOR_IDS_MAX = 10_000
 FORMER_CONTROLLER = (
     "the controller runs an earlier release, which cannot do this: upgrade all brokers first"
@@ -38,14 +40,16 @@ FORMER_CONTROLLER = (
 
 
 USE_MUTATIONS = "use_mutation_quota"
-"""[user, client id, partitions of each topic, strict] -> `ALLOWED`"""
+"""This call charges created or deleted partitions to a client's quota on the controller. It takes
+[user, client id, partitions of each topic, strict], and returns `ALLOWED`."""
 ALLOWED = tuple_of(topics=Int(0), wait_us=Int(0))
 
 
 def serve_mutations(
     rpc: Rpc, reactor: Reactor, quotas: ClientQuotas, is_controller: Callable[[], bool]
 ) -> None:
-    """Count the partitions that clients of all brokers create and delete, on the controller."""
+    """Register the handler with which the controller counts the partitions that clients of all
+    brokers create and delete."""
 
     def use(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
         if not is_controller():
@@ -61,7 +65,8 @@ def serve_mutations(
 
 
 class ControllerAccess:
-    """Implements `partitions.api.framework.services.ControllerRequests`."""
+    """Forwards the requests of handlers to the controller, as
+    `partitions.api.framework.services.ControllerRequests` defines."""
 
     def __init__(
         self,
@@ -79,11 +84,11 @@ class ControllerAccess:
         self._producer_ids = ProducerIds(client, life, node_id)
 
     def node(self) -> int | None:
-        """The controller's node, if it is known."""
+        """Return the controller's broker id, or None if it is unknown."""
         return self._client.controller()
 
     def electing(self) -> Collection[str]:
-        """The new topics whose first leaders are not known here yet."""
+        """Return the names of the new topics whose first leaders this broker does not know yet."""
         return self._visibility.electing()
 
     def call(
@@ -133,7 +138,11 @@ class ControllerAccess:
     def use_mutations(
         self, user: str, client_id: str, counts: Sequence[int], strict: bool, on_done: OnAllowed
     ) -> None:
-        """The controller counts them for the whole cluster; the client has to wait here."""
+        """Charge created or deleted partitions to a client's quota, and pass the number of allowed
+        topics to `on_done`.
+
+        The controller counts for the whole cluster, but this broker throttles the client.
+        """
 
         def answered(answer: RpcAnswer) -> None:
             if answer.error is not None:
@@ -152,11 +161,11 @@ class ControllerAccess:
         )
 
     def allocate_producer_id(self, on_done: Callable[[ProducerIdReply], None]) -> None:
-        """An id from this broker's block."""
+        """Pass a new producer id, or a retriable error, to `on_done`."""
         self._producer_ids.take(on_done)
 
     def describe_quorum(self, on_done: Callable[[QuorumReply], None]) -> None:
-        """The quorum as known to the controller."""
+        """Ask the controller for the state of the metadata quorum, and pass it to `on_done`."""
 
         def answered(answer: RpcAnswer) -> None:
             if answer.error is not None:
@@ -181,7 +190,8 @@ class ProducerIds:
         self._waiting: deque[Callable[[ProducerIdReply], None]] = deque()
 
     def take(self, on_done: Callable[[ProducerIdReply], None]) -> None:
-        """One id, at once if the block has one left."""
+        """Pass a new producer id to `on_done`: at once if this broker's block has one left, and
+        otherwise when the controller has assigned the next block."""
         if self._next < self._end:
             self._next += 1
             on_done(ProducerIdReply(ErrorCode.NONE, self._next - 1))
@@ -211,7 +221,7 @@ class ProducerIds:
 
 
 def _code(name: str | None) -> ErrorCode:
-    """Kafka's error code for another broker's answer."""
+    """Return Kafka's error code for the name of an error in another broker's answer."""
     if name is None:
         return ErrorCode.NONE
     if name == UNREACHABLE:

@@ -14,55 +14,61 @@ from partitions.storage.readers.pool import THREADS_MAX
 from raftlog.errors import Misconfigured
 
 RESERVE = 24
-"""Kept for the moment at which the system has no descriptor left."""
+"""This many file descriptors are held in reserve for the moment when the system has none left."""
 PROCESS = 24
-"""Standard streams, the event loop, the directory's lock, the other ports, and short uses: imports,
-certificates, the resolver."""
+"""This many file descriptors serve the standard streams, the event loop, the directory's lock, the
+other ports, and short uses such as imports, certificates and the resolver."""
 STORAGE = 40
-"""The write-ahead log, the metadata log, and files and directories that are open for one call."""
+"""This many file descriptors serve the write-ahead log, the metadata log, and files and directories
+that are open for one call."""
 STORE = 16
-"""The log of the embedded store."""
+"""This many file descriptors serve the log of the embedded key-value store."""
 ADMIN = 17
-"""The admin port's connections, and one that replaces the oldest."""
+"""This many file descriptors serve the admin port's connections, including one that replaces the
+oldest."""
 AUTHENTICATION = 16
-"""Connections of the threads that check authentication."""
+"""This many file descriptors serve the connections of the threads that verify clients'
+credentials."""
 OBJECT_STORE = 80
-"""Connections to the object store, or its files, at the default numbers of threads."""
+"""This many file descriptors serve the object store's connections or files, at the default numbers
+of threads."""
 PER_LISTENER = 3
 PER_PEER = 4
-"""Two connections, and two that replace them."""
+"""Each other broker needs two connections, and two more while those are being replaced."""
 PER_COMPACTION = 6
-"""Pipes to its process, and those for starting it."""
+"""Each running compaction needs file descriptors for the pipes to its child process, and for
+starting that process."""
 HANDSHAKES_MIN, HANDSHAKES_MAX = 8, 128
 CLIENTS_MIN = 16
 IDLE_FILES = 64
-"""Files of partitions that are kept open for the next use."""
+"""Up to this many files of partitions are kept open for their next use."""
 STORE_PARTS = 4
-"""Each port of the store gets this part of the connections."""
+"""Each port of the key-value store gets 1/`STORE_PARTS` of all connections."""
 
 
 class DescriptorBudget(NamedTuple):
-    """The most descriptors for each use."""
+    """The maximum number of file descriptors that a broker spends on each purpose."""
 
     limit: int
     clients: int
-    """Connections to all listeners together."""
+    """All Kafka listeners together accept this many connections."""
     store_clients: int
-    """Connections to each port of the store."""
+    """Each port of the key-value store accepts this many connections."""
     handshakes: int
-    """Connections to the peer listener that have not said who they are."""
+    """The peer listener accepts this many connections that have not identified themselves yet."""
     idle_files: int
     pinned_files: int
-    """See `partitions.storage.files.FileLimits`."""
+    """This many further files of partitions may stay open because they have unsynced writes; see
+    `partitions.storage.files.FileLimits`."""
     needed: int
-    """The lowest limit for these settings and peers."""
+    """The broker needs at least this `ulimit -n` with its settings and its number of peers."""
 
 
 def divide(
     limit: int, settings: BrokerSettings, peers: int, compactions: int, is_tiered: bool = False
 ) -> DescriptorBudget:
-    """The budget of a broker with `peers` other brokers and `compactions` at the same time. With a
-    limit below `needed`, each use gets its minimum."""
+    """Divide `limit` file descriptors for a broker with `peers` other brokers and `compactions`
+    concurrent compactions. If the limit is too low, each purpose still gets its minimum."""
     store_ports = (settings.store_listener is not None) + (settings.store_etcd_listener is not None)
     own = RESERVE + PROCESS + STORAGE + AUTHENTICATION + PER_LISTENER * len(settings.listeners)
     own += min(settings.integer("num.io.threads"), THREADS_MAX)

@@ -1,4 +1,5 @@
-"""What a broker reads and checks first in its data directory: peers, and the write-ahead log."""
+"""Reads and checks the first things that a starting broker needs from its data directory: the
+peers' addresses, and the write-ahead log."""
 
 from __future__ import annotations
 
@@ -42,11 +43,12 @@ STALE_DIRECTORY_CURE = (
     "docs/operate/recovery.md"
 )
 OnPeers = Callable[[Mapping[int, str]], None]
-"""Gets the address of each node."""
+"""The host's callback for changed peers gets the peer address of each broker, by id."""
 
 
 class PeerAddresses:
-    """`known` has the address of each node: from the metadata, and from the last run until then."""
+    """Tracks the peer address of each broker in `known`. The addresses come from the metadata, and
+    until it is available, from a file of the last run."""
 
     def __init__(
         self,
@@ -57,7 +59,8 @@ class PeerAddresses:
         *,
         settings: BrokerSettings,
     ) -> None:
-        """A new directory only has the addresses that it was formatted with."""
+        """Load the addresses of the last run. A new data directory has only those that it was
+        formatted with."""
         self._node, self._own, self._changed = properties.node_id, own, changed
         self._fs = fs
         initial_voters = {voter.node_id: voter.address for voter in properties.voters}
@@ -66,11 +69,13 @@ class PeerAddresses:
         self._voters = {voter.node: join(voter.host, voter.port) for voter in settings.voters}
         self._configured = {normal(each) for each in (*self._bootstrap, *self._voters.values())}
         self._former = read_addresses(fs, FORMER_NAME)
-        """Addresses in the settings at which a broker was registered, and that it has left. Any
-        other difference to a registration may be a second name of the same machine."""
+        """These addresses are in the settings, but the brokers that had registered with them have
+        moved. Any other difference from a registration may just be a second name of the same
+        machine."""
 
     def to_search(self) -> list[str]:
-        """Where to look while no peer is connected: all may have moved since the last run."""
+        """Return the addresses from the settings to try while no peer is connected, since all peers
+        may have moved since the last run."""
         moved = [
             address
             for node, address in self._voters.items()
@@ -79,18 +84,22 @@ class PeerAddresses:
         return list(dict.fromkeys([*self._bootstrap, *moved]))
 
     def outdated(self) -> dict[int, str]:
-        """By node id, the former addresses that the settings still have."""
+        """Return, by broker id, the addresses that brokers have left but that are still in this
+        broker's settings."""
         left = self._configured - {*self.known.values()}
         former = self._former.items()
         return {node: address for node, address in former if node in self.known and address in left}
 
     def address_of(self, node: int) -> str:
-        """Empty if it is not known."""
+        """Return the address of a broker's peer listener, or an empty string if it is unknown."""
         return self._own if node == self._node else self.known.get(node, "")
 
     def update(self, delta: ImageDelta) -> None:
-        """Registrations may have changed the addresses. Earlier releases have accepted mistyped
-        ones: then the former address stays until the broker registers again."""
+        """Take over and save the peer addresses from changed broker registrations.
+
+        Earlier releases have accepted mistyped addresses. In that case the former address stays
+        until the broker registers again.
+        """
         known, former = dict(self.known), dict(self._former)
         for before, after in delta.brokers:
             if after is not None:
@@ -123,7 +132,11 @@ def open_wal(
     random: Random,
     run_syncs: RunAll,
 ) -> tuple[Wal, Recovered]:
-    """Preallocates before the first write: a sync that also grows its file takes twice as long."""
+    """Check the data directory, and open its write-ahead log for the broker's start.
+
+    A spare WAL segment is preallocated before the first write, because a sync that also grows its
+    file takes twice as long.
+    """
     refuse_stale_directory(fs)
     if not peers.known and not settings.bootstrap:
         raise Misconfigured(
@@ -145,7 +158,8 @@ def open_wal(
 
 
 def _check(fs: FileSystem, properties: Properties, known: Known, last_round: int) -> None:
-    """Raise what would end the start later, while nothing has been written."""
+    """Raise any error about the data directory that would end the start later, while nothing has
+    been written yet."""
     names = fs.listdir("")
     for name in (PARTITIONS_DIRECTORY, STATE_DIRECTORIES[METADATA_GROUP]):
         if name in names:

@@ -1,4 +1,5 @@
-"""The settings of coordinators, and those that single groups have in place of the broker's."""
+"""Builds the group coordinators' settings, including those that a single consumer, share or streams
+group overrides."""
 
 from __future__ import annotations
 
@@ -24,7 +25,7 @@ from partitions.coordinators.groups.share.share_partition import ShareLimits
 
 Made = TypeVar("Made")
 Value = Callable[[str], Any]
-"""The value in force of a group's setting, by its name."""
+"""A function of this type returns the effective value of a group's setting, given its name."""
 
 
 class _Kept(NamedTuple, Generic[Made]):
@@ -34,8 +35,11 @@ class _Kept(NamedTuple, Generic[Made]):
 
 
 class OwnSettings(Generic[Made]):
-    """Something that follows from a group's own settings. It is made again when these or the
-    broker's have changed: an image keeps the mappings that have not."""
+    """Caches an object that is computed from a group's own settings.
+
+    It is computed again when the group's or the broker's settings have changed. Comparing by
+    identity is enough, because a new image reuses the mappings that have not changed.
+    """
 
     def __init__(
         self,
@@ -49,7 +53,8 @@ class OwnSettings(Generic[Made]):
         self._kept: dict[str, _Kept[Made]] = {}
 
     def of(self, group_id: str) -> Made | None:
-        """None if the group has no settings of its own."""
+        """Return the object for a group's own settings, or None if the group overrides no
+        setting."""
         own = self._image().config(ConfigResource(ConfigResourceType.GROUP, group_id))
         if not own:
             return None
@@ -67,7 +72,8 @@ def _same(some: tuple[object, ...], others: tuple[object, ...]) -> bool:
 
 
 def share_rules(value: Value) -> GroupRules:
-    """Those of a share group with settings of its own."""
+    """Build the rules of a share group that overrides some settings. `value(name)` returns a
+    setting's effective value."""
     dead_letters = value("errors.deadletterqueue.topic.name")
     limits = ShareLimits(
         value("share.partition.max.record.locks"),
@@ -97,7 +103,8 @@ def _sharing(value: Value) -> Sharing:
 def coordinator_settings(
     live: LiveSettings, image: Callable[[], MetadataImage]
 ) -> CoordinatorSettings:
-    """The broker's settings for groups. They need a restart, except for those of single groups."""
+    """Build the group coordinators' settings. Changing them needs a restart, except for the
+    overrides of single groups."""
 
     def times(kind: str) -> Callable[[str], GroupTimeouts | None]:
         def make(value: Value) -> GroupTimeouts:

@@ -25,7 +25,7 @@ FIRST_TERM = 1
 
 
 class LeadershipLog:
-    """Watches the leaderships of one broker."""
+    """Logs the leaderships that this broker gains and loses, and changes of the controller."""
 
     def __init__(
         self, reactor: Reactor, node: int, metadata: MetadataReplica, leader_notices: LeaderNotices
@@ -35,12 +35,12 @@ class LeadershipLog:
         self._node = node
         self._table: LeaderTable = leader_notices.table
         self._led: dict[int, int] = {}
-        """Term by group of the leaderships here at the last line."""
+        """This maps each Raft group that this broker led at the last log line to its term."""
         self._version = 0
-        """That of the table at the last line."""
+        """The leader table had this version at the last log line."""
         self._gathering = PeriodicTask(reactor, "log of leaderships", self._tell_leaderships)
         self._controller: tuple[int, int] | None = None
-        """(node, term) of the controller in the last line."""
+        """This is the (broker id, term) of the controller that was last seen."""
         self._missed: Timer | None = None
         self._lacking = False
         leader_notices.watch(self._leaders_changed)
@@ -59,7 +59,8 @@ class LeadershipLog:
             self._gathering.after(GATHER_US)
 
     def _tell_leaderships(self) -> None:
-        """Only the changed rows are read: many elections take many seconds."""
+        """Log how many leaderships were gained and lost since the last line. Only the changed rows
+        of the leader table are read, because a wave of elections lasts many seconds."""
         delta = self._table.since(self._version, limit=len(self._table))
         self._version = delta.version
         lost = taken = 0

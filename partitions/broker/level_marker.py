@@ -26,18 +26,21 @@ from raftlog.types import ReplicaId
 log = structlog.get_logger()
 
 TOPIC: Final = "directory_version"
-"""A notice with the sender's marker. Releases of level 7 and below ignore it."""
+"""This notice carries the sender's `format.version`. Releases of feature level 7 and below ignore
+it."""
 
 
 class BrokerLevelMarker:
-    """The `format.version` of this broker's `meta.properties`."""
+    """Raises `format.version` in this broker's `meta.properties` before formats of a newer feature
+    level are written."""
 
     def __init__(self, fs: FileSystem, properties: Properties, engine: Engine, rpc: Rpc) -> None:
         self._fs = fs
         self._engine = engine
         self._version = properties.format_version if properties.upgraded else 0
         self.is_opening = True
-        """Whether the levels that `use` gets are those that the directory has had before."""
+        """This is true during the broker's start, while `use` only gets levels that the directory
+        has had before."""
         self._waiting: list[tuple[int, Callable[[], None]]] = []
         rpc.listen(TOPIC, Int(UPGRADED_VERSION), self._receive)
 
@@ -54,7 +57,8 @@ class BrokerLevelMarker:
             self._waiting.append((level, callback))
 
     def connected(self, node: int) -> None:
-        """Send the marker to `node`, on the connection that appends and snapshots take."""
+        """Send the marker to broker `node` on the connection for appends and snapshots, so that it
+        arrives before them."""
         if self._version:
             self._engine.send_app_frame(node, encode_notice(TOPIC, self._version), bulk=True)
 

@@ -78,7 +78,8 @@ class PeriodicJob:
 
 
 class _AfterCatchUp:
-    """Work that waits for a current image. Calls during the wait share one more."""
+    """Runs work after this broker's metadata has caught up with the controller. All calls during
+    the wait share one further run."""
 
     def __init__(self, catch_up: CatchUp, work: Callable[[bool], None]) -> None:
         """`work(is_current)` is also called if the controller did not respond."""
@@ -99,7 +100,8 @@ class _AfterCatchUp:
 
 
 class LogUpkeep:
-    """The periodic jobs on a broker's partitions."""
+    """Schedules the background jobs on a broker's partitions: retention, compaction, tiering, the
+    scrub and index repairs."""
 
     def __init__(
         self,
@@ -165,7 +167,7 @@ class LogUpkeep:
         self.scrub.start()
 
     def settings_changed(self) -> None:
-        """The broker's settings have changed."""
+        """Apply the broker's changed dynamic settings to the jobs and their intervals."""
         self.compactions.settings = self._compaction_settings()
         for job in self._jobs:
             job.interval_changed()
@@ -181,12 +183,13 @@ class LogUpkeep:
             self._compact()
 
     def tier(self) -> None:
-        """Start the uploads and removals that are due."""
+        """Start the uploads to and removals from tiered storage that are due."""
         if self._has_started():
             self._uploads.step(self.tiering.look)
 
     def tier_soon(self) -> None:
-        """The same after a moment, which further calls share."""
+        """Start the due work of tiered storage after a short delay. Further calls during the delay
+        share that run."""
         if not self._soon.is_due:
             self._soon.after(SOON_US)
 
@@ -216,7 +219,8 @@ def _tiering_limits(live: LiveSettings) -> TieringLimits:
 
 
 def _forget(control: ControlPlane, topic_id: bytes) -> None:
-    """It is asked again while the image has the topic."""
+    """Ask the controller to forget a deleted tiered topic. The answer is ignored, since the request
+    is repeated while the image has the topic."""
     control.client.call(
         FORGET_REMOTE_TOPIC, [topic_id], lambda answer: None, timeout_us=CONTROLLER_US
     )

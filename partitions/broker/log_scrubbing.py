@@ -28,36 +28,40 @@ log = structlog.get_logger()
 
 POSITION_NAME = "scrub.position"
 STEP_BYTES_MIN, STEP_BYTES_MAX = 32 * 1024, 1024 * 1024
-"""A step is counted as at least the first, for the rate."""
+"""One step of the scrub reads between these sizes. For the rate limit, it counts as at least the
+minimum."""
 FIRST_PASS_MS = 600_000
 """After a start without a saved position, the first pass begins at the latest after this time."""
 RETRY_US = 1_000_000
-"""The pause after a start, a pass, and a read that has failed."""
+"""The scrub pauses this long after the broker's start, after a complete pass, and after a failed
+read."""
 SAVE_US = 10_000_000
 _MAGIC = b"QScrb\x00\x00\x01"
 _POSITION = Struct("<8sQQqq")
 
 
 class Position(NamedTuple):
-    """How far the scrub is."""
+    """The progress of the scrub, which reads all replicas to find damaged data. It is saved across
+    restarts."""
 
     group: int = 0
-    """Replicas are read in the order of their groups; 0 between two passes."""
+    """The scrub is reading this Raft group's replica; it goes through them by id. The value is 0
+    between two passes."""
     offset: int = 0
     began_ms: int = 0
-    """Of the current pass, or the last one."""
+    """The scrub's current or last pass began at this wall-clock time."""
     finished_ms: int = 0
-    """Of the last complete pass; 0 if there was none."""
+    """The scrub's last complete pass ended at this wall-clock time. It is 0 if there was none."""
 
 
 def encode_position(position: Position) -> bytes:
-    """The content of the file."""
+    """Serialize the scrub's position, with a checksum, for the file `scrub.position`."""
     body = _POSITION.pack(_MAGIC, *position)
     return body + crc32c(body).to_bytes(4, "little")
 
 
 def read_position(fs: FileSystem) -> Position:
-    """The saved position; the beginning if it is missing or damaged."""
+    """Return the scrub's saved position, or the beginning if the file is missing or damaged."""
     with suppress(OSError), closing(fs.open(POSITION_NAME)) as file:
         data = file.pread(_POSITION.size + 4, 0)
         if len(data) > _POSITION.size:
@@ -68,7 +72,7 @@ def read_position(fs: FileSystem) -> Position:
 
 
 class BrokerScrub:
-    """The scrub of one broker."""
+    """Reads all replicas of one broker at a limited rate, and takes damaged ones offline."""
 
     def __init__(
         self, reactor: Reactor, fs: FileSystem, live: LiveSettings, manager: ReplicaManager
@@ -81,27 +85,29 @@ class BrokerScrub:
         self._manager = manager
         self._started_ms = 0
         self._groups: list[int] = []
-        """Those that are left of this pass, the next one last."""
+        """These Raft groups are left in the current pass, which takes them from the end of the
+        list."""
         self._current: tuple[PartitionReplica, LogScrub] | None = None
         self._task = PeriodicTask(reactor, "scrub", self._step)
-        """No run is due before the start, and while a read is awaited."""
+        """This task runs the scrub's next step. It is not scheduled before `start`, nor while the
+        scrub waits for a read."""
         self._saved_us = 0
         self._is_saving = False
 
     def statistics(self) -> ScrubStatistics:
-        """For the metrics."""
+        """Return the scrub's counters and progress, for the metrics."""
         left = len(self._groups) + (self._current is not None) if self.position.group else 0
         finished_ms = self.position.finished_ms
         return ScrubStatistics(self.read_bytes, self.passes, self.corrupt, left, finished_ms)
 
     def start(self) -> None:
-        """Go on from the saved position."""
+        """Resume the scrub from its saved position."""
         self._started_ms = self._reactor.wall_ms()
         self._list_groups()
         self._task.after(RETRY_US)
 
     def settings_changed(self) -> None:
-        """The rate or the interval may have changed."""
+        """Run the next step now, because the scrub's rate or interval may have changed."""
         if self._task.is_due:
             self._task.after(0)
 
@@ -135,7 +141,8 @@ class BrokerScrub:
         self._groups = sorted(groups, reverse=True)
 
     def _next(self) -> tuple[PartitionReplica, LogScrub] | None:
-        """Replicas that are gone, or are being replaced by a snapshot, are left out."""
+        """Return the replica to read next with its scrub, or None at the end of the pass. Replicas
+        that were deleted, or are being replaced by a snapshot, are skipped."""
         if self._current is not None:
             replica, scrub = self._current
             if not scrub.is_over and self._manager.is_steady(replica):
@@ -175,7 +182,8 @@ class BrokerScrub:
         self._task.after(RETRY_US)
 
     def _save(self) -> None:
-        """Without a sync: if it is lost, some data is read again."""
+        """Save the scrub's position in the background. There is no sync: if it is lost, some data
+        is only read again."""
         if not self._is_saving and self._manager.files.tables.has_catalogs():
             self._saved_us, self._is_saving = self._reactor.now_us(), True
             saved = partial(self._saved, self.position)

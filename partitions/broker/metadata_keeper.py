@@ -1,4 +1,4 @@
-"""Opens the metadata log at a start, and tells the partitions' logs the settings that it has."""
+"""Opens the metadata log when the broker starts, and tracks topics' settings during the replay."""
 
 from __future__ import annotations
 
@@ -16,8 +16,12 @@ from raftlog.wal.wal import Recovered
 
 
 class MetadataKeeper(StateMachines):
-    """The write-ahead log has the entries of all groups in the order in which they were written.
-    So `logged` has, for each replayed batch, the settings with which it was first appended."""
+    """Opens and replays the metadata log, and keeps the topics' settings in `logged` in step with
+    it.
+
+    The write-ahead log has the entries of all Raft groups in the order in which they were written.
+    So for each replayed batch, `logged` has the settings with which it was first appended.
+    """
 
     def __init__(
         self,

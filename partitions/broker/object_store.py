@@ -1,4 +1,5 @@
-"""The object store at the cluster's present URL."""
+"""Gives the broker access to the object store at the cluster's current URL, and verifies that it is
+the right one."""
 
 from __future__ import annotations
 
@@ -29,13 +30,15 @@ from raftlog.seams import Reactor
 
 T = TypeVar("T")
 MARKER_US: Final = 60_000_000
-"""A bucket's marker is not looked for again within this time, unless something is missing."""
+"""Once the cluster's marker object was seen, it is not looked up again for this long, unless an
+object is missing."""
 OpenObjectStore = Callable[[ObjectStoreUrl, LiveSettings, Reactor], ObjectStore]
-"""The host's stores. It neither blocks nor fails: requests do. Callbacks use the reactor."""
+"""The host opens an object store with a function of this type. Opening neither blocks nor fails;
+only requests do. Their callbacks run on the reactor."""
 
 
 class _Counted:
-    """An `ObjectStore` that counts the requests to another."""
+    """Wraps an `ObjectStore`, and counts its requests by kind."""
 
     def __init__(self, store: ObjectStore, requests: Counter[str]) -> None:
         self._store = store
@@ -69,9 +72,9 @@ class _Counted:
 
 
 class ClusterObjectStore:
-    """An `ObjectStore` for the life of a broker.
+    """The `ObjectStore` of tiered storage, which follows changes of the cluster's URL.
 
-    It writes only where it sees the cluster's marker. Otherwise a broker whose share is not
+    It writes only where it sees the cluster's marker object. Otherwise a broker whose share is not
     mounted, or whose endpoint is wrong, would upload to a place that the others cannot read, and
     all replicas would then delete their copies. For the same reason, a missing object or an empty
     listing is only reported if the marker is seen afterwards.
@@ -85,7 +88,7 @@ class ClusterObjectStore:
         open_object_store: OpenObjectStore,
     ) -> None:
         self.requests = Counter(dict.fromkeys(("copy", "delete", "get", "list", "put"), 0))
-        """Since the start, by kind."""
+        """This counts the requests to the object store since the broker started, by kind."""
         self._reactor = reactor
         self._live = live
         self._open_store = open_object_store
@@ -97,11 +100,12 @@ class ClusterObjectStore:
 
     @property
     def url(self) -> str | None:
-        """The cluster's URL, if it has one."""
+        """The URL of the cluster's object store, or None if none is configured."""
         return self._live.optional_text(URL)
 
     def at(self, url: str) -> ObjectStore:
-        """The store at this URL, without the check of the marker. Raises ValueError."""
+        """Return the object store at `url`, without checking for the cluster's marker object.
+        Raises ValueError for an invalid URL."""
         if url == self._url and self._store is not None:
             return self._store
         store = _Counted(self._open_store(parse_url(url), self._live, self._reactor), self.requests)
@@ -110,32 +114,35 @@ class ClusterObjectStore:
         return store
 
     def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
-        """See `ObjectStore`."""
+        """Upload an object, once the cluster's marker object has been seen."""
         upload = DeferredUpload(key, content, done)
         self._when_marked(upload.begin, done)
         return upload
 
     def copy(self, source: str, key: str, done: Done) -> None:
-        """See `ObjectStore`."""
+        """Copy an object within the object store, once the cluster's marker object has been
+        seen."""
         self._when_marked(lambda store: store.copy(source, key, self._sure(done)), done)
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
-        """See `ObjectStore`."""
+        """Delete objects, once the cluster's marker object has been seen."""
         self._when_marked(lambda store: store.delete(keys, done), done)
 
     def get(
         self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
     ) -> None:
-        """See `ObjectStore`."""
+        """Read a range of an object. It is reported as missing only if the cluster's marker object
+        is there."""
         if (store := self._present(done)) is not None:
             store.get(key, position, length, self._sure(done), background=background)
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
-        """See `ObjectStore`. An empty listing of another place must not pass for this one's."""
+        """List a page of a folder's objects. An empty listing is reported only if the cluster's
+        marker object is there, since it may otherwise be of the wrong place."""
         self._when_marked(lambda store: store.list(folder, after, self._sure(done)), done)
 
     def folders(self, folder: str, done: OnFolders) -> None:
-        """See `ObjectStore`."""
+        """List the folders inside `folder`, without checking for the cluster's marker object."""
         if (store := self._present(done)) is not None:
             store.folders(folder, done)
 

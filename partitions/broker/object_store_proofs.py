@@ -1,4 +1,8 @@
-"""This broker's steps of the proof that all brokers share the object store."""
+"""Carries out this broker's steps in the controller's test that all brokers share one object store.
+
+Each broker writes a token, reads and lists another broker's, and deletes its own. A further step
+writes the cluster's marker object.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +37,8 @@ def serve_proofs(
     node: int,
     named: Callable[[], Iterable[RemoteList]],
 ) -> None:
-    """Answer the controller, on every broker. `named`: segments that another URL must have."""
+    """Register the handler for the steps of the controller's object store test. `named()` returns
+    the remote segments that the logs refer to, which a new URL must also have."""
     moves: dict[str, MoveCheck] = {}
 
     def take(sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
@@ -74,7 +79,8 @@ def serve_proofs(
 
 
 class _Reply:
-    """Answers once, and in time."""
+    """Answers one step of the controller's object store test exactly once, at the latest after
+    `STEP_US`."""
 
     def __init__(self, reactor: Reactor, on_answer: OnAnswer) -> None:
         self._on_answer: OnAnswer | None = on_answer
@@ -92,7 +98,8 @@ class _Reply:
         self.tell(f"cannot write: {error}" if error else "")
 
     def tell(self, problem: str) -> None:
-        """`problem` continues "broker N ..."; it is empty after a success."""
+        """Send the answer, unless one was sent. `problem` continues the sentence "broker N ...",
+        and is empty after a success."""
         on_answer, self._on_answer = self._on_answer, None
         self._timer.cancel()
         if on_answer is not None:

@@ -1,4 +1,4 @@
-"""The interface of a broker for `partitions.ops`."""
+"""Collects what the metrics and health checks of `partitions.ops` read from a broker."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ def sources_of(
     clients: Callable[[], ConnectionStatistics],
     pauses: Callable[[], PauseStatistics] = PauseStatistics,
 ) -> Sources:
-    """`requests` are the counters of its sessions, `clients` returns those of its connections."""
+    """Collect the components of a broker from which its metrics are read. `requests` counts its
+    clients' requests, and `clients()` returns the statistics of their connections."""
     coordinators = broker.services.coordinators
     failed = broker.services.access.audit.failed_authentications
     return Sources(
@@ -51,7 +52,7 @@ def sources_of(
 
 
 def facts_of(broker: Broker) -> ReadinessFacts:
-    """The facts for the broker's readiness."""
+    """Return the current facts by which the broker's readiness is judged."""
     return ReadinessFacts(
         broker.registered,
         broker.connected_controller,

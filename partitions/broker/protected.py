@@ -1,4 +1,5 @@
-"""Where the boundary of a fault runs in a broker, beside Raft's own modules (`raftlog.boundary`).
+"""Lists the broker's modules in which an unexpected exception is fatal, beside Raft's own
+(`raftlog.boundary`).
 
 An exception that passes through a protected module ends the process, unless all its functions there
 are marked `only_reads`. So a function without the mark errs on the safe side.

@@ -22,7 +22,8 @@ from raftlog.types import MAX_TERM
 from raftlog.wal.wal import Wal
 
 START_AGAIN = "Start it again"
-"""Simulated operators obey this advice, as real ones do."""
+"""Error messages give this advice when a restart is the cure. The simulations' operators look for
+it, and restart the broker."""
 RESTART = (
     "its snapshot has a later state of the {name} than those from which the restored cluster has "
     f"continued. {START_AGAIN}: it then gets the {{name}} from the other brokers, and keeps its "
@@ -37,9 +38,11 @@ def is_rewound(known: Known, group: int) -> bool:
 
 
 def empty_rewound(fs: FileSystem, wal: Wal, known: Known) -> bool:
-    """Returns whether there was such a replica; the log has to be opened again then. It blocks.
+    """Empty the replicas of the metadata and the key-value store that were ahead of a restored
+    cluster.
 
-    The write-ahead log changes last, so the next start repeats an interrupted call.
+    Return whether there was one; the write-ahead log then has to be opened again. This blocks on
+    the disk. The write-ahead log changes last, so the next start repeats an interrupted call.
     """
     groups = [group for group in STATE_DIRECTORIES if is_rewound(known, group)]
     for group in groups:
@@ -54,7 +57,12 @@ def empty_rewound(fs: FileSystem, wal: Wal, known: Known) -> bool:
 
 
 def hold_back_emptied(fs: FileSystem, engine: Engine) -> None:
-    """Call it when the groups are added, before they get any event. Raises CorruptLog."""
+    """Keep emptied replicas from voting or campaigning until they have an entry of the present
+    leader.
+
+    Call this when the Raft groups have been added, before they get any event. Raises CorruptLog if
+    a `.rejoins` file is damaged.
+    """
     for group, name in STATE_DIRECTORIES.items():
         if group in engine.groups and fs.exists(name + _SUFFIX):
             with closing(fs.open(name + _SUFFIX)) as file:

@@ -35,7 +35,8 @@ Image = Callable[[], MetadataImage]
 
 
 def sasl_rules(settings: BrokerSettings, reactor: Reactor, image: Image) -> dict[str, SaslRules]:
-    """The rules of each listener whose clients have to authenticate."""
+    """Build the SASL mechanisms and limits of each listener that requires authentication, by the
+    listener's name."""
     protocols = settings.security_protocols
     return {
         endpoint.name: _rules(settings, endpoint.name, reactor, image)
@@ -45,8 +46,9 @@ def sasl_rules(settings: BrokerSettings, reactor: Reactor, image: Image) -> dict
 
 
 SHORT_BYTES_MAX: Final = 16 * 1024
-"""The largest request before authentication, if the mechanisms have no tokens. Unfinished requests
-of clients without authentication need memory that others wait for."""
+"""Before authentication, a request may have at most this size, unless GSSAPI or OAUTHBEARER needs
+more for its tokens. Unfinished requests of unauthenticated clients take memory that others wait
+for."""
 
 
 def _rules(settings: BrokerSettings, listener: str, reactor: Reactor, image: Image) -> SaslRules:

@@ -34,7 +34,7 @@ OPERATION: Final = "look_up_schemas"
 TIMEOUT_US: Final = 2_000_000
 SLICE_BYTES: Final = 64 * 1024
 IDLE_US: Final = 600_000_000
-"""The schemas are freed after this time without a question."""
+"""The broker frees its copy of the registry's schemas after this long without a lookup."""
 QUESTIONS_MAX: Final = 10_000
 _PLACE: Final = "schemas of records"
 _USE: Final = tuple_of(field=Text(5), strategy=Text(100), schema=Bytes(17, 5))
@@ -42,11 +42,13 @@ _ARGUMENTS: Final = tuple_of(topic=Text(249), uses=Items(_USE, high=ASKED_MAX))
 _UNAVAILABLE: Final = "LEADER_NOT_AVAILABLE"
 
 Ready = Callable[[RegistryState | str], None]
-"""It gets the state, or the reason why there is none."""
+"""A callback of this type gets the schema registry's state, or a phrase that says why it is
+unavailable."""
 
 
 class SchemaLookup:
-    """One per broker: it asks the leader, and answers if that is here."""
+    """Asks the leader of the schema registry's topic whether schemas belong to a topic, and answers
+    such lookups when this broker is that leader."""
 
     def __init__(
         self,
@@ -69,7 +71,9 @@ class SchemaLookup:
         rpc.serve(OPERATION, _ARGUMENTS, self._serve)
 
     def ask(self, topic: str, uses: list[Use], on_done: Callable[[list[bool] | str], None]) -> None:
-        """See `partitions.api.data.schema_checks.Lookup`."""
+        """Ask whether each schema in `uses` is registered for `topic`. `on_done` gets a bool for
+        each, or the reason why there is no answer (see
+        `partitions.api.data.schema_checks.Lookup`)."""
 
         def answered(answer: RpcAnswer) -> None:
             is_whole = answer.error is None and len(answer.value) == len(uses)
@@ -94,7 +98,8 @@ class SchemaLookup:
         return None
 
     def _serve(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        """A call of this broker to itself has no time limit, so there is one here."""
+        """Answer a lookup as the leader of the registry's topic. The timeout is enforced here,
+        because a broker's call to itself has none."""
         topic, uses = arguments
         is_answered = False
 
@@ -147,7 +152,8 @@ def _wanted(schema: bytes) -> int | bytes:
 
 
 class _Reading:
-    """The state after the committed records that one leader has read so far."""
+    """Reads the committed records of the schema registry's topic during one leadership, and holds
+    the resulting state."""
 
     def __init__(self, reactor: Reactor, slices: TimeSlices, replica: Replica) -> None:
         self._reactor = reactor
@@ -161,7 +167,8 @@ class _Reading:
         self._has_failed = False
 
     def may_go_on(self, replica: Replica) -> bool:
-        """Not if compaction may have removed tombstones that it has not read."""
+        """Return whether this reading can continue on `replica`. It cannot after a failure or a
+        change of leadership, or if compaction may have removed tombstones that it has not read."""
         is_same = replica is self._replica and replica.leader_epoch == self._epoch
         patience_us = replica.config.delete_retention_ms * 1000 // 2
         is_recent = self._reactor.now_us() - self._read_us <= patience_us
@@ -169,7 +176,8 @@ class _Reading:
         return is_same and not self._has_failed and (is_recent or is_current or bool(self._waiting))
 
     def catch_up(self, ready: Ready) -> None:
-        """`ready` runs later, when all has been read."""
+        """Read the registry's topic up to its last stable offset, and then call `ready` with the
+        state or with the reason for a failure."""
         if len(self._waiting) >= QUESTIONS_MAX:
             ready("is still being read")
             return

@@ -92,7 +92,8 @@ POLL_BUDGET_BYTES = 256 * 1024 * 1024
 
 
 class PartitionAccess:
-    """Implements `partitions.api.framework.services.Partitions`."""
+    """Gives request handlers access to replicas and leaders, as
+    `partitions.api.framework.services.Partitions` defines."""
 
     def __init__(
         self,
@@ -104,7 +105,8 @@ class PartitionAccess:
         refuses: Callable[[int], bool],
         image: Callable[[], MetadataImage],
     ) -> None:
-        """`refuses(node)`: does its machine refuse connections to its peer listener?"""
+        """`refuses(node)` tells whether that broker's machine refuses connections to its peer
+        listener."""
         self._reachability = engine.reachability
         self._refuses = refuses
         self._reactor = engine.reactor
@@ -130,16 +132,21 @@ class PartitionAccess:
 
     @property
     def leaders_version(self) -> int:
-        """Both numbers only increase, so their sum changes with either."""
+        """A number that changes whenever a partition's leader, or a replica's availability,
+        changes. It is the sum of two counters that only grow."""
         return self._table.version + self._manager.offline_version
 
     @property
     def has_space_to_follow(self) -> bool:
-        """Does the disk take the records of other leaders?"""
+        """Whether this broker's disk has space to replicate the records of other leaders."""
         return not self._manager.disk.full
 
     def has_ended(self, replica: ReplicaId) -> bool:
-        """A firewall may refuse connections too, but then the last one ended in silence."""
+        """Return whether the process of another broker has exited, because its machine refuses
+        connections.
+
+        A firewall may refuse connections too, but then the last connection has ended in silence.
+        """
         return self._refuses(replica.node) and not self._reachability.fell_silent(replica)
 
     def _tell_leaders(self) -> None:
@@ -154,7 +161,8 @@ class PartitionAccess:
 
 
 class ConfigAccess:
-    """Implements `partitions.api.framework.services.Configs`."""
+    """Gives admin handlers access to settings, health warnings, tiering and compaction, as
+    `partitions.api.framework.services.Configs` defines."""
 
     loggers = LOGGERS
 
@@ -177,20 +185,21 @@ class ConfigAccess:
         self._compactions = compactions
 
     def of_topic(self, name: str) -> Mapping[str, ConfigEntry]:
-        """Every setting of a topic with its source."""
+        """Return every setting of a topic, with the source of its value."""
         layers = self._live.layers()
         if self._topic_entries is None or not self._topic_entries.made_of(layers):
             self._topic_entries = TopicEntries(layers)
         return self._topic_entries.of(self._image().topic_config(name))
 
     def of_group(self, group_id: str) -> Mapping[str, ConfigEntry]:
-        """Every setting of a group with its source."""
+        """Return every setting of a consumer, share or streams group, with the source of its
+        value."""
         own = self._image().config(ConfigResource(ConfigResourceType.GROUP, group_id))
         return group_entries(own, self._live.layers())
 
     def of_broker(self) -> Mapping[str, ConfigEntry]:
-        """Every setting of this broker with its source, and the present voters instead of the
-        initial ones."""
+        """Return every setting of this broker, with the source of its value.
+        `controller.quorum.voters` shows the present voters instead of the initial ones."""
         layers, image = self._live.layers(), self._image()
         voters = [image.brokers[node] for node in image.voters if node in image.brokers]
         if voters:
@@ -199,16 +208,18 @@ class ConfigAccess:
         return broker_entries(layers)
 
     def stored(self) -> ObjectStore | None:
-        """The object store at the cluster's URL, which need not have this cluster's marker yet."""
+        """Return the object store at the cluster's URL, or None if there is no URL. It need not
+        have this cluster's marker object yet."""
         url = self._objects.url
         return None if url is None else self._objects.at(url)
 
     def warnings(self) -> list[HealthWarning]:
-        """See `Broker.warnings`."""
+        """Return the health problems that only this broker can know of."""
         return self._warnings()
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
-        """See `Tiering.resume`."""
+        """Let a partition whose uploads have stopped continue, as `Tiering.resume` does. Returns
+        False for an unknown topic."""
         topic_id = self._image().topic_ids.get(topic)
         return topic_id is not None and self._tiering.resume(topic_id, partition, stop_id)
 
@@ -219,22 +230,26 @@ class ConfigAccess:
         is_trial: bool,
         is_forced: bool,
     ) -> None:
-        """See `Ownership.take_over`."""
+        """Make this cluster the owner of the object store, as `Ownership.take_over` does, and pass
+        the result to `done`."""
         work = self._tiering.ownership.take_over(is_trial=is_trial, is_forced=is_forced)
         run(work, done, ObjectStoreError)
 
     def tiering_problem(self) -> str | None:
-        """See `Tiering.problem`."""
+        """Describe the most important failure of tiered storage on this broker. The text is empty
+        if there is none."""
         return self._tiering.problem()
 
     def tiers(self, topic_id: bytes) -> Mapping[int, PartitionTiers]:
-        """Of the partitions that are led here."""
+        """Return the state of tiered storage for each partition of the topic that this broker
+        leads, by partition number."""
         return {
             each.partition: self._tiering.tiers_of(each) for each in self._tiering.led(topic_id)
         }
 
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
-        """Of the replicas that the last check has seen."""
+        """Return the compaction state of this broker's replicas of the topic, as far as the last
+        check has seen them."""
         known = self._compactions.partitions.values()
         return [each for each in known if each.replica.topic_id == topic_id]
 
@@ -290,7 +305,7 @@ class BrokerCoordinators:
         self.all = self.groups, self.transactions, self.share_states
 
     def start(self) -> None:
-        """Start to delete expired state."""
+        """Start the coordinators' periodic deletion of expired state."""
         for coordinators in self.all:
             coordinators.start()
 
@@ -336,8 +351,9 @@ class BrokerServices:
         store_view: Callable[[], StoreQuorumView | None],
         budget_bytes: int = sys.maxsize,
     ) -> None:
-        """`listeners`: those whose clients have to authenticate. `budget_bytes`: the most memory
-        for unsent responses, and for waiting Fetches."""
+        """`listeners` has the SASL rules of the listeners that require authentication.
+        `budget_bytes` limits the memory for unsent responses, and separately that for waiting Fetch
+        requests."""
         self.settings = settings = ApiSettings(live)
         authorizer = _authorizer(live, lambda: image().acls)
         self.access = access = Access(authorizer, AuditLog(reactor), boundary_of(reactor))
@@ -449,7 +465,7 @@ class BrokerServices:
         )
 
     def for_sessions(self) -> SessionServices:
-        """What the connections of clients get."""
+        """Return the request handlers and the other services that each client connection uses."""
         data = self.for_data
         handlers = {
             **registry.bind(registry.DATA, data),
@@ -475,13 +491,14 @@ class BrokerServices:
         )
 
     def leadership(self, replica: Replica) -> None:
-        """A leadership was confirmed here, or lost."""
+        """Tell the coordinators and the share groups that this broker has gained or lost a
+        partition's leadership."""
         for coordinators in self.coordinators.all:
             coordinators.leadership(replica)
         self.share_leader.leadership(replica)
 
     def _share_rules(self, group_id: str) -> GroupRules:
-        """The group's own settings, or those of the broker."""
+        """Return a share group's rules, from its own settings or else from the broker's."""
         return self._own_share_rules.of(group_id) or GroupRules(self.settings.share_limits)
 
 

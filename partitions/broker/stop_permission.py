@@ -1,4 +1,5 @@
-"""Answers the route `/can-stop`, and takes the reservation if the broker's own container asks."""
+"""Answers the HTTP route `/can-stop`. If the broker's own container asks, it also reserves the stop
+with the controller, so that two brokers do not stop at once."""
 
 from __future__ import annotations
 
@@ -23,8 +24,11 @@ def ask_to_stop(
     query: str,
     on_done: Callable[[list[StopRisk]], None],
 ) -> None:
-    """Call back with what speaks against a stop. With a ticket in the query, that includes a
-    reservation which was not granted. Raises ValueError for a malformed query."""
+    """Call `on_done` with the risks of stopping this broker now.
+
+    A ticket in the query also requests the controller's reservation for stopping, and a refusal is
+    added to the risks. Raises ValueError for a malformed query.
+    """
     nodes, ticket = stopping.nodes_of(broker.me.node, query), stopping.ticket_of(query)
     machine = stopping.nodes_of(broker.me.node, query, [stopping.WORKER])
     seen = broker.metadata.image.stop_reservation.number

@@ -1,4 +1,5 @@
-"""This broker's copy of the embedded store, a Raft group whose voters follow the metadata's.
+"""Runs this broker's copy of the embedded key-value store, a Raft group whose voters follow the
+metadata quorum's.
 
 A broker creates its copy as an initial voter (`initial_voters_of`), or when the store's leader
 invites it (`store_members`). It never deletes it: a replica id stands for its log and votes. So an
@@ -46,7 +47,8 @@ TIMEOUT_US: Final = 10_000_000
 
 
 def initial_voters_of(image: MetadataImage, properties: Properties) -> tuple[ReplicaId, ...]:
-    """The first voters of the store; none if they are not known, or not chosen yet.
+    """Return the initial voters of the key-value store, or an empty tuple if they are unknown or
+    not chosen yet.
 
     Clusters of earlier releases have no record of them. There they are the first voters of the
     metadata quorum, unless a forced recovery has replaced these in the properties.
@@ -57,7 +59,8 @@ def initial_voters_of(image: MetadataImage, properties: Properties) -> tuple[Rep
 
 
 class BrokerStore:
-    """The store on one broker. Most have no member, and do not load its code."""
+    """Creates and opens this broker's replica of the key-value store. Most brokers have none, and
+    do not load the store's code."""
 
     def __init__(
         self,
@@ -87,14 +90,17 @@ class BrokerStore:
         self._listens = (settings.store_listener, settings.store_etcd_listener) != (None, None)
         self._has_copy = self._is_asking = False
         self.is_open = False
-        """Whether there is a copy that clients may use."""
+        """This is true once the broker has a replica of the key-value store that clients may
+        use."""
         self.on_open: Callable[[], None] = lambda: None
         self.member: StoreMember | None = None
-        """There is one if this broker has a copy, or a listener for the store."""
+        """This is the broker's member of the key-value store. It is None unless the broker has a
+        replica of the store, or a listener for it."""
         rpc.serve(INVITE, INVITATION, self._invited)
 
     def keeper(self, recovered: Recovered) -> StateMachines:
-        """Opens the copy that the directory has, if any, for `open_groups`."""
+        """Return the object with which `open_groups` opens the directory's replica of the key-value
+        store, if there is one."""
         known = recovered.groups.get(STORE_GROUP)
         machines, initial_voters = {}, Configuration(())
         if self._listens:
@@ -117,7 +123,8 @@ class BrokerStore:
         self._bootstrap()
 
     def view(self) -> StoreQuorumView | None:
-        """The store's group as this broker knows it; None if it has no member."""
+        """Return the state of the key-value store's Raft group as this broker knows it, or None if
+        the broker is no member."""
         return None if self.member is None else view_of(self.member.replica, self._engine)
 
     def _ensure_member(self) -> StoreMember:
@@ -192,7 +199,8 @@ class BrokerStore:
             on_answer(RpcAnswer(accepts))
 
     def _create(self, creation: bytes, retry: Callable[[], None]) -> None:
-        """Create the group, and start it when that is durable."""
+        """Create this broker's replica of the key-value store, and start it when its creation is
+        durable. If its files cannot be created, call `retry` later."""
         initial_voters = first_members(creation, self._properties)
         try:
             created = open_log(self._fs, STATE_DIRECTORIES[STORE_GROUP], None, initial_voters)

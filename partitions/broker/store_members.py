@@ -1,9 +1,9 @@
-"""Keeps the voters of the brokers' store the same as those of the metadata quorum.
+"""Keeps the voters of the brokers' key-value store the same as those of the metadata quorum.
 
 The store's leader compares them after every election and every change of the image, so it does not
 matter why they differ. Other brokers with a listener for the store are its learners. Brokers of
-earlier releases cannot open a copy that they did not found: below the cluster's feature level
-STORE_MEMBERS, nothing moves.
+earlier releases can open a copy only as initial voters, so no member changes below the feature
+level STORE_MEMBERS.
 
     store_invite  [whether it is to vote, the first members]  ->  whether it takes part
 
@@ -39,11 +39,13 @@ TIMEOUT_US: Final = 2_000_000
 RETRY_US: Final = 500_000
 
 _Invitation = tuple[ReplicaId, int, bool]
-"""A broker, its epoch (it may have other settings after a restart), and whether it is to vote."""
+"""An invitation names a broker, its epoch (since it may have other settings after a restart), and
+whether it is to vote."""
 
 
 class FollowedVoters:
-    """Reconfigures the store while this broker leads it."""
+    """Changes the key-value store's voters to match the metadata quorum's, while this broker leads
+    the store."""
 
     def __init__(
         self,
@@ -53,7 +55,8 @@ class FollowedVoters:
         metadata: MetadataReplica,
         is_current: Callable[[], bool],
     ) -> None:
-        """`is_current()`: does the image have everything from before this process began?"""
+        """`is_current()` tells whether the image includes everything that was committed before this
+        process started."""
         self._reactor = reactor
         self._rpc = rpc
         self._replica = replica
@@ -62,7 +65,8 @@ class FollowedVoters:
             reactor, lambda: replica.group, is_current=is_current
         )
         self._answers: dict[_Invitation, bool | None] = {}
-        """Whether each broker takes part; None while it is being asked."""
+        """This records whether each invited broker takes part in the key-value store. The value is
+        None until it has answered."""
         replica.watch_leadership(lambda state: self._update())
         metadata.watch(self._image_changed)
 
@@ -113,7 +117,8 @@ class FollowedVoters:
 
 
 def view_of(replica: MachineReplica[None], engine: Engine) -> StoreQuorumView:
-    """The group as this broker knows it. A change of voters shows when it is complete."""
+    """Describe the key-value store's Raft group as this broker knows it. A change of voters shows
+    only when it is complete."""
     try:
         node = replica.group.node
     except GroupOffline:

@@ -25,7 +25,8 @@ _BYTES_MAX: Final = 1024
 
 
 def reset_root_if_asked(fs: FileSystem, member: StoreMember) -> None:
-    """Set the password that the directory has, if any, and log the outcome. Raises DiskFailed."""
+    """Reset the password of the key-value store's root user if the data directory has a file with a
+    new one, and log the outcome. Raises DiskFailed."""
     try:
         if fs.exists(FILE_NAME):
             member.write(ChangeAuth(SET_PASSWORD, ROOT, password=_take_hash(fs)), _log_outcome)

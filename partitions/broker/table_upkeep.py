@@ -1,7 +1,9 @@
-"""Keeps the files that follow from segments: rebuilds damaged indexes, and completes catalogs.
+"""Maintains the files that are derived from segments: it rebuilds damaged indexes, and completes
+catalogs.
 
-A catalog is written by the syncs of its log. An idle log has none, so one is asked for if sealed
-segments have no row: after an upgrade, or when the catalog was lost.
+A log's catalog, which has a row for each sealed segment, is written when the log is synced. An idle
+log is never synced, so a sync is requested if sealed segments have no row: after an upgrade, or
+when the catalog was lost.
 """
 
 from __future__ import annotations
@@ -24,25 +26,28 @@ log = structlog.get_logger()
 
 CHECK_US = threshold(10_000_000, tiny=(1_000_000,))
 BUSY_CHECK_US = 1_000_000
-"""While catalogs are incomplete."""
+"""While some catalogs are incomplete, they are checked at this shorter interval."""
 LOGS_MAX = threshold(16, tiny=(3,))
-"""Logs that are synced for their catalog at one time."""
+"""One check requests a sync of at most this many logs, to complete their catalogs."""
 
 
 class TableUpkeep:
-    """One repair runs at a time, on a thread."""
+    """Rebuilds damaged indexes, one at a time on a thread, and completes the catalogs of idle
+    logs."""
 
     def __init__(self, reactor: Reactor, manager: ReplicaManager) -> None:
         self._reactor = reactor
         self._manager = manager
         self._damaged: dict[str, object] = {}
-        """By path; the first one is being repaired."""
+        """These damaged index files wait for their repair, by path. The first one is being
+        repaired."""
         self._is_started = False
         self._catalogs = PeriodicTask(reactor, "catalogs", self._check)
         manager.files.tables.on_damage = self._on_damage
 
     def start(self) -> None:
-        """All groups are running."""
+        """Begin to repair indexes and to check catalogs. Call this when all Raft groups are
+        running."""
         self._is_started = True
         self._go_on(self._repair_next)
         self._catalogs.after(CHECK_US)
@@ -64,7 +69,8 @@ class TableUpkeep:
                 self._reactor.call_soon(partial(self._go_on, self._repair_next))
 
     def _go_on(self, step: Callable[..., None], *args: object) -> None:
-        """If the step fails, the repairs begin again when the damage is read again."""
+        """Run a step of an index repair. If it raises an exception, drop the queue; the next read
+        of a damaged index queues it again."""
         if not boundary_of(self._reactor).run("duty repair of indexes", step, *args):
             self._damaged.clear()
 
@@ -83,7 +89,8 @@ class TableUpkeep:
     def _found(
         self, path: str, replica: PartitionReplica, repair: Repair, error: BaseException | None
     ) -> None:
-        """Damage that is left is noticed again when it is read from the disk."""
+        """Put a rebuilt index into use, and go on to the next. Damage that is left is noticed again
+        when it is read from the disk."""
         if error is not None and not isinstance(error, OSError | CorruptLog):
             raise error
         if self._manager.is_steady(replica) and repair.is_current:

@@ -17,12 +17,15 @@ from collections.abc import Callable
 from raftlog.seams import Reactor
 
 HEARTBEATS_PER_CHECK = 10
-"""A check wakes the process, which is most of the cost of an idle broker."""
+"""The watchdog checks only once in this many heartbeats, because waking the process is most of an
+idle broker's cost."""
 STUCK_CHECKS = 2
-"""More than one, because in a late loop the check may run just before the engine."""
+"""The engine counts as stuck after this many checks without progress. One is too few, because in a
+late loop the check may run just before the engine."""
 END_CHECKS = 3
-"""The watchdog acts after 3 s by default. A stuck engine stops answering reads long before: a
-leader needs recent contact to a majority, or has to confirm its leadership."""
+"""The watchdog ends the process after this many checks without progress, 3 s by default. A stuck
+engine stops answering reads long before: a leader needs recent contact to a majority, or has to
+confirm its leadership."""
 
 
 class Watchdog:
@@ -35,14 +38,15 @@ class Watchdog:
         heartbeat_us: int,
         fail: Callable[[str], None],
     ) -> None:
-        """`turns` is `Engine.turns`; `fail(reason)` ends the process."""
+        """`turns()` returns `Engine.turns`, which grows while the engine makes progress.
+        `fail(reason)` ends the process."""
         self._reactor = reactor
         self._turns = turns
         self._check_us = HEARTBEATS_PER_CHECK * heartbeat_us
         self._fail = fail
         self._seen = -1
         self.missed = 0
-        """Consecutive checks without a turn of the engine."""
+        """This counts the consecutive checks that have found no progress of the engine."""
 
     @property
     def is_stuck(self) -> bool:

@@ -1,26 +1,35 @@
 """Forced recovery after the permanent loss of a majority, on one stopped broker.
 
-Nothing here runs in a broker. `quorate cluster recover` opens the data directory of a stopped
-broker, inspects its replicas, and makes the replica the only voter of each group that the operator
-names (`raftlog.disk.forced_recovery`). Records that were acknowledged by the lost replicas and
-never reached this one are lost. Therefore the operator decides on every step, after a preview.
+Recoveries do not run in a broker. `quorate cluster recover` opens the data directory of a stopped
+broker, inspects its replicas, and *forces* each Raft group that the operator names: it makes this
+replica the only voter (`raftlog.disk.forced_recovery`). Records that were acknowledged by the lost
+replicas and never reached this one are lost. Therefore the operator decides on every step, after a
+preview.
 
 Rules:
 
 - An inspection changes nothing: it runs the real recovery over `raftlog.disk.overlay`.
-- Only the named groups are forced, and not if this replica is intact and the only voter already.
-  A damaged partition gets a new log of its intact records (`salvage`).
-- The properties are written first: with them the broker refuses the abandoned replicas. After a
-  crash at this point the broker waits, and the command can be repeated. Then all groups are forced
-  in one synced group commit of the write-ahead log.
-- Every forced group is recorded in `recovery.log` in the directory, before and after.
-- The operator copies a report (`report`, JSON) between brokers: before, to compare replicas, and
-  afterwards to let the other survivors follow (`following`).
+- Only the named groups are forced, and not if this replica is intact and the only voter already. A
+  damaged partition is *salvaged*: it gets a new log of its intact records.
+- The directory's properties are written first: with them the broker refuses the abandoned replicas.
+  After a crash at this point the broker waits, and the command can be repeated. Then all groups are
+  forced in one synced group commit of the write-ahead log.
+- Every forced group is recorded in `recovery.log` in the directory, before and after (`audit`).
+- The operator copies a JSON report between brokers: before, to compare replicas, and afterwards to
+  let the other survivors follow.
 
-Start reading at `copies` (the inspection), then `forcing`, `following` and `comparing`. A salvage
-reads `batches`, `remains` and the `object_store`, and decides on transactions in `markers`. `store`
-has what differs for the embedded store, which `quorate meta recover` also finds in the directory of
-a member. `restoring` prepares each directory of a cluster that is restored from snapshots.
+The modules, in the order in which to read them:
+
+- `copies` inspects a directory, `report` serializes the result, and `comparing` finds the best
+  survivor.
+- `forcing` forces the groups on that survivor, and `following` prepares the other survivors.
+- `salvage` builds the new log of a damaged partition. It reads through `remains`, `batches` and
+  `object_store`, and `markers` decides which transactions to abort.
+- `store` has what differs for the key-value store, which `quorate meta recover` also finds in the
+  directory of a member.
+- `restoring` prepares each directory of a cluster that is restored from volume snapshots.
+- `open_peers` is no recovery. It uses the inspection to decide whether an old cluster may start
+  with an unprotected peer port.
 """
 
 from __future__ import annotations

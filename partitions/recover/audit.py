@@ -1,7 +1,7 @@
-"""`recovery.log` in the data directory: a record of all forced recoveries.
+"""Records every forced recovery in the file `recovery.log` of the data directory.
 
-One JSON object per line, appended and synced before and after each step.
-Beside it is the report of each forced step, for the other survivors to follow.
+The file has one JSON object per line, which is appended and synced before and after each step. The
+report of each forced recovery is saved beside it, for the other survivors to follow.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ LOG_NAME = RECOVERY_LOG
 
 
 def record(fs: FileSystem, wall_ms: int, step: str, facts: Mapping[str, Any]) -> None:
-    """Append one line, durably. `wall_ms`: milliseconds since 1970 UTC."""
+    """Durably append a line about `step` to `recovery.log`. `wall_ms` is its time, in milliseconds
+    since 1970 UTC."""
     when = datetime.fromtimestamp(wall_ms / 1000, UTC).isoformat(timespec="milliseconds")
     line = json.dumps({"time": when, "step": step, **facts}, ensure_ascii=False)
     file = fs.open(LOG_NAME, create=True)

@@ -27,33 +27,37 @@ from partitions.storage.compaction.index import CHECKED_BYTES, FileIndex
 from raftlog.seams import File
 
 BATCH_BYTES_MAX = 256 * 1024 * 1024
-"""More than a request can hold: a damaged length does not decide how much is read."""
+"""A batch is never read with a larger size. This is more than a request can hold, and keeps a
+damaged length field from deciding how much is read."""
 KEPT_BYTES = 128
-"""Of a damaged batch: enough for a transaction's marker."""
+"""This many bytes of a damaged batch are kept for inspection, which is enough for a transaction
+marker."""
 _SEARCH_BYTES = 1024 * 1024
 _SECTOR_BYTES = 512
 _UNCOVERED = Struct(">qiib")
 
 
 class IntactBatch(NamedTuple):
-    """An intact batch."""
+    """A record batch whose CRC is right, with its parsed header."""
 
     header: BatchHeader
     data: bytes
 
 
 class DamagedBytes(NamedTuple):
-    """Bytes that are no intact batch."""
+    """A range of bytes in a segment file that does not form an intact batch."""
 
     path: str
     position: int
     size: int
     head: bytes
-    """The first bytes, if the length in them shows that this is one batch; otherwise empty."""
+    """If the length field shows that the range is exactly one batch, these are its first bytes.
+    Otherwise this is empty."""
 
 
 def stamped(data: bytes, offset: int, epoch: int) -> IntactBatch:
-    """The batch with the right values in the fields that its CRC does not cover."""
+    """Return the batch with the fields that its CRC does not cover set anew: offset, length, leader
+    epoch and magic byte."""
     head = _UNCOVERED.pack(offset, len(data) - LENGTH_PREFIX_BYTES, epoch, MAGIC)
     if not data.startswith(head):
         data = head + data[len(head) :]
@@ -61,12 +65,13 @@ def stamped(data: bytes, offset: int, epoch: int) -> IntactBatch:
 
 
 def read(file: File, length: int, position: int) -> bytes:
-    """Like `pread`, with zeros for the sectors that the disk has lost."""
+    """Read like `pread`, but return zeros for the sectors that the disk cannot read (EIO)."""
     try:
         return file.pread(length, position)
     except OSError as error:
         if error.errno != errno.EIO:
             raise
+    # Halve the range at a sector boundary, until each unreadable sector stands alone.
     length = max(0, min(length, file.size() - position))
     middle = (position + length // 2) // _SECTOR_BYTES * _SECTOR_BYTES
     middle = max(middle, (position // _SECTOR_BYTES + 1) * _SECTOR_BYTES)
@@ -76,7 +81,8 @@ def read(file: File, length: int, position: int) -> bytes:
 
 
 class FileScan:
-    """A segment's batches of the offsets `base` to `end` - 1."""
+    """Iterates over a damaged segment file that should hold the offsets `base` to `end` - 1. It
+    yields intact batches and damaged ranges, in the file's order."""
 
     def __init__(self, file: File, path: str, base: int, end: int) -> None:
         self._file = file
@@ -92,6 +98,7 @@ class FileScan:
             size = header.size if header else 0
             batch = self._batch(at, size)
             if batch is None:
+                # Perhaps only the length field is wrong, so try all bytes up to the next batch.
                 size = self._next_start(at, header) - at
                 batch = self._batch(at, size)
             if batch is not None:
@@ -110,7 +117,8 @@ class FileScan:
         return parse_header(data) if len(data) == HEADER_BYTES else None
 
     def _covered(self, at: int, size: int) -> bytes | None:
-        """So many bytes, if they have the CRC of a batch."""
+        """Return the `size` bytes at position `at` if they form a batch with a right CRC, or else
+        None."""
         if not HEADER_BYTES <= size <= min(self._size - at, BATCH_BYTES_MAX):
             return None
         data = read(self._file, size, at)
@@ -128,13 +136,15 @@ class FileScan:
         return stamped(data, offset, header.leader_epoch)
 
     def _offset(self, at: int, header: BatchHeader) -> int:
-        """The offset of the batch. Its neighbours outvote its header."""
+        """Return the true base offset of the batch at position `at`. If both neighbours agree on
+        another offset than its header has, they win."""
         if header.base_offset == self._due or self._is_followed(at, header):
             return self._due
         return header.base_offset
 
     def _is_followed(self, at: int, header: BatchHeader) -> bool:
-        """Does the next header agree with the length and the span in this one?"""
+        """Return whether the next header, or the end of the file, confirms this header's length and
+        number of offsets."""
         if not HEADER_BYTES <= header.size <= self._size - at or header.span < 1:
             return False
         if at + header.size == self._size:
@@ -143,7 +153,12 @@ class FileScan:
         return following is not None and following.base_offset == self._due + header.span
 
     def _next_start(self, at: int, header: BatchHeader | None) -> int:
-        """Records may hold anything, also batches, so searching comes last."""
+        """Return the position of the next batch after a damaged one, or the file's size if there is
+        none.
+
+        Searching for a header is the last resort, because a record's value may itself contain a
+        batch.
+        """
         if header is not None and self._is_followed(at, header):
             return at + header.size
         for begin in range(at + 1 + MAGIC_AT, self._size, _SEARCH_BYTES):
@@ -163,12 +178,14 @@ class FileScan:
 
 
 class CompactedScan(FileScan):
-    """The same for a compacted file. Its offsets have gaps, so only its index vouches for them."""
+    """Iterates over the intact batches and damaged ranges of a compacted file. Its offsets have
+    gaps, so only its index can confirm them."""
 
     def __init__(self, file: File, path: str, base: int, end: int, index: FileIndex | None) -> None:
         super().__init__(file, path, base, end)
         self._offsets: dict[int, int] = {}
-        """The right ones by position, where the header has another; -1 if it is unknown."""
+        """This maps a batch's position to its true base offset where the header has a wrong one, or
+        to -1 if the offset is unknown."""
         if index is not None:
             starts = [
                 index.points.point(number).position for number in range(-1, len(index.points))
@@ -177,7 +194,8 @@ class CompactedScan(FileScan):
                 self._check(starts[number], stop, index.checksum(number))
 
     def _check(self, at: int, stop: int, checksum: int) -> None:
-        """Compare the headers between two points with their checksum."""
+        """Verify the batch headers between two index points against the index's checksum, and
+        correct a single flipped bit."""
         sizes, heads = {}, bytearray()
         while at < stop and (header := self._header(at)) and header.size >= HEADER_BYTES:
             sizes[at] = header.size
@@ -193,6 +211,7 @@ class CompactedScan(FileScan):
                 self._offsets[list(sizes)[number]] = offset
                 return
             heads[bit // 8] ^= 1 << bit % 8
+        # The records are intact, so the damage is in some offset, and none of them can be trusted.
         if all(self._covered(*each) for each in sizes.items()):
             self._offsets.update(dict.fromkeys(sizes, -1))
 

@@ -15,24 +15,28 @@ from raftlog.types import METADATA_GROUP, Configuration, ReplicaId
 
 
 class ReplicaComparison(NamedTuple):
-    """The comparison of one group over several directories."""
+    """Compares this data directory's replica of one Raft group with those of the other surviving
+    brokers."""
 
     copy: LocalReplica
-    """This directory's."""
+    """This is the replica in the data directory on which the command runs."""
     best: tuple[int, ...]
-    """Nodes with the most up-to-date replica, this one first if it is among them."""
+    """These brokers have the most up-to-date replica. This broker comes first if it is among
+    them."""
     best_rank: tuple[int, int]
-    """(term, index) of its last entry."""
+    """This is the (term, index) of the last entry in the most up-to-date replica."""
     present: tuple[ReplicaId, ...]
-    """Voters whose intact replicas were compared."""
+    """These are the voters whose intact replicas took part in the comparison."""
     configuration: Configuration
-    """The newest configuration in the most up-to-date replica."""
+    """This is the newest Raft configuration in the most up-to-date replica."""
     preferred: int | None = None
-    """Another node with an equal replica, which has to be forced instead of this one."""
+    """If set, this other broker has an equally up-to-date replica, and the operator has to force
+    that one instead."""
 
     @property
     def needed(self) -> int:
-        """Number of voters for a majority; during a change of voters, of the new ones."""
+        """The number of voters that make a majority. During a change of voters, it counts the new
+        ones."""
         return majority(len(self.configuration.voters))
 
     @property
@@ -54,10 +58,12 @@ class ReplicaComparison(NamedTuple):
 def compare(
     mine: RecoveryReport, others: Sequence[tuple[str, RecoveryReport]], groups: Sequence[int]
 ) -> list[ReplicaComparison]:
-    """One ReplicaComparison per group of `groups`; `others` are (file name, report).
+    """Compare this directory's replica of each of `groups` with those in the other brokers'
+    reports.
 
-    Raises Misconfigured for a report of this directory, of another cluster or another side of a
-    recovery, or of a directory with a forced recovery.
+    `others` are pairs of a file name and a report. Raises Misconfigured for a report of this
+    directory, of another cluster or another side of a recovery, or of a directory with a forced
+    recovery.
     """
     for name, other in others:
         _check(mine, name, other)
@@ -86,8 +92,13 @@ def _compare(
 
 
 def _preferred(own: LocalReplica, reports: Sequence[RecoveryReport]) -> int | None:
-    """Of equal replicas, every survivor chooses the same one: a voter's, on the lowest node id. The
-    metadata and the store are forced together, so a tie of one is decided by the other."""
+    """Return the broker whose equally up-to-date replica should be forced instead of `own`, or
+    None.
+
+    Every survivor must make the same choice: a voter's replica, and then the one on the lowest node
+    id. The metadata and the key-value store are forced together, so a tie in one is decided by the
+    other.
+    """
 
     def merit(report: RecoveryReport) -> tuple[bool, list[tuple[int, int]], int]:
         together = (METADATA_GROUP, STORE_GROUP) if own.topic is None else ()

@@ -48,38 +48,42 @@ AHEAD_OF_ITS_LOG = (
 
 
 class LocalReplica(NamedTuple):
-    """This directory's replica of one group."""
+    """Describes the replica of one Raft group that was found in a stopped broker's data
+    directory."""
 
     group: int
     topic: str | None
-    """None for the metadata quorum and the store."""
+    """The topic is None for the metadata quorum and the key-value store."""
     partition: int
     hard_state: HardState
     settled: LogPosition
-    """Start of the log: everything before it was committed. The actual commit index is unknown."""
+    """The log starts at this position, so everything before it was committed. The actual commit
+    index is unknown."""
     last: LogPosition
-    """End of the log; the offset is the next one to be assigned."""
+    """This is the position of the log's last entry. Its offset is the next one to be assigned."""
     configuration: Configuration
-    """The newest configuration in the log, committed or not."""
+    """This is the newest Raft configuration in the log, committed or not."""
     offline: str
-    """Why the replica is offline or cannot be opened, without positions then; "" if it is
-    intact."""
+    """This says why the replica is offline or cannot be opened; its positions are then unknown. It
+    is empty for an intact replica."""
 
     @property
     def name(self) -> str:
-        """The name on the command line."""
+        """The replica's name on the command line: `topic:partition`, `metadata` or `store`."""
         if self.topic is None:
             return STATE_DIRECTORIES.get(self.group, "store")
         return f"{self.topic}:{self.partition}"
 
     @property
     def is_store(self) -> bool:
-        """Is it the brokers' store, or the store in the directory of a member?"""
+        """Whether this is a replica of the key-value store, in the directory of a broker or of a
+        standalone member."""
         return self.topic is None and self.group != METADATA_GROUP
 
     @property
     def rank(self) -> tuple[int, int]:
-        """The replica with the higher rank is more up to date."""
+        """The (term, index) of the last entry. The replica with the higher rank is more up to
+        date."""
         return self.last.term, self.last.index
 
     def votes(self, replica: ReplicaId) -> bool:
@@ -91,39 +95,42 @@ class LocalReplica(NamedTuple):
         return self.configuration.voters == (me,) and not self.configuration.outgoing
 
     def can_start_alone(self, properties: Properties) -> bool:
-        """Is it the only voter, and not metadata whose forced recovery has to be repeated?"""
+        """Return whether this replica is the only voter, so that it needs no forced recovery. That
+        is false for the metadata if an interrupted recovery has to be repeated."""
         is_behind = precedes_recovery(self.hard_state, properties.recovery)
         return self.alone(properties.replica) and not (is_behind and self.group == METADATA_GROUP)
 
     def others(self, me: ReplicaId) -> tuple[ReplicaId, ...]:
-        """The members besides this one."""
+        """Return the Raft group's voters and learners other than `me`."""
         return tuple([member for member in members_of(self.configuration) if member != me])
 
 
 class ExaminedDirectory(NamedTuple):
-    """The result of `examine`."""
+    """The properties and the replicas that `examine` has found in a stopped broker's data
+    directory."""
 
     properties: Properties
     copies: tuple[LocalReplica, ...]
-    """By group."""
+    """These are the directory's replicas, ordered by the id of their Raft group."""
 
 
 class Opened(NamedTuple):
-    """A directory with an open write-ahead log, for writing; the caller closes it."""
+    """A stopped broker's data directory whose write-ahead log is open for writing. The caller has
+    to close it."""
 
     wal: Wal
     logs: dict[int, GroupLog]
-    """Logs of the intact replicas."""
+    """These are the open logs of the intact replicas, by Raft group."""
     copies: dict[int, LocalReplica]
     known: Mapping[int, RecoveredGroup] = {}
-    """All groups, as the write-ahead log had them."""
+    """This has every Raft group, opened or not, as the write-ahead log had recorded it."""
 
     def write(self) -> None:
-        """Write and sync the staged records."""
+        """Write and sync the records that are staged in the write-ahead log."""
         self.wal.sync_now()
 
     def close(self, *, clean: bool) -> None:
-        """Release the files. `clean`: mark the shutdown as clean."""
+        """Close the write-ahead log and all logs. With `clean`, record the shutdown as clean."""
         self.wal.close(clean=clean)
         for log in self.logs.values():
             log.close()
@@ -132,10 +139,11 @@ class Opened(NamedTuple):
 def examine(
     fs: FileSystem, part_bytes: int = WAL_SEGMENT_BYTES, verified: Iterable[int] = ()
 ) -> ExaminedDirectory:
-    """Inspect everything, without changing the disk. The partitions in `verified` are read whole.
+    """Inspect all replicas in a stopped broker's data directory, without changing the disk.
 
-    Raises Misconfigured for a directory that is not formatted, CorruptLog if its write-ahead log is
-    corrupt, DiskFailed.
+    The partitions of the Raft groups in `verified` are read in full, to find damage. Raises
+    Misconfigured for a directory that is not formatted, CorruptLog if its write-ahead log is
+    corrupt, and DiskFailed.
     """
     properties = read_properties(fs)
     overlay = OverlayFileSystem(fs)
@@ -155,8 +163,8 @@ def examine(
 
 
 def last_image(fs: FileSystem, part_bytes: int) -> MetadataImage:
-    """The metadata after all entries that the directory has, committed or not; empty if its copy is
-    damaged. The disk is not changed."""
+    """Return the cluster's metadata after all entries that the directory has, committed or not. The
+    image is empty if the metadata log is damaged. The disk is not changed."""
     wanted, machine = (METADATA_GROUP,), MetadataStateMachine()
     found = opened(OverlayFileSystem(fs), read_properties(fs), part_bytes, wanted, Random(0))
     try:
@@ -220,7 +228,8 @@ def _reopener(
 
 
 class _Copies:
-    """The logs of a directory while they are opened and replayed."""
+    """Holds the logs of a data directory while they are opened and replayed, and remembers which
+    are damaged."""
 
     def __init__(
         self,
@@ -259,7 +268,8 @@ class _Copies:
             )
 
     def append(self, group: int, entries: list[Entry]) -> None:
-        """Append entries from the replay."""
+        """Append entries from the write-ahead log to a Raft group's log. If they do not continue
+        it, treat the log as damaged."""
         if group in self.logs:
             try:
                 self.logs[group].append(entries)
@@ -267,13 +277,13 @@ class _Copies:
                 self.lost(group, str(error))
 
     def lost(self, group: int, reason: str) -> None:
-        """The replay cannot complete this log."""
+        """Treat a log as damaged, because the replay of the write-ahead log cannot complete it."""
         if group in self.logs:
             self._broken[group] = reason
             self.logs.pop(group).close()
 
     def copy(self, group: int) -> LocalReplica:
-        """The result for one group."""
+        """Describe the directory's replica of a Raft group, after the replay."""
         creation = self._creations.get(group)
         log = self.logs.get(group)
         configuration = Configuration(() if creation is None else creation.voters)

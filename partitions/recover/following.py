@@ -1,4 +1,4 @@
-"""Lets another survivor follow a broker with a forced recovery."""
+"""Prepares another surviving broker to join the one on which a recovery was forced."""
 
 from __future__ import annotations
 
@@ -19,16 +19,18 @@ from raftlog.types import METADATA_GROUP
 
 
 class Following(NamedTuple):
-    """The changes, or the plan for them."""
+    """The plan for a surviving broker that follows another broker's forced recovery."""
 
     properties: Properties
-    """The properties after the change."""
+    """These will be the data directory's properties after the change."""
     retired: tuple[LocalReplica, ...]
-    """Replicas of groups that continue without them: they go offline."""
+    """The forced Raft groups continue without these replicas. Those of partitions go offline, and
+    that of the metadata is removed."""
 
 
 def plan_follow(here: ExaminedDirectory, report: RecoveryReport) -> Following:
-    """Plan to follow the broker of `report`; raises Misconfigured if it is not possible."""
+    """Plan how this directory follows the forced recovery in `report`. Raises Misconfigured if it
+    cannot."""
     mine, theirs = here.properties, report.properties
     if mine.cluster_id != theirs.cluster_id:
         raise Misconfigured(f"the report belongs to cluster {theirs.cluster_id!r}, not to this one")
@@ -62,11 +64,12 @@ def follow(
     part_bytes: int,
     random: Random,
 ) -> None:
-    """Carry out a plan, durably. The caller must hold the directory's lock.
+    """Durably make this directory follow another broker's forced recovery. The caller must hold the
+    directory's lock.
 
-    The replica of the metadata is removed; that of the store gets the forced one's snapshot later.
-    Replicas of partitions go offline and keep their files, which may have records that exist
-    nowhere else. Raises CorruptLog, DiskFailed and OSError.
+    The replica of the metadata is removed; that of the key-value store gets the forced one's
+    snapshot later. Replicas of partitions go offline and keep their files, which may have records
+    that exist nowhere else. Raises CorruptLog, DiskFailed and OSError.
     """
     facts = {
         "follows_node": leader.properties.node_id,
@@ -82,6 +85,7 @@ def follow(
     removes_metadata = METADATA_GROUP in leader.forced and fs.exists(metadata)
     if fs.exists(WAL_DIRECTORY):
         _retire(fs, wanted, leader, part_bytes, random)
+    # The files go last, when the write-ahead log has durably dropped their group.
     if removes_metadata:
         fs.rmtree(metadata)
     fs.sync_directory("")

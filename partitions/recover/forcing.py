@@ -45,16 +45,17 @@ from raftlog.volumes import usable_bytes
 
 
 class Forced(NamedTuple):
-    """The changes, or the plan for them."""
+    """The plan for a forced recovery, which makes this directory's replicas the only voters of
+    their Raft groups."""
 
     properties: Properties
-    """The properties after the change."""
+    """These will be the data directory's properties after the recovery."""
     copies: tuple[LocalReplica, ...]
-    """The forced groups, before the change."""
+    """These are the replicas to be forced, as they are before the recovery."""
     terms: tuple[int, ...]
-    """Terms of their forced entries."""
+    """For each of `copies`, this is the term of the entry that makes it the only voter."""
     salvages: tuple[Salvage, ...] = ()
-    """For the damaged ones among them."""
+    """These are the plans for rebuilding those forced replicas that are damaged."""
 
 
 def plan_salvages(
@@ -139,14 +140,15 @@ def plan(
 
 
 def _term(copy: LocalReplica, before: Properties) -> int:
-    """An interrupted run has raised the number of the recovery, but not the metadata's term."""
+    """Return the term of the entry that makes a replica the only voter. It allows for an
+    interrupted run, which has raised the number of the recovery but not the metadata's term."""
     lowest = lowest_term(before.recovery) if copy.group == METADATA_GROUP else 0
     return forced_term(max(copy.hard_state.term, lowest), copy.last.term)
 
 
 def _at_stake(copy: LocalReplica) -> tuple[ReplicaId, ...]:
-    """The members whose data may contradict the forced one. Learners of the store get its new
-    state."""
+    """Return the members whose logs may contradict the forced replica's. Learners of the key-value
+    store are left out, since they receive its new state."""
     return (voters_of if copy.is_store else members_of)(copy.configuration)
 
 
@@ -172,7 +174,8 @@ def _check(copy: LocalReplica, me: ReplicaId, *, accept_worse: bool) -> None:
 
 
 def _own_voter(properties: Properties, address: str) -> Voter:
-    """The latest address counts, because an initial voter may have moved."""
+    """Return this broker as the only voter of the new quorum. Its latest peer address wins over the
+    one in the properties, because an initial voter may have moved."""
     if address:
         return Voter(*properties.replica, *split(address))
     for voter in properties.voters:
@@ -190,10 +193,19 @@ def force(
     random: Random,
     bucket: Bucket = NO_BUCKET,
 ) -> None:
-    """Carry out a plan, durably. The caller must hold the directory's lock.
+    """Durably carry out a forced recovery. The caller must hold the directory's lock.
 
-    The properties are written first, see the package. Raises Misconfigured if the directory has
-    changed since the plan was made, CorruptLog, DiskFailed and OSError.
+    The steps are ordered so that the command can be repeated after a crash:
+
+    1. Check, first on an overlay, that the directory has not changed since the plan was made.
+    2. Checkpoint the quorums' logs (see `_save_initial_voters`).
+    3. Write the new properties. From now on the broker refuses the abandoned replicas, so they
+       cannot meet a forced log.
+    4. Rebuild the damaged partitions, which stay offline meanwhile, and replace the key-value
+       store's log.
+    5. Make the replicas the only voters, in one synced group commit of the write-ahead log.
+
+    Raises Misconfigured if the directory has changed, and CorruptLog, DiskFailed or OSError.
     """
     before = read_properties(fs)
     salvaged = {each.copy.group for each in wanted.salvages}
@@ -237,7 +249,8 @@ def force(
 
 
 def _look(found: Opened, wanted: Forced, wall_ms: int) -> dict[int, bytes]:
-    """Check the plan on an overlay, and return the states that the stores continue with."""
+    """Check the plan on an overlay of the directory, and return the snapshot with which each forced
+    key-value store continues."""
     try:
         _check_unchanged(found, wanted)
         stores = [copy for copy in wanted.copies if copy.is_store]
@@ -251,7 +264,8 @@ def _look(found: Opened, wanted: Forced, wall_ms: int) -> dict[int, bytes]:
 def _rebuild(
     fs: FileSystem, found: Opened, wanted: Forced, bucket: Bucket
 ) -> dict[int, Checkpoint]:
-    """The new logs of the damaged partitions, which stay offline meanwhile."""
+    """Write the new logs of the damaged partitions, and return their checkpoints. The replicas are
+    marked offline first, so that a crash cannot leave a half-written log in use."""
     _mark(found, [each.copy for each in wanted.salvages])
     terms = {copy.group: term for copy, term in zip(wanted.copies, wanted.terms, strict=True)}
     me, checkpoints = wanted.properties.replica, {}

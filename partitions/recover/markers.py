@@ -33,26 +33,29 @@ _PRODUCER_AT = 43
 
 
 class Abort(NamedTuple):
-    """A transaction that has lost its marker."""
+    """A transaction that the salvage aborts, because its marker may have been among the lost
+    batches."""
 
     producer_id: int
     first_offset: int
     marker_offset: int | None
-    """Of the new marker. None if it needs none, because the log has none of its records."""
+    """The new abort marker gets this offset. It is None if the transaction needs no marker, because
+    the log has none of its records."""
 
 
 class _Doubt(NamedTuple):
     gaps: tuple[OffsetGap, ...]
-    """Those in which it may have ended."""
+    """The transaction's marker may have been in one of these gaps."""
     producer_id: int
     first_offset: int
     is_certain: bool
     last_batch: OffsetGap | None
-    """The offsets of its last batch before them."""
+    """These are the offsets of the transaction's last intact batch before the gaps."""
 
 
 class LostMarkers:
-    """Gets the batches and gaps of a log in order."""
+    """Finds the transactions that may have lost their marker. Call `batch` and `gap` in the log's
+    order, and then `aborts`."""
 
     def __init__(self, remains: Remains) -> None:
         self._remains = remains
@@ -60,13 +63,15 @@ class LostMarkers:
         self._aborted_at = {each[:2]: each.last_offset for each in remains.aborted}
         self._doubts: dict[int, _Doubt] = {}
         self._followed: list[_Doubt] = []
-        """Lost markers whose producers have written again."""
+        """These transactions have lost their marker, and their producers have written again after
+        the gap."""
         self._last_batches: dict[int, OffsetGap] = {}
         self.replaced: list[OffsetGap] = []
-        """After `aborts`, the intact batches that have to make space for markers."""
+        """After a call of `aborts`, these are the intact batches that markers have to replace."""
 
     def batch(self, batch: IntactBatch) -> None:
-        """An intact batch."""
+        """Take the log's next intact batch, which may settle the doubt about its producer's
+        transaction."""
         header = batch.header
         if not header.transactional:
             return
@@ -84,8 +89,13 @@ class LostMarkers:
             )
 
     def _is_its_marker(self, doubt: _Doubt, marker: EndTxnMarker | None) -> bool:
-        """The gaps may also have had an abort, and all records of the transaction that this marker
-        ends. That takes two offsets, and a sidecar would tell."""
+        """Return whether `marker`, the producer's first batch after the gaps, ends the doubtful
+        transaction.
+
+        The gaps may instead have held an abort of that transaction, and all records of a second
+        one, which `marker` commits. That would take at least two offsets, and an intact sidecar
+        would list the abort.
+        """
         if marker is None:
             return False
         lost = sum(gap.end - gap.base for gap in doubt.gaps)
@@ -97,11 +107,15 @@ class LostMarkers:
         return bool(gap.damages) and is_one_file and segment not in self._remains.unsure
 
     def gap(self, gap: OffsetGap) -> None:
-        """Lost offsets."""
+        """Take the log's next range of lost offsets, and note each open transaction that may have
+        ended in it."""
         owners = self._owners(gap)
         later = (base for base in self._remains.bases if base >= gap.end)
         table = next(filter(None, map(self._remains.table_at, later)), None) if self._open else None
         for producer, first in self._open.items():
+            # The evidence, strongest first: a sidecar has the offset of the abort; a later table of
+            # producers shows the transaction still open; the damaged bytes name the owners of the
+            # markers. Without any, the transaction may have ended here.
             aborted_at = self._aborted_at.get((producer, first))
             if aborted_at is not None:
                 is_certain = is_possible = gap.base <= aborted_at < gap.end
@@ -117,7 +131,8 @@ class LostMarkers:
                 self._doubts[producer] = doubt._replace(gaps=(*doubt.gaps, gap))
 
     def _owners(self, gap: OffsetGap) -> set[int] | None:
-        """The producers whose markers the gap had; None if its bytes do not tell."""
+        """Return the producers whose markers were in the gap, or None if its damaged bytes do not
+        tell."""
         if not gap.damages or not all(each.head for each in gap.damages):
             return None
         headers = [parse_header(each.head) for each in gap.damages]
@@ -133,12 +148,16 @@ class LostMarkers:
         return owners if owners <= self._open.keys() else None
 
     def aborts(self, end: int) -> list[Abort]:
-        """After the last batch, at offset `end`."""
+        """Return the transactions to abort, with an offset for each new marker. Call this after the
+        log's last batch, which ends at offset `end`."""
         doubts = [*self._followed, *self._doubts.values()]
         used: dict[int, int] = {}
         aborts = []
         for doubt in sorted(doubts, key=lambda each: not each.is_certain):
             gap, offset = doubt.gaps[0], None
+            # A marker must precede its producer's next batch. It takes a free offset of the gap; or
+            # the log's end, if the producer has not written since; or else the place of the
+            # transaction's last batch.
             if used.setdefault(gap.base, gap.base) < gap.end:
                 offset = used[gap.base]
                 used[gap.base] += 1
@@ -152,6 +171,7 @@ class LostMarkers:
 
 
 def _fits(marker: bytes, producer: int) -> bool:
-    """Was it this producer's, and the damage is in the id?"""
+    """Return whether a damaged marker was `producer`'s: its CRC is right once that producer id is
+    put in."""
     data = marker[:_PRODUCER_AT] + producer.to_bytes(8) + marker[_PRODUCER_AT + 8 :]
     return crc_matches(data, parse_header(data))

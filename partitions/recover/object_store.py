@@ -19,19 +19,22 @@ def _no_store(key: str, position: int, length: int) -> bytes:
 
 
 class Bucket(NamedTuple):
-    """The cluster's object store."""
+    """Blocking access to the cluster's object store, from which a salvage fetches damaged
+    batches."""
 
     get: Callable[[str, int, int], bytes] = _no_store
-    """Reads a range of an object. It blocks, and raises ObjectStoreError."""
+    """`get(key, position, length)` reads a range of an object. It blocks, and raises
+    ObjectStoreError."""
     may_fail: bool = False
-    """Give up the records that it does not deliver, instead of refusing the recovery."""
+    """If this is true, records that the object store cannot deliver are given up. Otherwise the
+    recovery is refused."""
 
 
 NO_BUCKET = Bucket()
 
 
 class FetchedRange(NamedTuple):
-    """The batches of the offsets `base` to `end` - 1, were taken from this object."""
+    """The salvage took the batches of the offsets `base` to `end` - 1 from the object `key`."""
 
     base: int
     end: int
@@ -41,8 +44,11 @@ class FetchedRange(NamedTuple):
 def filled(
     items: Iterator[IntactBatch | OffsetGap], remains: Remains, bucket: Bucket
 ) -> Iterator[IntactBatch | OffsetGap | FetchedRange]:
-    """The same items, with the store's batches in place of gaps; each run of these is followed by
-    its `FetchedRange`. Raises Misconfigured if the store fails."""
+    """Yield `items`, with the gaps filled by batches from the object store where it has them.
+
+    Each run of fetched batches is followed by its `FetchedRange`. Raises Misconfigured if the
+    object store fails, unless `bucket.may_fail`.
+    """
     for item in items:
         if isinstance(item, OffsetGap) and item.base < item.end:
             yield from _fill(item, remains, bucket)
@@ -80,7 +86,8 @@ def _fill(
 
 
 def _batches(segment: RemoteSegment, base: int, end: int, bucket: Bucket) -> Iterator[IntactBatch]:
-    """The log vouches for the index, and the index for each chunk."""
+    """Yield a remote segment's batches from offset `base` up to `end`. The index is verified
+    against the checksum in the log, and each chunk against the index."""
     index = RemoteIndex(segment, bucket.get(segment.index_key, 0, segment.index_size))
     first, skipped = divmod(index.points.floor_offset(base - segment.base).position, CHUNK_BYTES)
     data = b""

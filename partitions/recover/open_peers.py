@@ -1,4 +1,4 @@
-"""Which directories may still run with an open peer port, without `unsafe.open.peers`.
+"""Decides whether a broker may run with an unprotected peer port, without `unsafe.open.peers`.
 
 Releases of feature level 1 had neither `peer.secret` nor TLS. Their clusters keep starting with the
 settings that they have, until they get one of the two or a higher level.
@@ -22,19 +22,21 @@ from raftlog.types import METADATA_GROUP, EntryKind, LogPosition
 from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 PROTECTED = "peers.protected"
-"""An empty file in every directory that has run with a secret or TLS."""
+"""This empty file exists in every data directory whose broker has run with `peer.secret` or TLS."""
 _READ_BYTES = 1024 * 1024
 
 
 def remember_protection(fs: FileSystem) -> None:
-    """The broker runs with a secret or TLS: losing that setting must not open its port."""
+    """Record that the broker runs with `peer.secret` or TLS, so that losing that setting later does
+    not open its peer port."""
     if not fs.exists(PROTECTED):
         fs.open(PROTECTED, create=True).close()
         fs.sync_directory("")
 
 
 def may_stay_open(directory: str) -> bool:
-    """True for a readable directory of a cluster at level 1 that was never protected."""
+    """Return whether the broker may keep an unprotected peer port: its directory is readable, its
+    cluster is at feature level 1, and the port was never protected."""
     try:
         fs = OsFileSystem(directory)
         if fs.exists(PROTECTED) or not fs.exists(WAL_DIRECTORY):
@@ -45,7 +47,8 @@ def may_stay_open(directory: str) -> bool:
 
 
 def image_of(fs: FileSystem) -> MetadataImage:
-    """The metadata at the end of a stopped broker's log, committed or not. Changes nothing."""
+    """Return the metadata at the end of a stopped broker's log, committed or not. The disk is not
+    changed."""
     overlay = OverlayFileSystem(fs)
     found = opened(overlay, read_properties(fs), WAL_SEGMENT_BYTES, [METADATA_GROUP], Random(0))
     try:

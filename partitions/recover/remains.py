@@ -1,7 +1,7 @@
-"""What is left of a damaged partition: its directory, and its entries in the write-ahead log.
+"""Reads what is left of a damaged partition: its directory, and its entries in the write-ahead log.
 
 Nothing here changes a file. The result is in terms of offsets, because Raft's indexes cannot be
-told after lost batches, and a log that becomes the only one does not need them.
+determined after lost batches, and a log that becomes the only replica does not need them.
 """
 
 from __future__ import annotations
@@ -58,11 +58,13 @@ class OffsetGap(NamedTuple):
     base: int
     end: int
     damages: tuple[DamagedBytes, ...]
-    """Empty if the file is missing or ends before."""
+    """These are the damaged bytes where the batches should be. There are none if the file is
+    missing, or ends before the gap."""
 
 
 class Remains:
-    """Raises Misconfigured if they cannot be made a log, and OSError."""
+    """Everything that can still be read of a damaged replica. Creating it raises Misconfigured if
+    no log can be made from that, or OSError."""
 
     def __init__(
         self, fs: FileSystem, path: str, creation: Creation, known: RecoveredGroup, tail: WalTail
@@ -72,15 +74,17 @@ class Remains:
         self._names = fs.listdir(path)
         self._term_max = known.hard_state.term
         self._terms: list[tuple[int, int]] = []
-        """(offset, term), both rising."""
+        """These (offset, term) pairs say where each term begins. Both numbers rise."""
         self._zeros: list[Entry] = []
         self._sealed: dict[int, int] = {}
-        """The end offset by the base offset, of segments that are known to be complete."""
+        """This maps the base offset of each segment that is known to be complete to its end
+        offset."""
         self._starts: dict[int, Start] = {}
         self.aborted: list[AbortedTransaction] = []
-        """As far as the sidecars still tell."""
+        """These are the aborted transactions that the `.raft` sidecar files still list."""
         self.unsure: set[int] = set()
-        """The segments whose sidecars are damaged or missing."""
+        """These are the base offsets of the segments whose `.raft` sidecar files are damaged or
+        missing."""
         self.bases = sorted({int(x[1]) for x in map(_SEGMENT.fullmatch, self._names) if x})
         for base in self.bases:
             self._read_sidecar(base)
@@ -115,7 +119,8 @@ class Remains:
             self._take(base, record)
 
     def _described(self, base: int) -> list[Record]:
-        """The catalog has a second copy of the records that matter most."""
+        """Return the most important records of a segment's sidecar from the catalog, which has a
+        second copy of them."""
         rows = [
             catalog.decode_row(x) for _, x in catalog.frames(self._content(catalog.CATALOG_NAME))
         ]
@@ -153,7 +158,8 @@ class Remains:
             self._zeros.append(entry)
 
     def table_at(self, base: int) -> StatesSnapshot | None:
-        """The producers and the open transactions at the start of a segment."""
+        """Return the producers and open transactions at the start of the segment `base`, or None if
+        its `.producers` file is damaged or missing."""
         with suppress(CorruptLog):
             return decode_states(self._content(f"{segment_name(base)}.producers"), "")
         return None
@@ -176,6 +182,7 @@ class Remains:
         is_tiered = any(isinstance(each, TierControl) for each in controls)
         uploads = [each.segments[0].base for each in controls if isinstance(each, Uploaded)]
         names_all = not is_tiered or first.log_start in (*uploads, *self.bases[:1])
+        # A log that was never trimmed or compacted has no manifest, and needs none.
         if MANIFEST_NAME not in self._names and not compacted and names_all:
             return first
         self.has_manifest = False
@@ -187,8 +194,8 @@ class Remains:
         return self._guessed(first, compacted)
 
     def _guessed(self, first: SnapshotManifest, compacted: list[re.Match[str]]) -> SnapshotManifest:
-        """A manifest from the names of the files. The oldest compaction is the one in use, since a
-        later one would have removed it."""
+        """Reconstruct a lost manifest from the names of the files. The oldest compaction is the one
+        in use, since a later one would have removed it."""
         base, start = self.bases[0], self._starts.get(self.bases[0])
         generation = min((int(found[2]) for found in compacted), default=0)
         names = {int(x[1]): x[0] for x in compacted if int(x[2]) == generation and int(x[1]) < base}
@@ -206,7 +213,8 @@ class Remains:
         )
 
     def _join(self, known: RecoveredGroup, tail: WalTail, start: LogPosition) -> None:
-        """Decide where the files end, and the write-ahead log goes on."""
+        """Decide at which offset the segment files end, and the entries of the write-ahead log take
+        over."""
         entries = tail.entries
         if any(entry.index == start.index and entry.term != start.term for entry in entries):
             entries = []  # a leader's snapshot has replaced them
@@ -215,7 +223,7 @@ class Remains:
         checkpoint = known.checkpoint.position if known.checkpoint else None
         is_exact = checkpoint is not None and checkpoint.index == known.trusted
         self._end = max(start.offset, checkpoint.offset if checkpoint and is_exact else 0)
-        """The log had at least the offsets below this one."""
+        """The log is known to have had all offsets below this one."""
         self._files_end = _NO_END
         if tail.continues(known.trusted):
             self._zeros = [entry for entry in self._zeros if entry.index <= known.trusted]
@@ -230,13 +238,14 @@ class Remains:
                 self._add(entry)
 
     def _is_due(self, entry: Entry) -> bool:
-        """False if the manifest has the effect of this CONTROL entry."""
+        """Return whether a control entry has to be copied to the new log, because the manifest does
+        not reflect it yet."""
         applied = self.manifest.tier.index if isinstance(_control(entry), TierControl) else 0
         return entry.index > max(applied, self.manifest.meta.position.index)
 
     @property
     def configuration(self) -> Configuration:
-        """The newest one that is known."""
+        """The newest Raft configuration that can still be read of the replica."""
         start = self.manifest.meta.position.index
         for entry in reversed(self._zeros):
             if entry.kind is EntryKind.CONFIG and entry.index > start:
@@ -245,7 +254,7 @@ class Remains:
 
     @property
     def size_bytes(self) -> int:
-        """About what a new log needs."""
+        """An estimate of the disk space that the rebuilt log needs."""
         size = sum(len(entry.payload) for entry in self._tail)
         for name in self._names:
             with suppress(IsADirectoryError), closing(self._fs.open(f"{self.path}/{name}")) as file:
@@ -253,7 +262,8 @@ class Remains:
         return size
 
     def remote(self, base: int, end: int) -> list[RemoteSegment]:
-        """The segments in object storage that have some of these offsets."""
+        """Return the segments in the object store that hold some of the offsets `base` to `end` -
+        1."""
         found: list[RemoteSegment] = []
         for segment in self.manifest.tier.segments.since(base):
             if segment.base >= end:
@@ -267,13 +277,15 @@ class Remains:
         return found
 
     def segment_of(self, offset: int) -> int:
-        """The base offset of the last segment that begins at or before `offset`; -1 for none."""
+        """Return the base offset of the last segment that begins at or before `offset`, or -1 if
+        there is none."""
         return [-1, *self.bases][bisect_right(self.bases, offset)]
 
     # --- the batches
 
     def compacted(self, segment: CompactedSegment) -> Iterator[IntactBatch | OffsetGap]:
-        """The batches of a compacted file. A gap may be wider than what was lost."""
+        """Yield the intact batches and the gaps of a compacted file. A gap may be wider than what
+        was lost, since compaction leaves gaps too."""
         index, size, offset, damages = None, 0, segment.base, []
         with suppress(CorruptLog):
             index = decode_index(self._content(index_name(segment.name)), "")
@@ -293,7 +305,8 @@ class Remains:
             yield OffsetGap(offset, segment.end, tuple(damages))
 
     def batches(self) -> Iterator[IntactBatch | OffsetGap]:
-        """All offsets after the manifest's position, in order. Leader epochs never fall."""
+        """Yield an intact batch or a gap for all offsets after the manifest's position, in order.
+        Leader epochs are corrected so that they never fall."""
         position = self.manifest.meta.position
         offset, epoch, damages = position.offset, position.term, []
         for found in self._found():
@@ -324,7 +337,8 @@ class Remains:
                 yield stamped(entry.payload, entry.base, entry.term)
 
     def _with_term(self, found: IntactBatch | DamagedBytes) -> IntactBatch | DamagedBytes:
-        """An intact sidecar outvotes the leader epoch in a header."""
+        """Correct a batch's leader epoch, which its CRC does not cover, if an intact sidecar has
+        the term."""
         if isinstance(found, DamagedBytes):
             return found
         offset = found.header.base_offset
@@ -336,7 +350,8 @@ class Remains:
 
 
 def _control(entry: Entry) -> Control:
-    """Its checksum was right, so one that cannot be decoded is of a later release."""
+    """Decode a control entry. Its checksum was right, so if that fails, a later release has written
+    it, and Misconfigured is raised."""
     try:
         return decode_control(entry.payload)
     except CorruptLog as error:
@@ -344,7 +359,8 @@ def _control(entry: Entry) -> Control:
 
 
 def _span(damage: DamagedBytes) -> int:
-    """The offsets of a damaged batch, if two fields of its header agree on them; otherwise 0."""
+    """Return the number of offsets in a damaged batch if two fields of its header agree on it, and
+    otherwise 0."""
     header = parse_header(damage.head) if damage.head else None
     return header.span if header and header.span == header.records_count else 0
 
@@ -355,7 +371,8 @@ def _configuration_at(start: Start) -> Entry:
 
 
 def _merged(described: list[Record], own: list[Record | None]) -> list[Record | None]:
-    """The records of a damaged sidecar, with those of the catalog that it has lost, by index."""
+    """Merge the records of a damaged sidecar with those that only the catalog still has, in the
+    order of their indexes."""
     lost = [record for record in described if record not in own]
     lost.sort(key=_index_of, reverse=True)
     merged: list[Record | None] = []

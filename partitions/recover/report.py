@@ -1,4 +1,5 @@
-"""The report on a directory and its forced recovery, as JSON for other brokers."""
+"""Encodes and decodes the JSON report on a data directory, which operators carry between brokers
+during a forced recovery."""
 
 from __future__ import annotations
 
@@ -16,18 +17,20 @@ VERSION = 1
 
 
 class RecoveryReport(NamedTuple):
-    """The report on one directory."""
+    """Describes one broker's data directory and its forced recovery, if any, for the other
+    surviving brokers."""
 
     properties: Properties
-    """The directory's properties, after a forced recovery if there was one."""
+    """These are the directory's properties, after the forced recovery if there was one."""
     copies: tuple[LocalReplica, ...]
-    """All replicas in the directory, before the forced recovery."""
+    """These are all replicas in the directory, as they were before the forced recovery."""
     forced: tuple[int, ...] = ()
-    """The forced groups."""
+    """These are the ids of the Raft groups that were forced."""
 
 
 def encode_report(report: RecoveryReport, plan: Forced | None = None) -> dict[str, Any]:
-    """Encode the report for `json`. `plan`: the forced groups, or the plan for them."""
+    """Convert the report to a dictionary for `json`. `plan` adds the terms and salvages of a
+    planned or completed forced recovery."""
     properties = report.properties
     terms = (
         {} if plan is None else {c.group: t for c, t in zip(plan.copies, plan.terms, strict=True)}
@@ -75,8 +78,8 @@ def _row(copy: LocalReplica, me: ReplicaId) -> dict[str, Any]:
 
 
 def decode_report(text: str, name: str) -> RecoveryReport:
-    """The inverse of `encode_report`; raises Misconfigured with the file's `name` for other
-    data."""
+    """Parse a report that `encode_report` has written. For other text, raise Misconfigured with the
+    file's `name`."""
     try:
         document = parse_json(text, name)
         if document["report"] != VERSION:

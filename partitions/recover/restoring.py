@@ -39,18 +39,21 @@ NAME_CHARACTERS_MAX = 200
 
 
 class Restoring(NamedTuple):
-    """The changes, or the plan for them."""
+    """The plan for preparing one data directory of a cluster that is restored from volume
+    snapshots."""
 
     name: str
     properties: Properties
-    """The properties after the change."""
+    """These will be the data directory's properties after the change, with the new recovery id."""
     copies: tuple[LocalReplica, ...]
     is_done: bool
-    """The directory was restored under this name before, so there is nothing to change."""
+    """This is true if the directory was restored under this name before, so that there is nothing
+    to change."""
 
 
 def plan_restore(here: ExaminedDirectory, name: str) -> Restoring:
-    """Plan to prepare the directory; raises Misconfigured if it is not possible."""
+    """Plan how to prepare a data directory that was restored from a volume snapshot. `name` must be
+    equal on all brokers. Raises Misconfigured if it is not possible."""
     before = here.properties
     metadata = next((copy for copy in here.copies if copy.group == METADATA_GROUP), None)
     if metadata is None:

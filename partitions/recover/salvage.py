@@ -44,22 +44,27 @@ _CONFIG = LogConfig(segment_ms=-1)
 
 
 class Salvage(NamedTuple):
-    """What becomes of one damaged replica."""
+    """The plan for rebuilding one damaged replica: what is lost, what is fetched from the object
+    store, and which transactions are aborted."""
 
     copy: LocalReplica
-    """With the positions and the voters that its remains tell."""
+    """This is the damaged replica, with the positions and the voters that could still be read from
+    it."""
     originals: str
-    """The directory that keeps the damaged files."""
+    """The damaged files are moved to this directory, and kept there."""
     lost: tuple[OffsetGap, ...]
     fetched: tuple[FetchedRange, ...]
     aborts: tuple[Abort, ...]
     size_bytes: int
-    """The disk space that it still needs."""
+    """The new log needs this much more disk space. It is 0 if an interrupted run has already moved
+    the damaged files aside."""
     replaced: tuple[OffsetGap, ...] = ()
-    """Those of `lost` that are intact batches of aborted transactions (`markers`)."""
+    """These ranges of `lost` are intact batches of aborted transactions, which make way for abort
+    markers (see `markers`)."""
 
     def facts(self) -> dict[str, Any]:
-        """For JSON. Ranges include their last offset."""
+        """Describe the salvage as a dictionary for JSON, in which ranges include their last
+        offset."""
         return {
             "name": self.copy.name,
             "damage": self.copy.offline,
@@ -84,7 +89,8 @@ class Salvage(NamedTuple):
 
 
 def remains_of(fs: FileSystem, wal: Wal, copy: LocalReplica, known: RecoveredGroup) -> Remains:
-    """`wal` has the group as offline. Raises Misconfigured if it must not be salvaged."""
+    """Open what is left of a damaged replica, which `wal` must have marked offline. Raises
+    Misconfigured if the replica must not be salvaged."""
     if is_final(copy.offline) or copy.offline == AHEAD_OF_ITS_LOG:
         raise Misconfigured(f"this replica is offline and must not lead: {copy.offline}")
     group = copy.group
@@ -111,7 +117,8 @@ def _originals(group: int, known: RecoveredGroup) -> str:
 
 
 def assess(remains: Remains, copy: LocalReplica, known: RecoveredGroup, bucket: Bucket) -> Salvage:
-    """Read everything, and change nothing. Raises Misconfigured if it must not be salvaged."""
+    """Read all that remains of a damaged replica and plan its salvage, without changing anything.
+    Raises Misconfigured if it must not be salvaged."""
     start, markers = remains.manifest.meta.position, LostMarkers(remains)
     term, end = start.term, start.offset
     non_batches: list[OffsetGap | FetchedRange] = []
@@ -176,8 +183,11 @@ class Rebuild:
         self._log: PartitionLog
 
     def run(self, me: ReplicaId, term: int) -> Checkpoint:
-        """The log is durable then, and ends with an entry of `term`. Raises Misconfigured if more
-        is lost than `assess` has named."""
+        """Write and sync the new log, and return its checkpoint.
+
+        The log ends with an entry of `term` that makes `me` the only voter. Raises Misconfigured if
+        more is lost than `assess` has reported.
+        """
         fs, manifest, alone = self._fs, self._remains.manifest, Configuration((me,))
         fs.mkdir(self._path)
         segments = tuple([self._compacted(each) for each in manifest.segments])
@@ -238,7 +248,8 @@ class Rebuild:
         return segment._replace(size=index.size, max_timestamp=index.max_timestamp)
 
     def _epoch_of(self, batch: IntactBatch) -> int:
-        """The leader epoch of a compacted batch. Without a manifest, the batches tell them."""
+        """Return the leader epoch of a compacted batch. If the manifest is lost, the epochs are
+        collected from the batches' own headers."""
         offset, epochs = batch.header.base_offset, self._epochs
         own = max(0, min(batch.header.leader_epoch, self._remains.manifest.meta.position.term))
         if not self._remains.has_manifest and (not epochs or own > epochs[-1][0]):

@@ -1,4 +1,5 @@
-"""The forced recovery of a store, in a broker's directory or in that of a member.
+"""Forces the recovery of a key-value store, in a broker's directory or in that of a standalone
+member.
 
 The store gets a new log, which is one snapshot: the survivor's state with raised revisions, as
 after a restore (`metadata.store.snapshots`), and with the survivor as the only voter. Its index is
@@ -39,22 +40,24 @@ from raftlog.types import (
 from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
 INDEXES_PER_TERM: Final = 1 << 24
-"""The new log begins at this multiple of its term: 2**46 above the last recovery."""
+"""The recovered store's log begins at its term times this number. With the jump of the term, that
+is 2**46 above the last recovery."""
 NO_COPY: Final = LocalReplica(
     STORE_GROUP, None, -1, NO_HARD_STATE, ZERO_POSITION, ZERO_POSITION, Configuration(()), ""
 )
-"""Stands for the copy of a broker that has none."""
+"""This placeholder stands for the key-value store's replica on a broker that has none."""
 
 
 def copy_of_store(here: ExaminedDirectory) -> LocalReplica:
-    """The directory's copy of a store, or NO_COPY."""
+    """Return the directory's replica of the key-value store, or NO_COPY if it has none."""
     return next((copy for copy in here.copies if copy.is_store), NO_COPY)
 
 
 @contextmanager
 def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
-    """The parts of a snapshot of the store in a stopped directory, which is not changed. The caller
-    holds its lock. Raises Misconfigured, CannotSave and CorruptLog."""
+    """Provide the parts of a snapshot of the key-value store in a stopped directory, without
+    changing the directory. The caller must hold its lock. Raises Misconfigured, CannotSave and
+    CorruptLog."""
     properties, overlay = read_properties(fs), OverlayFileSystem(fs)
     if not overlay.exists(WAL_DIRECTORY):
         raise Misconfigured("it has no store: it was never started")
@@ -71,7 +74,8 @@ def saved_parts(fs: FileSystem) -> Iterator[Iterator[bytes]]:
 
 
 def recovered_state(found: Opened, copy: LocalReplica, after: Properties, wall_ms: int) -> bytes:
-    """The snapshot that the store continues with. Raises Misconfigured."""
+    """Return the snapshot with which the key-value store continues after its forced recovery.
+    Raises Misconfigured if the replica cannot be read."""
     try:
         parts: Sequence[bytes] = list(parts_of_log(_log(found, copy))) if copy.last.index else []
         saved = replayed(b"".join(parts)) if parts else StoreMachine()
@@ -89,9 +93,10 @@ def recovered_state(found: Opened, copy: LocalReplica, after: Properties, wall_m
 def replace_log(
     fs: FileSystem, found: Opened, group: int, me: ReplicaId, term: int, state: bytes
 ) -> None:
-    """Make `state` the group's whole log. The caller writes the staged records.
+    """Replace the key-value store's whole log with the snapshot `state`. The caller has to write
+    the records that this stages in the write-ahead log.
 
-    The term is durable first: a log must not have a later one than the hard state.
+    The term is made durable first, because a log must not have a later term than the hard state.
     """
     alone = Configuration((me,))
     meta = SnapshotMeta(LogPosition(term * INDEXES_PER_TERM, term, 0), alone)

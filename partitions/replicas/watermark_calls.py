@@ -12,7 +12,8 @@ from raftlog.time_slices import slices
 
 OPERATION: Final = "high_watermarks"
 LOG_STARTS: Final = "log_starts"
-"""The same call for the first offsets. Releases before 0.5.0 answer it with an error."""
+"""This call works like `high_watermarks`, but returns log start offsets. Releases before 0.5.0
+answer it with an error."""
 ASK_US: Final = 1_000_000
 CALL_PARTITIONS: Final = 2000
 UNKNOWN: Final = -1
@@ -26,7 +27,11 @@ def ask_watermarks(
     on_done: Callable[[dict[int, int]], None],
     operation: str = OPERATION,
 ) -> None:
-    """Call `on_done`, at once or within ASK_US, with the watermarks that the nodes have told."""
+    """Ask each broker for the high watermarks of the Raft groups that `by_node` lists for it.
+
+    `on_done` runs at once or within ASK_US, with the offsets by group. Groups without an answer are
+    left out.
+    """
     calls = [(node, some) for node, its in by_node.items() for some in slices(its, CALL_PARTITIONS)]
     missing, told = len(calls), dict[int, int]()
 
