@@ -1,6 +1,10 @@
-"""The host of `partitions.copy` for the commands that back up, restore and mirror.
+"""Runs `partitions.copy` on trio, for the commands that back up, restore and mirror.
 
-`running` gives a copier its clients, its progress and its metrics on trio, and `objects` its object
-store. `store` reaches the brokers' key-value store. `backups` has the operations of `quorate
-backup`, and `mirrors` those of `quorate mirror`. `starting` prepares the process.
+backups   the operations of `quorate backup`
+mirrors   the operations of `quorate mirror`
+running   a copier's clients, error handling, progress lines and metrics
+objects   opens a backup's object store
+store     saves and restores the brokers' key-value store
+scratch   a temporary file for long listings
+starting  tunes the process before the copier is imported
 """

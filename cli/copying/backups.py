@@ -1,4 +1,5 @@
-"""The operations of `quorate backup`. Each returns data, which is also the command's JSON."""
+"""Implements the operations of `quorate backup`. Each returns the data that the command also prints
+as JSON."""
 
 from __future__ import annotations
 
@@ -51,7 +52,8 @@ Document = dict[str, Any]
 
 
 def passphrase_of(text: str | None) -> Passphrase | None:
-    """With the system's randomness."""
+    """Return a `Passphrase` that takes its salts and nonces from the operating system, or None if
+    no text is given."""
     return None if text is None else Passphrase(text, os.urandom)
 
 
@@ -70,7 +72,8 @@ def _faults(faults: list[CopyFault]) -> list[Document]:
 
 @dataclass(frozen=True, kw_only=True)
 class Backup:
-    """What `create` and `follow` do."""
+    """The arguments of `quorate backup create`: which cluster to back up, where to, and with which
+    options."""
 
     location: BackupLocation
     cluster: Target
@@ -143,7 +146,7 @@ def _contents(point: RecoveryPoint | None) -> Document:
 
 
 async def create(backup: Backup) -> Document:
-    """Make one recovery point."""
+    """Run one backup cycle, and return a summary of its recovery point."""
     with running.client_of(backup.cluster) as client:
         writer = _Writer(backup, client)
         progress = running.tell_progress(lambda: running.progress_of(writer.copier))
@@ -159,8 +162,11 @@ async def follow(
     on_point: Callable[[Document], None],
     on_trouble: Callable[[str], None],
 ) -> None:
-    """Make recovery points until the process is stopped. A cycle begins three times in `lag_s`, so
-    the backup is within that time while a cycle takes up to half of it."""
+    """Make recovery points until the process is stopped.
+
+    A cycle begins three times per `lag_s`. So the backup stays within that lag as long as a cycle
+    takes at most half of it.
+    """
     with running.client_of(backup.cluster) as client:
         await client.brokers()  # a wrong address or password is no outage to wait for
         writer = _Writer(backup, client)
@@ -191,7 +197,8 @@ async def follow(
 
 
 async def points(location: BackupLocation, limit: int) -> list[Document]:
-    """The newest recovery points, or all with 0; the oldest first."""
+    """Return a summary of each of the newest `limit` recovery points, or of all if it is 0, oldest
+    first."""
     repository, rows = _repository(location), list[Document]()
 
     def visit(key: str, point: RecoveryPoint | BackupDamaged) -> None:
@@ -218,7 +225,8 @@ async def points(location: BackupLocation, limit: int) -> list[Document]:
 
 
 async def topics(location: BackupLocation, on_damage: Callable[[str], None]) -> list[Document]:
-    """The topics of the newest recovery point, and the deleted ones that can be restored."""
+    """Return a summary of each topic in the newest recovery point, and of each deleted topic that
+    can still be restored."""
     repository = _repository(location)
     newest: RecoveryPoint | BackupDamaged | None
     newest = await history.point_or_damage(repository, (await history.point_keys(repository, 1))[0])
@@ -264,7 +272,8 @@ def _topic(
 
 
 async def verify(location: BackupLocation, passphrase: str | None, rate: int | None) -> Document:
-    """Read everything."""
+    """Read and check every object that the backup's recovery points need, and return the
+    findings."""
     sizes = [0]
     work = verification.verify(
         _repository(location),
@@ -280,7 +289,7 @@ async def verify(location: BackupLocation, passphrase: str | None, rate: int | N
 async def prune(
     location: BackupLocation, *, older_than_ms: int | None, keep: int, dry_run: bool
 ) -> Document:
-    """Remove old recovery points, and what only they need."""
+    """Remove old recovery points and the objects that only they need, and return a summary."""
     objects = open_objects(location)
     repository = Repository(objects, TrioSockets(running.CLIENT_ID), ScratchFile)
     before_ms = None if older_than_ms is None else repository.network.wall_ms() - older_than_ms
@@ -310,7 +319,8 @@ async def restore(
     store: StoreAccess,
     dry_run: bool,
 ) -> Document:
-    """Restore a backup. With `faults`, records are missing, and the topics stay closed."""
+    """Restore a backup into a cluster, and return a summary. If that has `faults`, records are
+    missing, and the topics stay closed to producers."""
     with running.client_of(cluster) as client:
         options = dataclasses.replace(
             options, credentials=_credentials(cluster), matching=_matching
@@ -380,7 +390,7 @@ def _matching(pattern: str, names: Collection[str]) -> Collection[str]:
 
 
 def _reached(work: BackupRestore, topic: SourceTopic) -> SourceTopic:
-    """Return the topic with the offsets that the cluster has got."""
+    """Return the topic with the offset ranges that an incomplete restore has actually written."""
     positions = work.copier.positions
     spans = [
         span

@@ -29,22 +29,24 @@ Document = dict[str, Any]
 
 @dataclass(frozen=True, kw_only=True)
 class Pair:
-    """Two clusters, and the topics that a command is about."""
+    """The source and target clusters of a `quorate mirror` command, and the topics that it
+    selects."""
 
     source: Target | None
     target: Target
     topics: Collection[str] = ()
-    """Patterns as in a shell; none is all."""
+    """The shell-style patterns of `--topic`. Empty selects all topics."""
     excluded: Collection[str] = ()
 
     @property
     def wanted(self) -> TopicSelection:
-        """Says whether a topic is chosen."""
+        """Return the selection of topics that `--topic` and `--exclude` make."""
         return TopicSelection(self.topics, self.excluded)
 
     @contextmanager
     def clients(self) -> Iterator[tuple[Client | None, Client]]:
-        """Of the source and of the target."""
+        """Open clients for the source and the target. The source's is None if its address was not
+        given."""
         with running.client_of(self.target) as target:
             if self.source is None:
                 yield None, target
@@ -91,7 +93,8 @@ async def follow(
         told: dict[str, float] = {}
 
         def tell(done: CopyCycle | ClientError | CopyError) -> None:
-            """What lasts is said once, also if only the checks of the target find it."""
+            """Report a cycle's result. A lasting notice is shown only once, even if it only recurs
+            at each recheck of the target."""
             notices = [f"trying again: {done}"]
             if isinstance(done, CopyCycle):
                 on_cycle(_document(done))
@@ -149,8 +152,11 @@ def _document(done: CopyCycle) -> Document:
 
 
 async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
-    """Return the status, and its differences other than lag. Those get a second look, because a
-    running mirror may be about to copy what is new."""
+    """Return the mirror's status, and its differences other than lag.
+
+    If there are any, it compares again after a pause, because a running mirror may be about to copy
+    what is new.
+    """
     with pair.clients() as (source, target):
         found = await status(target, source, pair.wanted)
         if source is not None and found.comparison.texts(CopyVerdict.DIFFERENT):
@@ -162,7 +168,8 @@ async def compare(pair: Pair) -> tuple[MirrorStatus, list[str]]:
 async def promote(
     pair: Pair, *, wait_s: float, force: bool, dry_run: bool, redelivers: bool = False
 ) -> PromotionOutcome:
-    """See `Promotion.run`."""
+    """Promote the selected mirrored topics, as `Promotion.run` describes, and print what it waits
+    for meanwhile."""
     with pair.clients() as (source, target):
         promotion = Promotion(source, target, pair.wanted, redelivers=redelivers)
         progress = running.tell_progress(

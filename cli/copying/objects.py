@@ -26,7 +26,8 @@ T = TypeVar("T")
 
 REQUEST_MS: Final = 30_000
 SILENCE_S: Final = 300.0
-"""An operation fails after this time without progress, also if it is a folder that hangs."""
+"""A request to the object store fails after this many seconds without progress. That also covers a
+hanging mounted folder."""
 BACKUP_INPUTS: Final = InputNames(
     endpoint="--endpoint",
     region="--region or AWS_REGION",
@@ -39,11 +40,12 @@ BACKUP_INPUTS: Final = InputNames(
     "set (profiles are not read)",
     machine="machine",
 )
-"""`quorate backup` reads these options and variables where a broker reads its settings."""
+"""Error messages of `quorate backup` name these options and variables, where a broker's would name
+its settings."""
 
 
 class BackupLocation(NamedTuple):
-    """Where a backup is, as it was typed. The credentials are in the environment."""
+    """The location of a backup, as the user typed it. The credentials come from the environment."""
 
     url: str
     endpoint: str = ""
@@ -95,7 +97,7 @@ def _cloud(url: ObjectStoreUrl, location: BackupLocation) -> ObjectStoreBackend:
 
 
 class ThreadedObjects:
-    """Implements `Objects` by calling a backend, which blocks, in threads."""
+    """Implements `Objects` by calling a blocking backend in worker threads."""
 
     def __init__(self, backend: ObjectStoreBackend) -> None:
         self._backend = backend
@@ -123,7 +125,8 @@ class ThreadedObjects:
         return await _in_thread(lambda _: self._backend.folders(folder))
 
     async def is_versioned(self, key: str) -> bool | None:
-        """Would this object's bytes stay after its removal? None if that is not known."""
+        """Return whether deleting this object would leave a noncurrent version, or None if that is
+        not known."""
         try:
             return await _in_thread(lambda _: self._backend.is_versioned(key))
         except ObjectStoreError:
@@ -135,7 +138,8 @@ class ThreadedObjects:
 
 
 async def _in_thread(call: Callable[[Callable[[], None]], T]) -> T:
-    """`call` gets a function with which it reports progress."""
+    """Run `call` in a thread, and fail after SILENCE_S without progress. `call` gets a function
+    with which it reports progress."""
     token, renewed_s = trio.lowlevel.current_trio_token(), time.monotonic()
 
     def renew() -> None:

@@ -1,4 +1,4 @@
-"""Runs a copier on trio: its clients, its errors, its progress and its metrics."""
+"""Runs a copier on trio, and provides its clients, error handling, progress lines and metrics."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ PROGRESS_S: Final = 5.0
 
 
 def run(work: Callable[[], Awaitable[T]]) -> T:
-    """The result of `work`. The errors of the client and of the copier become those of commands."""
+    """Run `work` on trio and return its result. Errors of the client and the copier are translated
+    into those of commands."""
     configure("text", "stderr")
     keep_buffers()
     try:
@@ -55,7 +56,8 @@ def run(work: Callable[[], Awaitable[T]]) -> T:
 
 @contextmanager
 def client_of(target: Target, settings_option: str = "--client-config") -> Iterator[Client]:
-    """Make a client on trio. Its errors name the option that has given its settings."""
+    """Open a Kafka client on trio. Its errors name `settings_option` as the origin of its
+    settings."""
     client_id = dict(target.client_settings).get("client.id", CLIENT_ID)
     protection = security(target)._replace(option=settings_option)
     network = TrioSockets(client_id, protection, lookup_s=target.timeout_s, doubts_settings=True)
@@ -64,7 +66,8 @@ def client_of(target: Target, settings_option: str = "--client-config") -> Itera
 
 
 async def beside(work: Coroutine[Any, Any, T], *others: Coroutine[Any, Any, object]) -> T:
-    """The result of `work`. The others run until it ends. An exception comes without a group."""
+    """Run `work` and return its result, while `others` run concurrently until it finishes. An
+    exception is raised without an ExceptionGroup around it."""
     results: list[T] = []
 
     async def main() -> None:
@@ -77,13 +80,14 @@ async def beside(work: Coroutine[Any, Any, T], *others: Coroutine[Any, Any, obje
 
 
 async def until_stopped() -> None:
-    """Return at Ctrl-C or SIGTERM."""
+    """Wait until the process receives Ctrl-C or SIGTERM."""
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         await anext(signals)
 
 
 async def tell_progress(sentence: Callable[[], str | None]) -> None:
-    """Print a line on stderr every few seconds, for ever."""
+    """Print the result of `sentence` on stderr every PROGRESS_S seconds unless it is empty, until
+    cancelled."""
     while True:
         await trio.sleep(PROGRESS_S)
         if text := sentence():
@@ -91,14 +95,16 @@ async def tell_progress(sentence: Callable[[], str | None]) -> None:
 
 
 def progress_of(copier: Copier) -> str | None:
-    """A sentence about a cycle that has records left to copy."""
+    """Return a progress message for the copier's current cycle, or None if no records are left to
+    copy."""
     if not (left := sum(copier.progress.left.values())):
         return None
     return f"{copier.progress.bytes / 1e6:,.1f} MB are copied, and {left:,} offsets are left"
 
 
 async def serve_metrics(copier: Copier, address: Address | None) -> None:
-    """Serve /metrics for ever, if there is an address."""
+    """Serve the copier's /metrics at `address` until cancelled. Without an address, return at
+    once."""
     if address is None:
         return
     from partitions.ops import http

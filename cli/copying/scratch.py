@@ -1,4 +1,4 @@
-"""Keeps the listings of a long history of backups in a temporary file."""
+"""Keeps the object listings of a long backup history in a temporary file, to save memory."""
 
 from __future__ import annotations
 
@@ -10,12 +10,13 @@ from typing import IO, Final
 from partitions.copy.model import CopyUnavailable
 
 MEMORY_BYTES = 4 * 1024 * 1024
-"""No file is made for listings up to this size."""
+"""Listings stay in memory up to this size, and only further blocks go to a file."""
 _LENGTH_BYTES: Final = 4
 
 
 class ScratchFile:
-    """Implements `Scratch`. The file has no name, so a killed command leaves nothing behind."""
+    """Implements `Scratch` with an unnamed temporary file, so that a killed command leaves nothing
+    behind."""
 
     def __init__(self) -> None:
         self._file: IO[bytes] | None = None
@@ -23,7 +24,11 @@ class ScratchFile:
         self._offered_bytes = 0
 
     def put(self, block: bytes) -> int | None:
-        """A full or read-only disk must not prevent a restore, so the caller keeps the block."""
+        """Write a block to the file and return its position, or return None if the caller must keep
+        it in memory.
+
+        A failed write also gives None, because a full or read-only disk must not prevent a restore.
+        """
         self._offered_bytes += len(block)
         if self._offered_bytes <= MEMORY_BYTES:
             return None

@@ -1,4 +1,5 @@
-"""Prepares a process for copying. This module imports little, so that it can come first."""
+"""Tunes a process for copying. This module has few imports, so that it can be loaded before the
+copier."""
 
 from __future__ import annotations
 
@@ -12,13 +13,17 @@ from raftlog.system.memory import keep_heap
 
 HEAP_BLOCK_BYTES: Final = 32 * 1024 * 1024
 HEAP_SPARE_BYTES: Final = 64 * 1024 * 1024
-"""The memory of one read is kept for the next: touching fresh pages costs more than all copies."""
+"""The allocator keeps this much freed memory for the next read, because touching fresh pages costs
+more than copying the batches."""
 
 
 @contextmanager
 def importing() -> Iterator[None]:
-    """Import the copier's modules inside this block. The log is configured before them, which
-    spares them libraries that it does not need, and the garbage collector never scans them."""
+    """Enclose the imports of the copier's modules, to make them faster.
+
+    Logging is configured first, which avoids importing libraries that it does not need. The garbage
+    collector is paused, and never scans the imported objects afterwards.
+    """
     gc.disable()
     try:
         configure("text", "stderr")
@@ -29,5 +34,6 @@ def importing() -> Iterator[None]:
 
 
 def keep_buffers() -> None:
-    """Let the allocator reuse the memory of batches, in place of giving it back to the system."""
+    """Make the allocator reuse the memory of batches instead of returning it to the operating
+    system."""
     keep_heap(HEAP_BLOCK_BYTES, HEAP_SPARE_BYTES)

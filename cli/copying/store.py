@@ -1,4 +1,5 @@
-"""The brokers' key-value store in a backup. It has a port of its own, which the brokers name."""
+"""Saves the brokers' key-value store to a backup, and restores it. The store has its own port,
+which the brokers' settings name."""
 
 from __future__ import annotations
 
@@ -27,7 +28,8 @@ T = TypeVar("T")
 
 LISTENER: Final = "store.listener"
 UNCHANGED_S: Final = 300.0
-"""A store whose revision is the same is saved again after this time, for its users and leases."""
+"""A snapshot of the key-value store is reused for this long while the revision is unchanged. Then a
+new one is taken, because users and leases change without a new revision."""
 _ADVICE: Final = (
     "--store gives its address, QUORATE_META_CACERT and QUORATE_META_USER its TLS and "
     "credentials, and --no-store leaves it out"
@@ -36,28 +38,31 @@ _ADVICE: Final = (
 
 @dataclass(frozen=True, kw_only=True)
 class StoreAccess:
-    """How to reach the store."""
+    """The address and credentials with which a backup or restore reaches the key-value store."""
 
     addresses: tuple[Address, ...] = ()
-    """Without any, the brokers are asked."""
+    """The key-value store's addresses. If there are none, they are read from the brokers'
+    settings."""
     credentials: Mapping[str, Any] = field(default_factory=dict)
-    """Arguments of `metadata.connect`."""
+    """The keyword arguments for `metadata.connect`, such as TLS options and the user."""
     is_left_out: bool = False
 
 
 class BrokersStore:
-    """The store of the cluster that a client reaches."""
+    """Takes and loads snapshots of the key-value store in the cluster that a Kafka client is
+    connected to."""
 
     def __init__(self, client: Client, access: StoreAccess, *, with_users: bool = False) -> None:
-        """`with_users`: a snapshot may have credentials."""
+        """Reach the store through `client` and `access`. Only with `with_users` may a snapshot
+        include the store's users and their credentials."""
         self._client = client
         self._access = access
         self._with_users = with_users
         self._last: tuple[int, float, StoreBackup] = (-1, -inf, StoreBackup())
-        """The revision and the time of the last snapshot."""
+        """Caches the last snapshot as (revision, time taken, snapshot)."""
 
     async def _addresses(self) -> list[Address]:
-        """None if the brokers serve no store."""
+        """Return the key-value store's addresses, which are empty if the brokers serve no store."""
         if self._access.addresses:
             return list(self._access.addresses)
         kind, brokers = configs.ConfigOwnerType.BROKER, await self._client.brokers()
@@ -78,7 +83,8 @@ class BrokersStore:
         return found
 
     async def _using(self, work: Callable[[RemoteStore], Awaitable[T]]) -> T | None:
-        """None if there is no store. Raises StoreError and ClientError."""
+        """Connect to the key-value store and return the result of `work`, or None if the cluster
+        has no store. Raises StoreError and ClientError."""
         if not (addresses := await self._addresses()):
             return None
         cluster_id, timeout_s = (await self._client.metadata([])).cluster_id, self._client.timeout_s
@@ -98,7 +104,8 @@ class BrokersStore:
             raise Invalid(str(error)) from error
 
     async def snapshot(self) -> StoreBackup:
-        """For a recovery point. A store that cannot be read does not stop the backup."""
+        """Take a snapshot of the key-value store for a recovery point. A failure is reported in the
+        result, and does not stop the backup."""
         if self._access.is_left_out:
             return StoreBackup()
         try:
@@ -136,11 +143,13 @@ class BrokersStore:
         return found
 
     async def check(self) -> None:
-        """Raises Failed unless a snapshot can be loaded here."""
+        """Raise Failed unless the cluster has a reachable key-value store into which a snapshot can
+        be loaded."""
         await self._required(lambda store: store.leases())
 
     async def load(self, data: bytes, differs: Callable[[str], None]) -> None:
-        """Add what a snapshot has. Raises Failed."""
+        """Add the contents of a snapshot to the key-value store, and call `differs` for each
+        difference. Raises Failed."""
         saved = read_snapshot(data)
 
         async def work(store: RemoteStore) -> bool:
@@ -175,7 +184,7 @@ class BrokersStore:
 
 
 def read_snapshot(data: bytes) -> StoreMachine:
-    """Return the state in a backup's snapshot. Raises Failed."""
+    """Parse a backup's snapshot of the key-value store. Raises Failed if it is invalid."""
     try:
         return snapshots.read(data)
     except ValueError as error:
@@ -183,7 +192,8 @@ def read_snapshot(data: bytes) -> StoreMachine:
 
 
 def _is_remote(host: str) -> bool:
-    """Does a listener's host mean the same machine for everybody?"""
+    """Return whether a listener's host names the same machine from everywhere, unlike a loopback or
+    wildcard address."""
     with suppress(ValueError):
         return not (ip_address(host).is_unspecified or ip_address(host).is_loopback)
     return host not in ("", "localhost")

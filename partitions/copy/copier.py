@@ -497,7 +497,7 @@ class Copier:
             a purge (all groups had read it)         skip ahead          skip ahead
             deleted records, and nothing is copied   skip ahead          skip ahead
             deleted records, or a truncation         new generation      stop the topic
-            tombstones that may have been missed     new generation      stop the topic
+            keys that differ for lack of tombstones  new generation      stop the topic
             damage                                   retry next cycle    stop the topic
             no answer                                retry next cycle    retry next cycle
 

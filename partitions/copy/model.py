@@ -1,4 +1,5 @@
-"""What sources and targets exchange. The structs are also stored in backups, as JSON."""
+"""Defines the data types, errors and interfaces that a copy's source and target share. The structs
+are also stored in backups, as JSON."""
 
 from __future__ import annotations
 
@@ -14,51 +15,53 @@ from metadata.settings.delays import DELAY_TARGET
 T = TypeVar("T")
 
 SCHEMAS: Final = "_schemas"
-"""The usual name of the schema registry's topic. `ClusterDescription.registry` has the actual
-one."""
+"""The default name of the schema registry's topic. `ClusterDescription.registry` has the actual
+name."""
 JOURNAL: Final = "__mirror_journal"
-"""In this topic of their target, mirrors record what they have made. It is never copied."""
+"""Mirrors record what they have written in this topic of their target cluster. It is never copied
+itself."""
 UNREADABLE: Final = "it is not copied, because this user lacks DESCRIBE_CONFIGS on it"
 DELIVERY_COUNTS: Final = "delivery counts are not kept: the waiting messages of queues begin at 0"
 
 
 class CopyError(Exception):
-    """A copy cannot begin, or cannot go on. `str` gives a sentence."""
+    """A backup, restore or mirror cannot begin or continue. The message is meant for the user."""
 
 
 class CopyRefused(CopyError):
-    """The copy would overwrite something, or is impossible as it was asked for."""
+    """The copy would overwrite something, or is impossible as requested. A retry does not help."""
 
 
 class Exists(CopyRefused):
-    """The target has a topic of that name."""
+    """The target cluster already has a topic with the name of one that is to be copied."""
 
 
 class BackupMissing(CopyRefused):
-    """There is no such backup, or no such topic in it."""
+    """The requested backup does not exist, or a requested topic is not in the backup or mirror."""
 
 
 class CopyUnavailable(CopyError):
-    """The same may succeed later."""
+    """The source or the target of a copy has failed temporarily, so a retry may succeed."""
 
 
 class BackupDamaged(CopyError):
-    """An object of a backup is missing, or is not as it was written."""
+    """An object of a backup is missing or corrupt."""
 
 
 class TopicSelection(Struct, frozen=True):
-    """Chooses topics by patterns as in a shell. Without `topics`, all are chosen."""
+    """Selects topics by the shell-style patterns of `--topic` and `--exclude`. Empty `topics`
+    selects all."""
 
     topics: Collection[str] = ()
     excluded: Collection[str] = ()
 
     def __call__(self, name: str) -> bool:
-        """Is this topic chosen?"""
+        """Return whether the topic with this name is selected."""
         is_named = not self.topics or any(fnmatchcase(name, each) for each in self.topics)
         return is_named and not self.excludes(name)
 
     def unmatched(self, names: Collection[str]) -> list[str]:
-        """Return a sentence for each pattern of `topics` that matches none of these names."""
+        """Return a message for each `--topic` pattern that matches none of these topic names."""
         return [
             f"--topic {pattern} matches no topic"
             for pattern in self.topics
@@ -66,12 +69,14 @@ class TopicSelection(Struct, frozen=True):
         ]
 
     def excludes(self, name: str) -> bool:
-        """Only this leaves out the registry's topic, because records need their schemas."""
+        """Return whether an `--exclude` pattern matches the name. Only that leaves out the schema
+        registry's topic, because records need their schemas."""
         return any(fnmatchcase(name, each) for each in self.excluded)
 
 
 class CopySubject(StrEnum):
-    """The kinds of things that a cluster has. Schemas are the records of a topic."""
+    """The kinds of items that are copied and compared. Schemas are not among them, because they are
+    records of a topic."""
 
     TOPIC = "topics"
     PARTITION = "partitions"
@@ -84,14 +89,14 @@ class CopySubject(StrEnum):
 
 
 class SourcePartition(NamedTuple):
-    """A partition of the source."""
+    """Identifies a partition by the id that its topic has in the source cluster."""
 
     topic_id: str
     partition: int
 
 
 class OffsetSpan(Struct, frozen=True):
-    """The offsets of a partition: from `start` to before `end`."""
+    """A range of offsets in a partition, from `start` up to but excluding `end`."""
 
     start: int
     end: int
@@ -101,77 +106,84 @@ class DelayState(Struct, frozen=True):
     """Says which records in a partition of a delay topic are delivered or cancelled."""
 
     data: bytes
-    """Only brokers read this. It is empty if no record is to count as done."""
+    """The state as brokers export it, opaque to the copier. It is empty if no record counts as
+    delivered or cancelled."""
     may_repeat: bool = False
-    """The delay topic was delivering, so its target may have records that do not count as
-    delivered."""
+    """The delay topic was delivering during the export, so its target topic may have records that
+    this state does not count as delivered."""
 
 
 class SourceTopic(Struct, frozen=True, kw_only=True):
-    """A topic of the source."""
+    """Describes a topic of the source cluster: its settings, and the offset range of each
+    partition."""
 
     id: str
-    """32 hexadecimal digits."""
+    """The topic's id in the source, as 32 hexadecimal digits."""
     name: str
     replication_factor: int
     settings: dict[str, str]
-    """Those that are set for this topic."""
+    """The settings that are set on the topic itself."""
     inherited: dict[str, str]
-    """The values of all others, which the topic has from the brokers."""
+    """The values of the settings that the topic inherits from the brokers."""
     partitions: list[OffsetSpan | None]
-    """None: its leader has not answered."""
+    """Each partition's range from its log start offset to its last stable offset, or None if its
+    leader did not respond."""
     watermarks: dict[int, int] = {}
     """The high watermarks of the partitions in which an open transaction holds back records."""
     delay_states: list[DelayState | None] = field(name="rooms", default_factory=list)
-    """A delay topic has a state for each partition, which is None if it is not known this time.
-    The list is empty if the source is of a release that does not export them. Backups keep the
-    released name of this field."""
+    """A delay topic has one state for each partition, which is None if it is not known in this
+    cycle. The list is empty if the source's release cannot export states. Backups store the field
+    under its released name."""
     is_bound: bool = True
-    """If not, this delay topic delivers nothing, because the topic of its target's name is another
-    one."""
+    """False means that this delay topic delivers nothing, because its target topic was deleted,
+    even if a new one has the same name."""
 
     @property
     def may_repeat(self) -> bool:
-        """Was this delay topic delivering while it was described?"""
+        """Return whether this delay topic was delivering while it was described, so that its copy
+        may deliver records twice."""
         return any(state and state.may_repeat for state in self.delay_states)
 
     @property
     def delay_target(self) -> str:
-        """The topic into which this one delivers. It is empty unless this is a delay topic."""
+        """Return the topic into which this delay topic delivers, or an empty string if it is not a
+        delay topic."""
         return self.settings.get(DELAY_TARGET, "")
 
     @property
     def effective(self) -> dict[str, str]:
-        """All settings that are in force."""
+        """Return all settings that apply to the topic, both its own and the inherited ones."""
         return self.inherited | self.settings
 
     @property
     def tombstones_ms(self) -> int | None:
-        """How long tombstones are kept; None if the topic is not compacted."""
+        """Return the topic's `delete.retention.ms`, or None if it is not compacted."""
         effective = self.effective
         if "compact" not in effective.get("cleanup.policy", ""):
             return None
         return int(effective.get("delete.retention.ms", 0))
 
     def spans(self) -> Iterator[tuple[SourcePartition, OffsetSpan | None]]:
-        """Each partition, with its offsets."""
+        """Yield each partition of the topic with its offset range, which is None if unknown."""
         for number, span in enumerate(self.partitions):
             yield SourcePartition(self.id, number), span
 
 
 class CopiedOffset(Struct, frozen=True, omit_defaults=True):
-    """Where a group continues in a partition."""
+    """A consumer group's committed offset in one partition, or a share group's start offset."""
 
     topic_id: str
     partition: int
     offset: int
     metadata: str | None = None
     done: int = 0
-    """A share group has done at most this many later records. A copy does not know which."""
+    """A share group has already acknowledged at most this many records after `offset`. A copy does
+    not know which, and delivers them again."""
 
     @property
     def repeats_text(self) -> str:
-        """The sentence about the records that are `done`."""
+        """Return the warning that the already acknowledged records after this offset will be
+        delivered again."""
         return (
             f"up to {self.done} messages after offset {self.offset} may be done already, and are "
             "delivered again"
@@ -179,7 +191,7 @@ class CopiedOffset(Struct, frozen=True, omit_defaults=True):
 
 
 class CopiedGroup(Struct, frozen=True, omit_defaults=True):
-    """A group of any kind that has offsets or settings."""
+    """A consumer, streams or share group of the source, with its offsets and settings."""
 
     name: str
     is_share: bool = False
@@ -188,7 +200,7 @@ class CopiedGroup(Struct, frozen=True, omit_defaults=True):
 
 
 class AclBinding(Struct, frozen=True, order=True):
-    """An ACL, with Kafka's numbers."""
+    """One ACL, with the numeric codes of Kafka's protocol."""
 
     resource_type: int
     resource_name: str
@@ -200,16 +212,16 @@ class AclBinding(Struct, frozen=True, order=True):
 
 
 class Quota(Struct, frozen=True):
-    """One limit of one entity."""
+    """One client quota of one entity, such as a user's `producer_byte_rate`."""
 
     entity: tuple[tuple[str, str | None], ...]
-    """Kinds and names, in order. None is the default of a kind."""
+    """The entity as sorted (type, name) pairs. The name None stands for the type's default."""
     name: str
     value: float
 
 
 class CopiedUser(Struct, frozen=True):
-    """What checks a user's password with one mechanism of SCRAM."""
+    """A user's stored credential for one SCRAM mechanism."""
 
     user: str
     mechanism: int
@@ -220,77 +232,98 @@ class CopiedUser(Struct, frozen=True):
 
 
 class ClusterDescription(Struct, frozen=True, kw_only=True):
-    """All that a source has at one time, except the records."""
+    """Describes everything that a cluster has at one time, except its records."""
 
     cluster_id: str
     taken_ms: int
-    """Every record that consumers could see at this time is below the ends of the partitions."""
+    """The time of the description. Every record that consumers could see then is below the
+    described end offsets."""
     topics: list[SourceTopic]
     groups: list[CopiedGroup] = []
     acls: list[AclBinding] = field(default_factory=list, name="rules")
     quotas: list[Quota] = []
     settings: dict[str, str] = {}
-    """The dynamic defaults of all brokers."""
+    """The cluster-wide dynamic broker settings."""
     users: list[CopiedUser] = []
     omitted: list[str] = []
-    """A sentence for each thing that the source has, and that is not here."""
+    """A message for each thing that the source has, but that could not be included in this
+    description."""
     denied: list[str] = []
-    """Those of the `omitted` without which a copy is not complete. The others are notices."""
+    """The messages in `omitted` that make a copy incomplete. The others are only notices."""
     unseen: list[CopySubject] = []
-    """Of these the source may have more than is here, so what is absent need not be deleted."""
+    """The subjects, such as ACLs, that could not be read in full. An entry's absence there does not
+    mean that it was deleted."""
     left_out: list[str] = []
-    """The topics that were not chosen."""
+    """The names of the topics that the user's options did not select."""
     unnamed: list[str] = []
-    """Those of `left_out` that are not excluded, but only not among the topics that were named."""
+    """The topics in `left_out` that merely match no `--topic`, as opposed to matching an
+    `--exclude`."""
     unreadable: list[str] = []
-    """The chosen topics whose settings this user may not read."""
+    """The names of the selected topics whose settings this user may not read."""
     registry: str = SCHEMAS
     """The name of the schema registry's topic, which need not exist."""
 
 
 class CopyPosition(NamedTuple):
-    """How far a partition is copied."""
+    """Records how far a partition has been copied."""
 
     first: int
-    """The offset at which this copy has begun."""
+    """The source offset at which this copy of the partition began."""
     offset: int
-    """The next one to copy."""
+    """The next offset to copy."""
     since_ms: int
-    """No tombstone that the copy still needs was compacted before this time."""
+    """The time at which the copy was begun or last complete. No tombstone that it still needs was
+    compacted before then."""
     epoch: int = -1
     """The source's leader epoch of the batch before `offset`; -1 if that is not known."""
     generation: int = 0
-    """Tells apart the copies of a partition that had to be copied anew."""
+    """Distinguishes a backup's copies of one partition. It rises whenever the partition must be
+    copied again from its start."""
     last_batch: tuple[int, int] | None = None
-    """The first offset and the `fingerprint` of the source's batch that ends at `offset`. While
-    the source has this batch, no records need to be compared with the copy's."""
+    """The base offset and `fingerprint` of the source's batch that ends at `offset`, or None. While
+    the source still has that batch, no records need to be compared."""
 
 
 class WantedRange(NamedTuple):
-    """What is to be read of a partition."""
+    """Requests the records of a partition from a copy's position up to, but excluding, offset
+    `end`."""
 
     position: CopyPosition
     end: int
 
 
 class CopyChunk(NamedTuple):
-    """The offsets from `start` to before `end` have exactly these batches."""
+    """Holds all committed batches of a partition from offset `start` up to, but excluding,
+    `end`."""
 
     start: int
     end: int
     batches: bytes
     epoch: int = -1
-    """As in the `CopyPosition` after it."""
+    """The source's leader epoch of the chunk's last batch, or -1 if it is not known."""
     is_compacted: bool = False
-    """The source has removed records between these offsets."""
+    """Whether the chunk has gaps that compaction has left in the source."""
     times: tuple[int, int] = (-1, -1)
-    """The lowest and the highest of its batches' latest timestamps."""
+    """The lowest and the highest `max_timestamp` of the chunk's batches, or -1 for both without
+    batches."""
     last_batch: tuple[int, int] | None = None
-    """As in the `CopyPosition` after it."""
+    """The base offset and fingerprint of the batch that ends the chunk, for
+    `CopyPosition.last_batch`."""
 
 
 class CopyFaultKind(StrEnum):
-    """Why a partition cannot be continued."""
+    """Classifies why the copy of a partition or topic cannot be continued.
+
+    OVERTAKEN    the source deleted records before they were copied
+    TOMBSTONES   the source may have compacted tombstones away before they were copied
+    TRUNCATED    the source has lost records that the copy has
+    RECREATED    the source's topic was deleted and created again
+    EXISTS       the target has another topic or other records in the way
+    DAMAGED      batches or objects are corrupt or missing
+    UNAVAILABLE  a broker did not respond or refused; the next cycle tries again
+    HIDDEN       this user may not describe the topic
+    DELETED      the source no longer has the topic
+    """
 
     OVERTAKEN = "overtaken"
     TOMBSTONES = "tombstones"
@@ -302,18 +335,22 @@ class CopyFaultKind(StrEnum):
     HIDDEN = "hidden"
     DELETED = "deleted"
     PURGED = "purged"
-    """The source has deleted records that all its groups were past, so the copy goes on."""
+    """The source deleted records before they were copied, but all its groups had read them, so the
+    copy continues."""
     PROMOTED = "promoted"
-    """The copy has ended as it should, so this never becomes a `CopyFault`."""
+    """The mirrored topic was promoted, which is its normal end. This never becomes a
+    `CopyFault`."""
 
 
 OVERTAKEN_ENDING: Final = " before they were copied"
-"""The sentence of `CopyFaultKind.OVERTAKEN` ends so, and no other. A stopped mirror stores only its
-sentence, by which this and earlier releases recognize the kind. So the words must not change."""
+"""Only the message of `CopyFaultKind.OVERTAKEN` ends with these words. A stopped mirror stores
+just the message, and this and earlier releases recognize the kind by it. So the words must not
+change."""
 
 
 class CopyFaultCause(NamedTuple):
-    """Why the offsets from `start` to before `end` are not copied. The end is -1 if it is open."""
+    """Explains why the offsets from `start` up to `end` were not copied. `end` is -1 if the range
+    is open-ended."""
 
     kind: CopyFaultKind
     start: int
@@ -322,23 +359,27 @@ class CopyFaultCause(NamedTuple):
 
 
 Read = Callable[[int, int], Awaitable[CopyChunk | CopyFaultCause]]
-"""Reads one partition from an offset on: at least one offset, and at most to before an end."""
+"""A function `read(start, end)` that returns a partition's next chunk, or a fault. The chunk covers
+at least one offset, and does not pass `end`."""
 ReadBack = Callable[[SourcePartition, CopyPosition], Read]
-"""Gives the `Read` of a copy that has come as far as this position."""
+"""A function that takes a partition and its copy's position, and returns a `Read` of that copy in
+the target."""
 
 
 class CopyFault(Struct, frozen=True, kw_only=True):
-    """A `CopyFaultCause`, with its topic. `str` gives a sentence."""
+    """A problem in copying a topic or partition: a `CopyFaultCause` with its location. `str` gives
+    the message for the user."""
 
     kind: CopyFaultKind
     topic: str
     partition: int | None
-    """None: the whole topic."""
+    """The affected partition, or None if the fault concerns the whole topic."""
     start: int
     end: int
     text: str
     is_copied_anew: bool = False
-    """The partition is copied again, from the source's first offset."""
+    """Whether the partition is copied again from the source's log start offset because of this
+    fault."""
 
     def __str__(self) -> str:
         where = self.topic if self.partition is None else f"{self.topic}-{self.partition}"
@@ -347,7 +388,8 @@ class CopyFault(Struct, frozen=True, kw_only=True):
 
     @property
     def is_cured(self) -> bool:
-        """The new copy makes up for it, so users only get a notice."""
+        """Return whether copying the partition again has made up for the fault, so that it is only
+        a notice."""
         return self.is_copied_anew and self.kind in (
             CopyFaultKind.TOMBSTONES,
             CopyFaultKind.TRUNCATED,
@@ -355,63 +397,81 @@ class CopyFault(Struct, frozen=True, kw_only=True):
 
 
 def pages(items: Iterable[T], size: int = 200) -> list[list[T]]:
-    """The items in lists of at most this size, such as for one request."""
+    """Split the items into lists of at most `size`, for example to limit the size of requests."""
     listed = list(items)
     return [listed[at : at + size] for at in range(0, len(listed), size)]
 
 
 def offsets_text(start: int, end: int) -> str:
-    """A range in words, with its last offset in place of its end."""
+    """Format the range from `start` up to `end` for a message, such as "offsets 5 to 9" for (5,
+    10)."""
     return f"offset {start}" if end <= start + 1 else f"offsets {start} to {end - 1}"
 
 
 class CopySource(Protocol):
-    """What is copied. Its methods raise ClientError and CopyError."""
+    """The interface through which the copier reads a cluster or a backup. Methods raise ClientError
+    and CopyError."""
 
     async def describe(self) -> ClusterDescription:
-        """What there is now."""
+        """Describe what the source has now: topics with their offset ranges, groups, settings,
+        ACLs, quotas and users."""
 
     async def hidden(self, names: Collection[str]) -> list[str]:
-        """Those of these topics of which this user may not know whether they exist."""
+        """Return the topics among `names` that this user may not describe, so that their existence
+        is unknown."""
 
     async def check(
         self, positions: Mapping[SourcePartition, CopyPosition], read_back: ReadBack
     ) -> Mapping[SourcePartition, CopyPosition | CopyFaultCause]:
-        """Compare copies with the source, unless it is known to be the log that they were made of.
-        Each that is compared gets its position with `last_batch`, or why it cannot go on."""
+        """Verify that the source still has the logs from which the copies were made, except where
+        that is already known.
+
+        Returns, for each compared partition, its position with `last_batch` updated, or why it
+        cannot be continued.
+        """
 
     async def read(
         self, wanted: Mapping[SourcePartition, WantedRange], bytes_max: int
     ) -> Mapping[SourcePartition, CopyChunk | CopyFaultCause]:
-        """The next chunk of some of these partitions, the first ones by preference, with about
-        `bytes_max` in all. A position beyond its end gets an empty chunk, if the source has it.
-        A partition that needs a `check` gets no chunk."""
+        """Read the next chunk of some wanted partitions, preferring the first ones, with about
+        `bytes_max` in all.
+
+        A position at or beyond its wanted end gets an empty chunk, if the source has that offset. A
+        partition that needs a `check` gets no chunk.
+        """
 
 
 class CopyTarget(Protocol):
-    """Where it is copied to. Its methods raise ClientError and CopyError."""
+    """The interface through which the copier writes to a cluster or a backup. Methods raise
+    ClientError and CopyError."""
 
     keeps_generations: bool
-    """A partition that cannot be continued can be copied anew, beside the copy so far."""
+    """Whether a partition that cannot be continued can be copied again beside its old copy. That is
+    true of backups, but not of clusters."""
 
     async def begin(
         self, description: ClusterDescription, positions: dict[SourcePartition, CopyPosition]
     ) -> Mapping[str, CopyFaultCause]:
-        """Prepare for the topics, and put into `positions` what is there and not yet known.
-        Returns why topics cannot be written, by their ids."""
+        """Prepare the target for the described topics, and update `positions` to what it already
+        has.
+
+        Returns, by topic id, why a topic cannot be written.
+        """
 
     async def held(self) -> Collection[str]:
-        """After `begin`: the names of the topics that earlier cycles have copied."""
+        """Return the names of the topics that earlier cycles have copied. Call `begin` first."""
 
     def read_back(self, partition: SourcePartition, position: CopyPosition) -> Read:
-        """See `ReadBack`."""
+        """Return a function that reads batches back from the target's copy of a partition, to
+        compare them with the source."""
 
     async def write(
         self,
         chunks: Mapping[SourcePartition, CopyChunk],
         positions: Mapping[SourcePartition, CopyPosition],
     ) -> Mapping[SourcePartition, CopyFaultCause]:
-        """Make chunks durable that begin at these positions. Returns why some are not."""
+        """Write the chunks durably, each at its partition's position. Returns the cause for each
+        partition that failed."""
 
     async def finish(
         self,
@@ -419,4 +479,5 @@ class CopyTarget(Protocol):
         positions: Mapping[SourcePartition, CopyPosition],
         faults: list[CopyFault],
     ) -> None:
-        """The records up to `positions` are written: write all else."""
+        """Complete a cycle by writing everything other than records, such as group offsets and
+        ACLs. The records up to `positions` are already written."""

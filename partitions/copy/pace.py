@@ -1,4 +1,4 @@
-"""Limits the rate of a copy."""
+"""Limits the bytes per second that a backup, restore or mirror transfers."""
 
 from __future__ import annotations
 
@@ -6,16 +6,16 @@ from partitions.client import Network
 
 
 class CopyPace:
-    """Lets bytes pass at a rate. An idle time saves up at most a second."""
+    """A rate limiter for copied bytes. Idle time earns a burst of at most one second's worth."""
 
     def __init__(self, network: Network, bytes_per_second: int | None) -> None:
         self._network = network
         self._rate = bytes_per_second
         self._paid_s = network.now_s()
-        """The time at which the rate allows the bytes so far."""
+        """The time by which the rate limit allows all bytes that were transferred so far."""
 
     async def pay(self, size: int) -> None:
-        """Wait until the rate allows these bytes."""
+        """Account for `size` transferred bytes, and sleep as long as the rate limit requires."""
         if self._rate and size:
             now_s = self._network.now_s()
             self._paid_s = max(self._paid_s, now_s - 1) + size / self._rate

@@ -1,10 +1,11 @@
-"""Object stores, for tiered storage and for backups.
+"""Access to object stores, for tiered storage and for backups.
 
-`seam` is what their users see: requests whose results are callbacks on the event loop. Simulations
-implement it in `partitions.testing.object_store`. The other modules are the real stores.
-
-An `ObjectStoreBackend` has the operations as functions that block: `folder` for `file://`, and
-`cloud` for S3, GCS and Azure, through obstore. `threads` runs them on threads of their own, gives
-each a time limit, and brings the results to the event loop. `cloud_errors` says what a failure
-means, without credentials.
+seam          the interface `ObjectStore`, whose results are callbacks on the event loop;
+              simulations implement it in `partitions.testing.object_store`
+backend       the interface `ObjectStoreBackend`: the same operations as blocking calls
+folder        the backend for `file://`
+cloud         the backend for S3, GCS and Azure, through the library obstore
+cloud_errors  turns obstore's failures into messages without credentials
+uploads       detects stalled uploads to the clouds
+threads       implements `ObjectStore` by running a backend in threads, with timeouts
 """

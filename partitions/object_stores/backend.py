@@ -1,4 +1,4 @@
-"""The operations of an object store as functions that block."""
+"""Defines the operations of an object store as blocking calls, which run in worker threads."""
 
 from __future__ import annotations
 
@@ -9,31 +9,39 @@ from partitions.object_stores.seam import ObjectListing
 
 
 class ObjectStoreBackend(Protocol):
-    """Many threads call it at the same time. Methods raise ObjectStoreError, and otherwise do what
-    `ObjectStore` promises."""
+    """A blocking client of an object store, which many threads may call concurrently.
+
+    Methods raise ObjectStoreError, and otherwise keep the promises of `ObjectStore`.
+    """
 
     def put(
         self, key: str, size: int, parts: Iterator[bytes], goes_on: Callable[[], None] = ...
     ) -> None:
-        """If `parts` raises an exception, nothing stays in the store. `goes_on` renews the time
-        limit, and is called while the upload makes progress."""
+        """Write an object of `size` bytes from `parts`. If `parts` raises an exception, nothing
+        stays in the store.
+
+        `goes_on` is called whenever the upload makes progress, so that the caller can extend its
+        timeout.
+        """
 
     def get(
         self, key: str, position: int, length: int, goes_on: Callable[[], None] | None = None
     ) -> bytes:
-        """Read a range. With `goes_on`, it has no time limit, and calls that as bytes arrive."""
+        """Read up to `length` bytes of an object from `position`. If `goes_on` is given, it is
+        called as bytes arrive, and the backend sets no overall timeout."""
 
     def copy(self, source: str, key: str) -> None:
-        """A second object."""
+        """Copy the object `source` to `key` within the store."""
 
     def list(self, folder: str, after: str) -> ObjectListing:
-        """A page."""
+        """Return one page of the objects below `folder` whose keys are greater than `after`."""
 
     def folders(self, folder: str) -> tuple[str, ...]:
-        """The names of folders."""
+        """Return the names of the folders directly in `folder`, sorted."""
 
     def delete(self, keys: Sequence[str]) -> None:
-        """Remove objects. One that the store refuses to remove stops no other."""
+        """Delete objects. If the store refuses to delete one, the others are still deleted."""
 
     def is_versioned(self, key: str) -> bool | None:
-        """Would this object stay as a noncurrent version? None if the store does not tell."""
+        """Return whether deleting this object would leave a noncurrent version, or None if the
+        store does not reveal that."""

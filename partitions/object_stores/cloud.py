@@ -1,13 +1,13 @@
-"""`s3://`, `gs://` and `az://`, through obstore.
+"""The object store backend for `s3://`, `gs://` and `az://`, built on the library obstore.
 
-The library reads the clouds' usual variables, signs requests, and follows the pages of listings. It
-repeats a request after 408, 429 and 5xx, after an error inside a response of 200, and after a
-broken connection, with growing pauses. It aborts an upload in parts that fails. Parts that a killed
-process or a stalled upload leaves are only removed by the bucket's own rule.
+The library reads the clouds' usual environment variables, signs requests, and pages through
+listings. It retries with backoff after 408, 429 and 5xx, after an error inside a response of 200,
+and after a broken connection. It aborts a multipart upload that fails. Parts that a killed process
+or a stalled upload leaves are only removed by a lifecycle rule of the bucket.
 
 S3 verifies each upload against its SHA-256 or another checksum. The library sends none to GCS and
-Azure, so there an upload is read back. A bucket with Object Lock also wants the checksum in a
-header that not all stores know, so that is sent once the bucket has asked for it.
+Azure, so there an upload is read back. A bucket with Object Lock also requires the checksum in a
+header that not all stores support, so that header is only sent once the bucket has demanded it.
 """
 
 from __future__ import annotations
@@ -61,15 +61,16 @@ if TYPE_CHECKING:
 
 PARTS_AT_ONCE = 2
 RETRIES = 4
-"""With the pauses below they take up to 3 s, so that a proof can name the cause."""
+"""The library retries a request this many times. With their backoff, the retries take up to 3 s, so
+that a check of the store gets the real error rather than a timeout."""
 SMALL_BYTES = 16 * 1024
-"""An upload of up to this size is sent at once on any link, so it needs no watch."""
+"""An upload of up to this size is sent at once on any network, so it is not watched for stalls."""
 PROGRESS_BYTES = 256 * 1024
 """A download reports its progress in steps of this size."""
 _NEVER = timedelta(days=365)
 COPY_TIMEOUT = timedelta(minutes=10)
 COPY_PAUSES_S = 0.1, 5.0
-"""The first and the longest one, between two looks at a pending copy."""
+"""The first and the longest pause between two polls of a pending copy in Azure."""
 _NAMES = {"s3": "S3", "gs": "GCS", "az": "Azure"}
 _ENDPOINT_VARIABLES = {
     "s3": ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"),
@@ -80,7 +81,7 @@ Store = S3Store | GCSStore | AzureStore
 
 
 class Cloud:
-    """An `ObjectStoreBackend`."""
+    """Implements `ObjectStoreBackend` for a bucket in S3, GCS or Azure."""
 
     def __init__(
         self,
@@ -89,7 +90,8 @@ class Cloud:
         timeout_ms: int,
         names: InputNames = BROKER_INPUTS,
     ) -> None:
-        """`given`: the settings `remote.log.storage.*`, by the rest of their names."""
+        """Create the clients, without sending a request. `given` has the settings
+        `remote.log.storage.*`, keyed by their names without that prefix."""
         endpoint = given["endpoint"] or _endpoint_of_environment(url.scheme)
         self._server = endpoint or _NAMES[url.scheme]
         self._start = f"{url.path}/" if url.path else ""
@@ -117,7 +119,8 @@ class Cloud:
         parts: Iterator[bytes],
         goes_on: Callable[[], None] = lambda: None,
     ) -> None:
-        """One request, or an upload in parts of equal size, as R2 demands."""
+        """Upload an object in one request, or in parts of equal size, as Cloudflare R2 requires. In
+        GCS and Azure it is then read back and verified."""
         sent: list[tuple[int, int]] = []
 
         def noted(part: bytes) -> bytes:
@@ -155,7 +158,11 @@ class Cloud:
     def _upload(
         self, key: str, size: int, parts: Iterable[bytes], goes_on: Callable[[], None]
     ) -> None:
-        """The last attempt waits longer: a proxy may have taken the bytes, and pass them on."""
+        """Send an object, and raise ObjectStoreStalled if that makes no progress.
+
+        The last attempt waits longer, because a proxy may have accepted the bytes and still be
+        forwarding them.
+        """
         path, is_multipart = self._start + key, size > PART_BYTES
         with self._errors():
             if size <= SMALL_BYTES:
@@ -181,7 +188,8 @@ class Cloud:
     def get(
         self, key: str, position: int, length: int, goes_on: Callable[[], None] | None = None
     ) -> bytes:
-        """A range. Stores refuse one that begins at the end, and so any of an empty object."""
+        """Read a byte range of an object. Stores reject a range that begins at the object's end, as
+        any range of an empty object does, and that gives empty bytes."""
         with self._errors(key):
             try:
                 if goes_on is not None and length > SMALL_BYTES:
@@ -203,15 +211,19 @@ class Cloud:
         return b"".join(parts)
 
     def copy(self, source: str, key: str) -> None:
-        """The store copies. S3 does so up to 5 GB, which is more than a segment."""
+        """Copy an object on the server. S3 supports that up to 5 GB, which is more than a
+        segment."""
         with self._errors(source):
             self._copier.copy(self._start + source, self._start + key)
         if self._scheme == "az":
             self._await_copy(source, key)
 
     def _await_copy(self, source: str, key: str) -> None:
-        """Azure may answer while the copy is pending, and the library does not tell. Until it is
-        finished, and if it fails, the new object is empty."""
+        """Poll until a copy in Azure has the size of its source.
+
+        Azure may respond while the copy is pending, and the library does not report that. The new
+        object is empty until the copy has finished, and stays empty if it fails.
+        """
         give_up_s = time.monotonic() + COPY_TIMEOUT.total_seconds()
         backoff = Backoff(*COPY_PAUSES_S)
         with self._errors(source):
@@ -227,7 +239,8 @@ class Cloud:
             time.sleep(backoff.next())
 
     def list(self, folder: str, after: str) -> ObjectListing:
-        """The library follows the store's pages, also short and empty ones, until ours is full."""
+        """Return one page of the objects below `folder` after the key `after`. The store's own
+        pages, which may be short or empty, are joined until it is full."""
         offset = self._start + after if after else None
         found: list[ObjectInfo] = []
         with self._errors():
@@ -246,7 +259,8 @@ class Cloud:
         return ObjectListing(tuple(found[:PAGE_OBJECTS_MAX]), len(found) > PAGE_OBJECTS_MAX)
 
     def folders(self, folder: str) -> tuple[str, ...]:
-        """Return the common prefixes. A server that ignores the delimiter sends all objects."""
+        """Return the names of the folders directly in `folder`, sorted. That also works with a
+        server that ignores the delimiter and lists all objects."""
         path = (self._start + folder).rstrip("/")
         with self._errors():
             found = self._store.list_with_delimiter(path or None)
@@ -256,8 +270,11 @@ class Cloud:
         return tuple(sorted(filter(is_key, names)))
 
     def delete(self, keys: Sequence[str]) -> None:
-        """With GCS and Azure, the library stops at an object that is missing or retained: then each
-        key is tried alone. S3 goes on by itself."""
+        """Delete objects in one request if possible.
+
+        With GCS and Azure, the library stops at an object that is missing or retained, so then each
+        key is deleted singly. S3 continues by itself.
+        """
         if not keys:
             return
         try:
@@ -280,7 +297,8 @@ class Cloud:
             raise refusal
 
     def is_versioned(self, key: str) -> bool | None:
-        """GCS gives every object a generation, with or without versioning."""
+        """Return whether the bucket keeps versions of this object. GCS gives None, because its
+        objects have generations even without versioning."""
         if self._scheme == "gs":
             return None
         with self._errors(key):
@@ -298,14 +316,19 @@ class Cloud:
             raise found from None
 
     def _is_unlisted(self, key: str) -> bool:
-        """Not every store gives its 404 a code. A gateway that has lost it sends no listing."""
+        """Return whether a listing confirms that the object does not exist.
+
+        Not every store gives its 404 an error code, and a gateway that cannot reach the store also
+        sends 404. But such a gateway cannot send a listing.
+        """
         page = self.list(key.rpartition("/")[0], key[:-1])
         keys = [each.key for each in page.objects]
         return key not in keys and (not page.more or keys[-1] > key)
 
 
 def _variable(name: str) -> str:
-    """Without the line end that a file has left, which the library would send, or panic at."""
+    """Return an environment variable without surrounding whitespace. The library would send a
+    trailing newline from a file, or panic at it."""
     value = os.environ.get(name, "").strip()
     if not value.isprintable():
         raise ObjectStoreDenied(
@@ -345,8 +368,8 @@ def _connect(
     silence: timedelta,
     checksum: str = "",
 ) -> Store:
-    """The library's client. This sends nothing. An attempt without a response for the time
-    `silence` is repeated."""
+    """Create an obstore client, without sending a request. It retries an attempt that gets no
+    response for the time `silence`."""
     client: ClientConfig = {
         "allow_http": endpoint.startswith("http://"),
         "timeout": timeout,
@@ -404,8 +427,11 @@ def _authorities(path: str) -> str:
 
 
 def _s3(given: Mapping[str, str], endpoint: str) -> S3Config:
-    """The store verifies the SHA-256 in the signature. An operator who saves that processor time
-    gets a cheaper checksum, which not all stores know."""
+    """Return obstore's configuration for S3.
+
+    S3 verifies uploads by the SHA-256 in the signature. If an operator turns that off to save CPU
+    time, a cheaper checksum is sent, which not all stores support.
+    """
     config: S3Config = {}
     is_unsigned = _variable("AWS_UNSIGNED_PAYLOAD").lower() in ("1", "true", "on", "yes", "y")
     if is_unsigned and not _variable("AWS_CHECKSUM_ALGORITHM"):
@@ -426,7 +452,11 @@ def _s3(given: Mapping[str, str], endpoint: str) -> S3Config:
 
 
 def _s3_credentials(given: Mapping[str, str]) -> Callable[[], S3Credential] | None:
-    """Those of the settings. As plain options, the library would add the variables' token."""
+    """Return a provider of the S3 keys in the settings, or None if there are none.
+
+    If the keys were passed as plain options, the library would combine them with a session token
+    from the environment.
+    """
     key, secret = given["access.key"], given["secret.key"]
     if bool(key) != bool(secret):
         raise ObjectStoreDenied(_UNUSABLE["s3"])

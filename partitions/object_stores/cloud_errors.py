@@ -1,8 +1,9 @@
-"""What a failure of obstore means, as a sentence.
+"""Translates the exceptions of the library obstore into `ObjectStoreError`s that contain no
+credentials.
 
 The library's text has the request's URL, which may hold a signature, and the server's response,
-which may repeat the access key. So nothing is taken from it but the status, the store's code of the
-error, and which of a few known causes it names.
+which may repeat the access key. So only three things are taken from it: the HTTP status, the
+store's error code, and which of a few known causes it names.
 """
 
 from __future__ import annotations
@@ -29,7 +30,8 @@ _OF_CREDENTIALS = re.compile(
 _EMPTY_RANGE = re.compile(r'StartTooLarge|"bytes 0--1/0"')
 _OF_CHECKSUMS = re.compile(r"content-?md5|x-amz-checksum|object lock", re.IGNORECASE)
 _NO_OBJECT = re.compile(r"NoSuchKey|BlobNotFound|specified blob does not exist|\(code: 404\)")
-"""The last is how Azure answers for one key of several."""
+"""Matches the errors for a missing object. The last alternative is Azure's response for one key of
+a batch."""
 _RETAINED = re.compile(r"BlobImmutableDue|blob is immutable|RetentionPolicyNotMet|WORM protected")
 _NO_BUCKET = ("NoSuchBucket", "ContainerNotFound")
 _REGION = "the bucket is in another region: set {names.region}"
@@ -63,19 +65,20 @@ _CAUSES = (
         "its response is not a listing: is the endpoint right?",
     ),
 )
-"""Words in the library's text, which has no code for these failures, with our error for each."""
+"""Maps words in obstore's error text, for failures that have no code, to our error class and
+message."""
 _PASSING = (HTTPStatus.REQUEST_TIMEOUT, HTTPStatus.CONFLICT, HTTPStatus.TOO_MANY_REQUESTS)
 _THROTTLED = ("SlowDown", "ServerBusy", "Throttling", "ThrottlingException", "RequestLimitExceeded")
 _PASSING_CODES = ("RequestTimeout", "NoSuchUpload", "IDPCommunicationError", *_THROTTLED)
 
 
 class ChecksumWanted(ObjectStoreDenied):
-    """The bucket takes no upload without a checksum in a header, as with Object Lock."""
+    """The bucket rejects uploads without a checksum header, as one with Object Lock does."""
 
 
 class Unexplained404(ObjectStoreUnavailable):
-    """A 404 without the store's code for a missing object, as gateways send while they have no
-    route to the store."""
+    """The response was a 404 without the store's code for a missing object. Gateways send that
+    while they have no route to the store."""
 
 
 def missing(key: str) -> ObjectMissing:
@@ -88,14 +91,16 @@ def _is_passing(status: int, code: str) -> bool:
 
 
 def _status_of(error: Exception) -> int:
-    """The status of the response, or 0."""
+    """Return the HTTP status in an exception of obstore, or 0 if it has none."""
     found = _STATUS.search(str(error))
     return int(found[1]) if found else 404 if isinstance(error, FileNotFoundError) else 0
 
 
 def is_past_the_end(error: Exception) -> bool:
-    """Does the range begin where the object ends, or later? For the first, Azurite sends an empty
-    range, which the library refuses."""
+    """Return whether a read failed because its range begins at or after the object's end.
+
+    For a range exactly at the end, Azurite sends an empty range, which the library rejects.
+    """
     is_refused = _status_of(error) == HTTPStatus.REQUESTED_RANGE_NOT_SATISFIABLE
     return is_refused or _EMPTY_RANGE.search(str(error)) is not None
 
@@ -103,7 +108,8 @@ def is_past_the_end(error: Exception) -> bool:
 def explained(
     error: Exception, server: str, key: str = "", names: InputNames = BROKER_INPUTS
 ) -> ObjectStoreError:
-    """`server` is how a sentence names the store, and `key` the object that had to exist."""
+    """Translate an exception of obstore into our error. `server` names the store in the message,
+    and `key` is the object that had to exist, if any."""
     text, status = str(error), _status_of(error)
     found = _CODE.search(text)
     code = found[1] if found else ""

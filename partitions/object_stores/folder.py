@@ -1,7 +1,9 @@
-"""`file://`: objects as files in a folder that all brokers share.
+"""The object store backend for `file://`, which keeps objects as files in a folder that all brokers
+share.
 
-A file is written under a name that no key has, synced, and renamed; then its directory and those
-above it are synced. The folder itself is never created: it may be a mount that is missing.
+A file is written under a temporary name that is not a valid key, synced, and renamed. Then its
+directory and those above it are synced. The root folder is never created, because its absence may
+mean a missing mount.
 """
 
 from __future__ import annotations
@@ -31,29 +33,31 @@ from partitions.object_stores.seam import (
 from raftlog.disk.fs import OsFileSystem
 
 UNFINISHED = "~"
-"""The name of a file that is being written begins with this."""
+"""The temporary name of a file that is still being written begins with this character, which no key
+contains."""
 ABANDONED_S = 3600
-"""A listing removes such a file when nothing was written to it for this time."""
+"""A listing deletes an unfinished file that has not been written to for this many seconds."""
 _DENIED = (errno.EACCES, errno.EPERM, errno.EROFS, errno.ENOTDIR)
 _ATTEMPTS = 5
 TICK_S, COARSE_TICK_S = 0.02, 2.0
-"""Changes within this time may leave a directory's times as they are. The second value is for file
-systems that store whole seconds."""
+"""Two changes within this time may give a directory the same timestamps. The second value is for
+file systems that store whole seconds."""
 _SCANS_MAX = 16
 
 
 class _Scan(NamedTuple):
-    """The names in a large directory, which the next page uses if nothing has changed."""
+    """Caches the names in a large directory, for the next page of a listing."""
 
     version: tuple[int, int, int]
     since_s: float
-    """This is when the version was first seen."""
+    """The monotonic time at which this version of the directory was first seen."""
     names: Sequence[str] | None
-    """It is None if a further change could still have got the same version."""
+    """The sorted names, or None while the version is so recent that a further change might not
+    alter the directory's timestamps."""
 
 
 class Folder:
-    """An `ObjectStoreBackend`."""
+    """Implements `ObjectStoreBackend` with files below a root folder, which must exist."""
 
     def __init__(self, root: str, *, sync: bool = True) -> None:
         self._root = Path(root)
@@ -69,7 +73,7 @@ class Folder:
         parts: Iterator[bytes],
         goes_on: Callable[[], None] = lambda: None,
     ) -> None:
-        """Write a file, durably."""
+        """Write an object as a file, atomically and durably."""
         folder = key.rpartition("/")[0]
         unfinished = f"{folder}/{UNFINISHED}{secrets.token_hex(16)}".lstrip("/")
         with self._errors():
@@ -93,7 +97,8 @@ class Folder:
             self._fs.sync_directory("")
 
     def _create(self, name: str) -> None:
-        """A removal of its last file takes a directory away, at any moment."""
+        """Create an empty file and its directories. It retries, because a concurrent `delete` may
+        remove an empty directory at any moment."""
         for left in reversed(range(_ATTEMPTS)):
             try:
                 for above in reversed(Path(name).parents[:-1]):
@@ -109,7 +114,7 @@ class Folder:
     def get(
         self, key: str, position: int, length: int, goes_on: Callable[[], None] | None = None
     ) -> bytes:
-        """A range of a file."""
+        """Read up to `length` bytes of an object's file, from `position`."""
         parts = []
         with self._errors(key), open(f"{self._root}/{key}", "rb", buffering=0) as file:
             file.seek(position)
@@ -122,19 +127,21 @@ class Folder:
         return b"".join(parts)
 
     def copy(self, source: str, key: str) -> None:
-        """A copy of the bytes: a link would change the source's inode."""
+        """Copy an object's bytes to a new file. A hard link is not used, because it would change
+        the source's inode."""
         with self._errors(source), (self._root / source).open("rb") as file:
             size = os.fstat(file.fileno()).st_size
             self.put(key, size, iter(partial(file.read, PART_BYTES), b""))
 
     def list(self, folder: str, after: str) -> ObjectListing:
-        """A page of files."""
+        """Return one page of the files below `folder` whose keys are greater than `after`."""
         with self._errors():
             found = tuple(islice(self._walk(folder, after), PAGE_OBJECTS_MAX + 1))
         return ObjectListing(found[:PAGE_OBJECTS_MAX], len(found) > PAGE_OBJECTS_MAX)
 
     def _walk(self, folder: str, after: str) -> Iterator[ObjectInfo]:
-        """In the order of keys, in which `a.b` is before `a/b`."""
+        """Yield the objects below `folder` after the key `after`, in the order of their keys, in
+        which `a.b` precedes `a/b`."""
         start = f"{folder}/"
         names = self._names(folder)
         at = bisect_left(names, after[len(start) :].partition("/")[0] * after.startswith(start))
@@ -158,12 +165,13 @@ class Folder:
         self._scans.pop(folder, None)
 
     def folders(self, folder: str) -> tuple[str, ...]:
-        """The directories."""
+        """Return the names of the directories directly in `folder`, sorted."""
         with self._errors():
             return tuple(sorted([name[:-1] for name in self._scan(folder) if name.endswith("/")]))
 
     def _names(self, folder: str) -> Sequence[str]:
-        """Scan a directory, unless it is as it was for the page before."""
+        """Return a directory's sorted names, from the cache if it is unchanged since the previous
+        page."""
         try:
             descriptor = os.open(self._root / folder, os.O_RDONLY)  # NFS then asks its server.
         except FileNotFoundError:
@@ -188,7 +196,8 @@ class Folder:
         return names
 
     def _scan(self, folder: str) -> Sequence[str]:
-        """Return the names in order, those of directories with `/`. Abandoned files are removed."""
+        """Return a directory's sorted names, with `/` after those of directories, and delete
+        abandoned unfinished files."""
         names = []
         try:
             with os.scandir(self._root / folder) as entries:
@@ -223,7 +232,7 @@ class Folder:
                 raise refusal
 
     def is_versioned(self, key: str) -> bool:
-        """A removed file is gone."""
+        """Return False, because a file system keeps no versions of deleted files."""
         return False
 
     def _check_root(self) -> None:

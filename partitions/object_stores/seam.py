@@ -1,12 +1,14 @@
-"""The seam of object stores: what the broker asks of S3, GCS, Azure, a folder or a simulation.
+"""Defines the interface through which the broker uses S3, GCS, Azure, a folder or a simulated
+object store.
 
-Rules of every store:
-- Methods are called on the event loop, and return at once. `done` is called on the loop, exactly
-  once, never before the method has returned, and within a time limit.
-- `done` gets the result or a `ObjectStoreError`. Its text is a sentence without credentials.
-- An object is visible completely or not at all, and durable when `done` reports success. A write
-  or a removal that has failed may still take effect, also much later.
-- Requests end in any order. Those of consumers never wait behind the others.
+Every implementation keeps these rules:
+
+- Methods are called on the event loop, and return at once. The callback `done` is called on the
+  loop, exactly once, never before the method has returned, and within a timeout.
+- `done` gets the result or an `ObjectStoreError`, whose message contains no credentials.
+- An object is visible completely or not at all, and is durable when `done` reports success. A write
+  or a deletion that has failed may still take effect, even much later.
+- Requests complete in any order. Reads for consumers never wait behind other requests.
 - Keys are relative to the cluster's URL, with `/` between their parts (`is_key`).
 """
 
@@ -20,7 +22,8 @@ from typing import NamedTuple, Protocol
 from raftlog.tasks import Call
 
 PAGE_OBJECTS_MAX = 1000
-"""Objects in a page of a listing, and keys in one removal: S3's limit of both."""
+"""A page of a listing has at most this many objects, and a deletion at most this many keys. Both
+are S3's limits."""
 PART_BYTES = 8 * 1024 * 1024
 """Content is read in parts of this size. S3 takes up to 10,000 parts, of at least 5 MiB."""
 GET_BYTES_MAX = 256 * 1024 * 1024
@@ -30,23 +33,24 @@ _PART = re.compile(r"[A-Za-z0-9._=+-]{1,255}")
 
 
 def is_key(key: str) -> bool:
-    """Can all stores take this as a key, or as a folder's name, without escaping it?"""
+    """Return whether all supported stores accept the string as a key or a folder's name without
+    escaping."""
     return len(key) <= KEY_CHARACTERS_MAX and all(
         _PART.fullmatch(part) and part not in (".", "..") for part in key.split("/")
     )
 
 
 class ObjectStoreError(Exception):
-    """A request has failed. One of the classes below."""
+    """A request to an object store has failed. Only subclasses are raised."""
 
 
 class ObjectMissing(ObjectStoreError):
-    """The store has answered that there is no such object."""
+    """The object store has responded that the requested object does not exist."""
 
 
 class ObjectStoreDenied(ObjectStoreError):
-    """An operator has to act: the credentials, the permissions, the bucket or the settings are
-    wrong."""
+    """The request failed because the credentials, permissions, bucket or settings are wrong. An
+    operator has to fix that."""
 
 
 class ObjectStoreUnavailable(ObjectStoreError):
@@ -54,39 +58,43 @@ class ObjectStoreUnavailable(ObjectStoreError):
 
 
 class ObjectStoreStalled(ObjectStoreUnavailable):
-    """The request has made no progress, although it was given time and was repeated."""
+    """A request to the object store has made no progress, even after waiting and retrying."""
 
 
 class ContentFailed(ObjectStoreError):
-    """What was to be uploaded could not be read. `__cause__` says why."""
+    """The local data for an upload could not be read. `__cause__` has the original error."""
 
 
 class Content(Protocol):
-    """The bytes of an object that is to be written."""
+    """Supplies the bytes of an object that is to be uploaded."""
 
     @property
     def size(self) -> int:
-        """The length of the object."""
+        """Return the object's length in bytes."""
 
     def read(self, position: int, length: int) -> bytes:
-        """Exactly these bytes. It runs on a thread of the store and may block. The parts are read
-        once each, in their order. Any exception ends the upload, and leaves no object."""
+        """Return exactly `length` bytes from `position`.
+
+        It runs in a worker thread, and may block. Each part is read once, in order. Any exception
+        aborts the upload, and leaves no object.
+        """
 
 
 class BytesContent:
-    """Content that is in memory."""
+    """Implements `Content` for an upload of bytes that are already in memory."""
 
     def __init__(self, data: bytes) -> None:
         self.size = len(data)
         self._data = data
 
     def read(self, position: int, length: int) -> bytes:
-        """A slice."""
+        """Return `length` bytes of the data from `position`."""
         return self._data[position : position + length]
 
 
 def read_part(content: Content, position: int, length: int) -> bytes:
-    """For stores: a part of `content`, or ContentFailed."""
+    """Read one part of an upload's content. Raises ContentFailed if the read fails or returns too
+    few bytes."""
     try:
         data = content.read(position, length)
     except Exception as error:
@@ -97,12 +105,12 @@ def read_part(content: Content, position: int, length: int) -> bytes:
 
 
 class ObjectInfo(NamedTuple):
-    """An object in a listing."""
+    """Describes one object in a listing of an object store."""
 
     key: str
     size: int
     modified_ms: int
-    """By the store's clock."""
+    """The time of the object's last modification, by the object store's clock."""
 
 
 class ObjectListing(NamedTuple):
@@ -110,7 +118,8 @@ class ObjectListing(NamedTuple):
 
     objects: tuple[ObjectInfo, ...]
     more: bool
-    """Ask again, after the last key. Only this says so: a page may be short, but never empty."""
+    """Whether more objects follow, which are listed by passing this page's last key. A short page
+    does not mean the end, and a page with `more` is never empty."""
 
 
 Done = Callable[[ObjectStoreError | None], None]
@@ -120,40 +129,49 @@ OnFolders = Callable[[tuple[str, ...] | ObjectStoreError], None]
 
 
 class ObjectUpload(Protocol):
-    """A `put` that has not ended."""
+    """A handle with which a running `ObjectStore.put` can be cancelled."""
 
     def cancel(self) -> None:
-        """Stop after the current part. `done` is still called; the object may exist."""
+        """Stop the upload after its current part. Its callback is still called, and the object may
+        exist afterwards."""
 
 
 class ObjectStore(Protocol):
-    """A bucket, or a part of one."""
+    """Gives non-blocking access to the objects below one URL: a bucket, or a prefix in one."""
 
     def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
-        """Write an object, part by part. It replaces one with the same key."""
+        """Upload an object part by part, replacing any object with the same key."""
 
     def get(
         self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
     ) -> None:
-        """Read up to `length` bytes: fewer, or none, only where the object ends. `background`: no
-        consumer waits for them."""
+        """Read up to `length` bytes from `position`. The result is only shorter where the object
+        ends.
+
+        `background` means that no consumer waits for the bytes.
+        """
 
     def copy(self, source: str, key: str, done: Done) -> None:
-        """Write the object `source` as `key` too, inside the store."""
+        """Copy the object `source` to `key`, inside the store."""
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
-        """A page of the objects at any depth below `folder` (no `/` at its end), whose keys are
-        greater than `after`. A folder that does not exist is empty."""
+        """List one page of the objects at any depth below `folder` whose keys are greater than
+        `after`.
+
+        `folder` has no trailing `/`. A folder that does not exist is empty.
+        """
 
     def folders(self, folder: str, done: OnFolders) -> None:
-        """The names of the folders directly in `folder`, in order; "" is the top."""
+        """List the names of the folders directly in `folder`, sorted. The empty string is the top
+        level."""
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
-        """Remove up to PAGE_OBJECTS_MAX objects. Missing ones are no error."""
+        """Delete up to PAGE_OBJECTS_MAX objects. A missing object is not an error."""
 
 
 class DeferredUpload:
-    """An `ObjectUpload` that begins after a check, and can be cancelled before that."""
+    """An `ObjectUpload` that only starts when `begin` is called, after some check, and that can be
+    cancelled before then."""
 
     def __init__(self, key: str, content: Content, done: Done) -> None:
         self._request = key, content, done
@@ -161,7 +179,7 @@ class DeferredUpload:
         self._begun: ObjectUpload | None = None
 
     def begin(self, store: ObjectStore) -> None:
-        """The check has passed."""
+        """Start the upload to `store`, or fail its callback if it was cancelled while it waited."""
         key, content, done = self._request
         if self._is_cancelled:
             done(ObjectStoreUnavailable("the upload was cancelled"))
@@ -169,13 +187,13 @@ class DeferredUpload:
             self._begun = store.put(key, content, done)
 
     def cancel(self) -> None:
-        """See `ObjectUpload`."""
+        """Cancel the upload, whether or not it has begun."""
         self._is_cancelled = True
         if self._begun is not None:
             self._begun.cancel()
 
 
 async def page_of(store: ObjectStore, folder: str, after: str) -> tuple[list[str], bool]:
-    """The keys of a page of a listing, and whether there are more."""
+    """Return the keys of one page of a listing, and whether more follow."""
     page = await Call[ObjectListing](partial(store.list, folder, after))
     return [each.key for each in page.objects], page.more

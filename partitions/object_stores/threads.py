@@ -1,9 +1,10 @@
-"""Runs the requests to object stores on threads that do nothing else.
+"""Runs the blocking requests to object stores in dedicated threads, and delivers their results to
+the event loop.
 
-Each kind of work has a thread pool, so that none can take the threads of another, or those of
-consumers. A request that exceeds its time limit fails at once. Its thread counts as busy until it
-returns, so a store that hangs takes a bounded number. Nobody waits for these threads when the
-process ends.
+Each kind of request has its own thread pool, so that none can starve another, or the reads of
+consumers. A request that exceeds its timeout fails at once. Its thread counts as busy until it
+returns, so a hanging store ties up a bounded number of threads. The process does not wait for these
+threads when it exits.
 """
 
 from __future__ import annotations
@@ -47,13 +48,15 @@ Job = Callable[[], None]
 WRITERS = UPLOADS_MAX
 COPIERS, REMOVERS, OTHERS = 12, 4, 8
 QUEUED_MAX = 20_000
-"""Requests that wait in one pool."""
+"""At most this many requests wait in one thread pool. Further ones fail at once."""
 COPY_TIMEOUTS = 20
-"""A store says nothing until it has copied a whole segment, so a copy has this many time limits."""
+"""A copy's timeout is this multiple of the normal one, because a store sends nothing until it has
+copied a whole segment."""
 
 
 class _Pool:
-    """Threads, and the jobs that wait for one. Its methods run on the event loop."""
+    """A pool of threads with a queue of waiting jobs. Unless noted otherwise, its methods run on
+    the event loop."""
 
     def __init__(self, name: str, threads_max: int) -> None:
         self.threads_max = threads_max
@@ -68,7 +71,7 @@ class _Pool:
         self._start()
 
     def on_loop(self, callback: Job) -> None:
-        """For threads."""
+        """Schedule a callback on the event loop. Worker threads may call this."""
         with suppress(trio.RunFinishedError):
             self._token.run_sync_soon(callback)
 
@@ -96,7 +99,8 @@ class _Pool:
 
 
 class _Request(Generic[Result]):
-    """One operation, from its queue to its callback."""
+    """Tracks one request to an object store from its queue to its callback, and enforces its
+    timeout."""
 
     def __init__(
         self,
@@ -125,7 +129,8 @@ class _Request(Generic[Result]):
         self._is_cancelled = True
 
     def parts(self, content: Content) -> Iterator[bytes]:
-        """On the thread. Each part renews the time limit."""
+        """Yield the parts of an upload, extending the timeout with each. It runs in the worker
+        thread."""
         for position in range(0, content.size or 1, PART_BYTES):
             self.renew()
             if 0 < content.size - PART_BYTES <= position:
@@ -133,7 +138,8 @@ class _Request(Generic[Result]):
             yield read_part(content, position, min(PART_BYTES, content.size - position))
 
     def renew(self) -> None:
-        """On the thread: the transfer makes progress."""
+        """Extend the timeout because the transfer has made progress, or raise if it was cancelled.
+        It runs in the worker thread."""
         if self._is_cancelled:
             raise ObjectStoreUnavailable("the upload was cancelled")
         self._due_us = self._reactor.now_us() + self._limit_us
@@ -170,10 +176,11 @@ class _Request(Generic[Result]):
 
 
 class ObjectStoreThreads:
-    """The thread pools of a process. Make it on the event loop; threads start on demand."""
+    """Holds a process's thread pools for object stores. Create it on the event loop. Threads start
+    on demand."""
 
     def __init__(self, *, sync: bool = True) -> None:
-        """Without `sync`, a folder's files are not made durable."""
+        """Create the pools. If `sync` is False, `file://` stores do not sync their files."""
         self.readers = _Pool("objects-read", READS_MAX)
         self.writers = _Pool("objects-write", WRITERS)
         self.small_writers = _Pool("objects-put", WRITERS)
@@ -183,7 +190,8 @@ class ObjectStoreThreads:
         self._sync = sync
 
     def open(self, url: ObjectStoreUrl, live: LiveSettings, reactor: Reactor) -> ObjectStore:
-        """The store at `url`, reached as the broker's settings say."""
+        """Return the object store at `url`, with the endpoint, credentials and timeout of the
+        broker's settings."""
         timeout_ms = live.integer("remote.log.storage.request.timeout.ms")
         connect = connector(url, live, sync=self._sync)
         readers = partial(live.integer, "remote.log.reader.threads")
@@ -193,7 +201,8 @@ class ObjectStoreThreads:
 def connector(
     url: ObjectStoreUrl, live: LiveSettings, *, sync: bool = True
 ) -> Callable[[], ObjectStoreBackend]:
-    """A function that makes the backend for `url`. It blocks, and raises ObjectStoreError."""
+    """Return a function that creates the backend for `url`. That function blocks, and raises
+    ObjectStoreError."""
     if url.scheme == "file":
         return partial(_folder, url.path, live.optional_text("log.dirs"), sync)
     given = {
@@ -220,7 +229,8 @@ def _cloud(url: ObjectStoreUrl, given: dict[str, str], timeout_ms: int) -> Objec
 
 
 class ThreadedObjectStore:
-    """An `ObjectStore` on an `ObjectStoreBackend`, which the first request makes, on its thread."""
+    """Implements `ObjectStore` by calling a blocking backend in worker threads. The first request
+    creates the backend, in its thread."""
 
     def __init__(
         self,
@@ -239,7 +249,8 @@ class ThreadedObjectStore:
         self._connected: ObjectStoreBackend | None = None
 
     def put(self, key: str, content: Content, done: Done) -> ObjectUpload:
-        """See `ObjectStore`. What fits into a part does not wait behind whole segments."""
+        """Start an upload. Objects of one part have their own thread pool, so that they do not wait
+        behind whole segments."""
         threads = self._threads
         pool = threads.writers if content.size > PART_BYTES else threads.small_writers
         request = _Request[None](self._reactor, pool, self._limit_us, done)
@@ -251,7 +262,8 @@ class ThreadedObjectStore:
     def get(
         self, key: str, position: int, length: int, done: OnBytes, *, background: bool = False
     ) -> None:
-        """See `ObjectStore`."""
+        """Start a read of a byte range. Reads for consumers have their own thread pool, which
+        `background` reads do not use."""
         self._threads.readers.threads_max = min(self._readers(), READS_MAX)
         pool = self._threads.others if background else self._threads.readers
         request = _Request[bytes](self._reactor, pool, self._limit_us, done)
@@ -259,21 +271,21 @@ class ThreadedObjectStore:
         request.start(lambda: self._for(key).get(key, position, length, goes_on))
 
     def copy(self, source: str, key: str, done: Done) -> None:
-        """See `ObjectStore`."""
+        """Start a copy within the store, with a timeout long enough for a whole segment."""
         limit_us = self._limit_us * COPY_TIMEOUTS
         request = _Request[None](self._reactor, self._threads.copiers, limit_us, done)
         request.start(lambda: self._for(source, key).copy(source, key))
 
     def list(self, folder: str, after: str, done: OnListing) -> None:
-        """See `ObjectStore`."""
+        """Start listing one page of the objects below `folder`, after the key `after`."""
         self._other(lambda: self._for(folder).list(folder, after), done)
 
     def folders(self, folder: str, done: OnFolders) -> None:
-        """See `ObjectStore`."""
+        """Start listing the names of the folders directly in `folder`."""
         self._other(lambda: self._for(*filter(None, [folder])).folders(folder), done)
 
     def delete(self, keys: Sequence[str], done: Done) -> None:
-        """See `ObjectStore`."""
+        """Start deleting the objects with these keys."""
         kept = tuple(keys)
         request = _Request[None](self._reactor, self._threads.removers, self._limit_us, done)
         request.start(lambda: self._for(*kept).delete(kept))
@@ -284,7 +296,8 @@ class ThreadedObjectStore:
         _Request[Result](self._reactor, self._threads.others, self._limit_us, done).start(work)
 
     def _for(self, *keys: str) -> ObjectStoreBackend:
-        """On a thread. No key leads out of the cluster's URL."""
+        """Validate the keys, so that none escapes the cluster's URL, and return the backend. It
+        runs in a worker thread."""
         for key in keys:
             if not is_key(key):
                 raise ObjectStoreDenied(f"{key[:80]!r} is not the key of an object")

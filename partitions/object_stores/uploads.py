@@ -1,8 +1,9 @@
-"""Waits for an upload for as long as it makes progress.
+"""Detects stalled uploads to a cloud's object store, without timing out those that are merely slow.
 
-The library does not tell how much of a request it has sent, and its time limits also run while it
-sends. So this asks the kernel. Which connection has which request is not known: an upload goes on
-while any connection to the store's port is in the middle of sending a request.
+The library obstore does not report how much of a request it has sent, and its timeouts also run
+while it sends. So this module reads the kernel's TCP counters. It cannot tell which connection
+carries which request, so an upload counts as progressing while any connection to the store's port
+is sending a request.
 """
 
 from __future__ import annotations
@@ -16,9 +17,10 @@ from typing import Final
 from raftlog.system.tcp_counts import TcpCounts, has_tcp_counts, tcp_counts
 
 LOOKS: Final = 5
-"""An upload has stalled after this many looks in a row without progress."""
+"""An upload counts as stalled after this many consecutive checks without progress."""
 BLIND_BYTES_PER_SECOND: Final = 8 * 1024
-"""Where the kernel does not tell, an upload gets the time that it needs at this rate."""
+"""Where the kernel has no TCP counters, an upload is given the time that it would need at this
+rate."""
 
 Send = Callable[[AsyncIterator[bytes]], Awaitable[object]]
 
@@ -31,8 +33,11 @@ def send_watched(
     silence_s: float,
     goes_on: Callable[[], None],
 ) -> bool:
-    """Send the parts, and call `goes_on` at each progress. Returns False, and ends the request,
-    after `silence_s` without any. This blocks."""
+    """Upload the parts with `send`, and block until that has finished. `goes_on` is called on each
+    progress.
+
+    After `silence_s` without progress, the request is cancelled, and the result is False.
+    """
     quiet_looks, blind_until_s = 0, 0.0
 
     async def handed_over() -> AsyncIterator[bytes]:
@@ -69,7 +74,8 @@ def send_watched(
 def _is_sending(
     before: dict[str, TcpCounts], now: dict[str, TcpCounts], ports: Collection[int]
 ) -> bool:
-    """A connection that got a response meanwhile serves other requests, and does not count."""
+    """Return whether a connection to one of the ports has sent bytes without receiving any. One
+    that got a response is serving other requests."""
     return any(
         counts.sent > before[name].sent and counts.received == before[name].received
         for name, counts in now.items()
@@ -79,5 +85,6 @@ def _is_sending(
 
 @lru_cache(maxsize=1)
 def _connections(period: float) -> dict[str, TcpCounts]:
-    """Count the bytes of this process's connections, once for all uploads in a period."""
+    """Return the byte counters of this process's TCP connections, cached so that all uploads share
+    one reading per `period`."""
     return tcp_counts()

@@ -1,15 +1,25 @@
-"""Record batches of format version 2: the unit that producers send and the log stores.
+"""Reads and writes record batches of Kafka's format version 2, the unit that producers send and the
+log stores.
 
-On the produce path a batch is cut out of the request (`split_batches`), checked by its header
-and CRC (`validate_batch`) and stamped in place (`stamp`): cost per batch, never per record.
-Single records are read only where the protocol leaves no choice (`iter_records`, `scan`),
-and then with a bound on what compressed data may expand to.
+On the produce path, a batch is cut out of the request (`split_batches`), checked by its header and
+CRC (`validate_batch`), and given its offset in place (`stamp`). That costs time per batch, never
+per record. Single records are only read where the protocol requires it (`iter_records`, `scan`),
+and then with a limit on the decompressed size.
 
-Rules: bytes are hostile; every error is a KafkaError whose code goes to the client and whose text
-names the field. Message sets of magic 0 and 1 are refused. Views are not copies: they keep their
-buffer alive. Timestamps are ms since 1970.
+All input is untrusted. Every error is a KafkaError whose code goes to the client, and whose text
+names the field. Message sets of magic 0 and 1 are refused. Returned views are not copies, so they
+keep their buffer alive. Timestamps are milliseconds since 1970.
 
-Start reading at `header`, which has the layout.
+    header         the layout of a batch's header (start reading here)
+    validation     checks and stamps a produced batch
+    record, batch  encode and decode single records, and whole batches
+    compression    the codecs
+    control        transaction markers
+    scan           checks the records of a produced batch in one fast pass
+    columns        reads keys and positions quickly, for compaction
+    latest_values  reads the last value of each key quickly
+    imported       adapts the batches of another cluster, for restores and mirrors
+    dead_letters   the header names of dead-letter records
 """
 
 from __future__ import annotations

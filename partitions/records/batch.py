@@ -1,7 +1,7 @@
-"""Whole batches: building one from records and reading its records.
+"""Builds record batches from records, and decodes the records of a batch.
 
-Not used by Produce and Fetch, which never decode single records, but for internal topics, timestamp
-look-ups and tests.
+This serves internal topics, timestamp lookups and tests. Produce and Fetch do not use it, because
+they do not decode records into objects.
 """
 
 from __future__ import annotations
@@ -40,11 +40,11 @@ def build_batch(
     leader_epoch: int = -1,
     last_offset_delta: int | None = None,
 ) -> bytearray:
-    """A complete batch with its CRC.
+    """Build a complete batch from records, including its CRC.
 
-    `base_timestamp` is ms since 1970. `last_offset_delta` is for compaction, which keeps a batch's
-    offsets when its last records are removed. Raises ValueError if there are neither records nor
-    `last_offset_delta`.
+    `base_timestamp` is in milliseconds since 1970. `last_offset_delta` is for compaction, which
+    keeps a batch's offsets when its last records are removed. Raises ValueError if there are
+    neither records nor `last_offset_delta`.
     """
     data = bytearray()
     count, last_delta, max_timestamp = 0, -1, base_timestamp
@@ -66,8 +66,8 @@ def build_batch(
 
 
 def encode_batch(header: BatchHeader, records: Buffer, level: int | None = None) -> bytearray:
-    """A batch with these fields and encoded records; they are compressed, and length and CRC
-    computed."""
+    """Build a batch from a header and already encoded records. It compresses the records, and
+    computes the length and the CRC."""
     batch = bytearray(HEADER_BYTES)
     batch += compress(Codec(header.codec), records, level)
     _PUT_HEAD(batch, 0, *header._replace(length=len(batch) - LENGTH_PREFIX_BYTES))
@@ -78,8 +78,11 @@ def encode_batch(header: BatchHeader, records: Buffer, level: int | None = None)
 def find_record(
     batch: Buffer, header: BatchHeader, timestamp_ms: int, low: int
 ) -> tuple[int, int] | None:
-    """(timestamp, offset) of the first record from offset `low` on at or after `timestamp_ms`.
-    Decodes nothing else of the records. Raises the same errors as `iter_records`."""
+    """Return (timestamp, offset) of the first record whose offset is at least `low` and whose
+    timestamp is at least `timestamp_ms`, or None.
+
+    Keys and values are not decoded. Raises the same errors as `iter_records`.
+    """
     data = decompress(header.codec, memoryview(batch)[HEADER_BYTES : header.size])
     wanted = 0 if header.append_time else timestamp_ms - header.base_timestamp
     at = 0
@@ -103,11 +106,11 @@ def find_record(
 def iter_records(
     batch: Buffer, *, max_bytes: int = DECOMPRESSED_BYTES_MAX, errors: str = "strict"
 ) -> Iterator[Record]:
-    """The batch's records in order; decompresses at most `max_bytes`. `errors` is for the
-    names of headers, as in `bytes.decode`.
+    """Yield the batch's records in order, decompressing at most `max_bytes`.
 
-    Header and CRC must be validated already. Raises KafkaError: CORRUPT_MESSAGE,
-    INVALID_RECORD, MESSAGE_TOO_LARGE or UNSUPPORTED_COMPRESSION_TYPE.
+    `errors` says how to treat header names that are not UTF-8, as in `bytes.decode`. The batch's
+    header and CRC must already be validated. Raises KafkaError: CORRUPT_MESSAGE, INVALID_RECORD,
+    MESSAGE_TOO_LARGE or UNSUPPORTED_COMPRESSION_TYPE.
     """
     header = parse_header(batch)
     data = memoryview(batch)[HEADER_BYTES : header.size]

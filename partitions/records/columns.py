@@ -1,8 +1,9 @@
-"""A batch's records as columns, for compaction, which reads every record of a log.
+"""Decodes a batch's records into columns of keys and positions, for compaction, which reads every
+record of a log.
 
-Like `last_values` it is one loop, because a function call would take as long as a record. Only what
-is needed of every record is decoded. Most numbers take one or two bytes; the lowest bit is the sign
-(zigzag).
+The decoder is one inlined loop, because a function call would cost as much as a record. It only
+decodes what is needed of every record. Most varints take one or two bytes, and their lowest bit is
+the sign (zigzag).
 """
 
 from __future__ import annotations
@@ -15,27 +16,28 @@ from partitions.records.record import invalid, read_varint
 from raftlog.types import Buffer
 
 _NULL = 1
-"""The length of a null value, -1, as it is encoded."""
+"""This byte is the zigzag encoding of -1, the length of a null key or value."""
 
 
 class Columns(NamedTuple):
-    """One item for each record."""
+    """Holds a batch's records as parallel lists, each with one item per record."""
 
     data: bytes
-    """All records, decompressed."""
+    """The batch's encoded records, decompressed."""
     keys: list[bytes | None]
     values: list[int]
-    """Positions in the data at which the values begin, with their length."""
+    """The position in `data` of each record's value, starting at its length prefix."""
     ends: list[int]
-    """Positions at which the records end."""
+    """The position in `data` just after each record."""
 
     def tombstones(self) -> list[int]:
-        """The numbers of the records without a value."""
+        """Return the indexes of the records whose value is null."""
         data = self.data
         return [number for number, at in enumerate(self.values) if data[at] == _NULL]
 
     def timestamp(self, number: int) -> int:
-        """A record's timestamp, relative to the batch's base timestamp."""
+        """Return the timestamp of the record with this index, relative to the batch's base
+        timestamp."""
         _, at = read_varint(self.data, self.ends[number - 1] if number else 0)
         return read_varint(self.data, at + 1)[0]
 
@@ -43,7 +45,8 @@ class Columns(NamedTuple):
 def read_columns(
     batch: Buffer, header: BatchHeader, *, max_bytes: int = DECOMPRESSED_BYTES_MAX
 ) -> Columns:
-    """The records of a validated batch. Raises the same errors as `iter_records`."""
+    """Decode the records of a validated batch into columns. Raises the same errors as
+    `iter_records`."""
     data = bytes(decompress(header.codec, memoryview(batch)[HEADER_BYTES : header.size], max_bytes))
     columns = Columns(data, [], [], [])
     try:
@@ -94,6 +97,7 @@ def _read(columns: Columns, count: int) -> int:
 
 
 def _long(data: bytes, at: int) -> tuple[int, int]:
-    """(a number of any size, still in zigzag; the position after it)."""
+    """Read a varint of any length, and return it still zigzag-encoded, with the position after
+    it."""
     value, at = read_varint(data, at)
     return value << 1 if value >= 0 else ~(value << 1), at

@@ -1,8 +1,8 @@
-"""Compression of a batch's records, and decompression with a size limit.
+"""Compresses the records of a batch, and decompresses them with a size limit.
 
-Compressed data is hostile: every decompression has an output limit, and memory grows with the
-actual output, not with the size in a length field. The libraries are imported when a codec is first
-used: a broker that only stores and forwards batches needs none.
+Compressed data is untrusted. So every decompression has an output limit, and memory grows with the
+actual output, not with the size that a length field claims. The libraries are imported when a codec
+is first used, because a broker that only stores and forwards batches needs none.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from partitions.errors import ErrorCode, KafkaError
 from raftlog.types import Buffer
 
 DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024
-"""The default limit of a decompressed batch."""
+"""By default, a batch may decompress to at most this many bytes."""
 
 _GZIP_WINDOW_BITS = 31
 _GZIP_MEMBERS_MAX = 16
@@ -27,7 +27,8 @@ _SNAPPY_RATIO_MAX = 32
 
 _LZ4_MAGIC = b"\x04\x22\x4d\x18"
 _LZ4_INDEPENDENT_BLOCKS = 0x20
-"""A bit of the byte after the magic (LZ4 frame format, FLG)."""
+"""This bit of an LZ4 frame's FLG byte, which follows the magic, says that blocks do not refer to
+earlier ones."""
 
 _XERIAL_MAGIC = b"\x82SNAPPY\x00"
 _XERIAL_HEAD = struct.Struct(">8sii")
@@ -36,7 +37,7 @@ _INT32 = struct.Struct(">i")
 
 
 class Codec(IntEnum):
-    """Attribute bits 0-2 of a batch."""
+    """The compression codecs, numbered as in bits 0-2 of a batch's attributes."""
 
     NONE = 0
     GZIP = 1
@@ -47,7 +48,7 @@ class Codec(IntEnum):
 
 LAST_CODEC = Codec.ZSTD.value
 DEFAULT_LEVELS = {Codec.GZIP: -1, Codec.LZ4: 9, Codec.ZSTD: 3}
-"""Kafka's default levels of the codecs with levels."""
+"""These are Kafka's default compression levels, for the codecs that have levels."""
 
 
 def compress(codec: Codec, data: Buffer, level: int | None = None) -> Buffer:
@@ -71,7 +72,8 @@ def decompress(codec: int, data: Buffer, max_bytes: int = DECOMPRESSED_BYTES_MAX
 
 
 def has_linked_blocks(codec: int, data: Buffer) -> bool:
-    """Is `data` an LZ4 frame whose blocks refer to earlier ones? Java's client refuses those."""
+    """Return whether `data` is an LZ4 frame whose blocks refer to earlier ones, which Kafka's Java
+    client cannot read."""
     return (
         codec == Codec.LZ4
         and len(data) > len(_LZ4_MAGIC)
@@ -107,7 +109,8 @@ def _gzip_compress(data: Buffer, level: int) -> Buffer:
 
 
 def _gzip_decompress(data: Buffer, max_bytes: int) -> Buffer:
-    """One or a few gzip members (RFC 1952, section 2.2); each costs a copy of what follows it."""
+    """Decompress one or more gzip members (RFC 1952, section 2.2). Their number is limited, because
+    each costs a copy of the remaining input."""
     out = bytearray()
     rest: Buffer = data
     for _ in range(_GZIP_MEMBERS_MAX):
@@ -127,7 +130,8 @@ def _gzip_decompress(data: Buffer, max_bytes: int) -> Buffer:
 
 
 def _snappy_compress(data: Buffer) -> Buffer:
-    """The framing of xerial's snappy-java: a header, then blocks with their length."""
+    """Compress in the framing of xerial's snappy-java: a header, then blocks that are prefixed with
+    their length."""
     import cramjam
 
     out = bytearray(_XERIAL_HEAD.pack(_XERIAL_MAGIC, 1, 1))
@@ -140,7 +144,8 @@ def _snappy_compress(data: Buffer) -> Buffer:
 
 
 def _snappy_decompress(data: Buffer, max_bytes: int) -> Buffer:
-    """xerial's framing, or one raw block as librdkafka writes it."""
+    """Decompress snappy data in xerial's framing, or as the single raw block that librdkafka
+    writes."""
     view = memoryview(data)
     if bytes(view[: len(_XERIAL_MAGIC)]) != _XERIAL_MAGIC:
         return _snappy_block(view, max_bytes)
@@ -175,8 +180,8 @@ def _snappy_block(block: memoryview, max_bytes: int) -> bytes:
 
 
 def _lz4_compress(data: Buffer, level: int) -> Buffer:
-    """Kafka uses the fast compressor for its default level, and the high-compression one for
-    others."""
+    """Compress to an LZ4 frame. As in Kafka, the default level uses the fast compressor, and other
+    levels the high-compression one."""
     import lz4.frame
 
     fast = level == DEFAULT_LEVELS[Codec.LZ4]
@@ -191,7 +196,7 @@ def _lz4_compress(data: Buffer, level: int) -> Buffer:
 
 
 def _lz4_decompress(data: Buffer, max_bytes: int) -> Buffer:
-    """Exactly one LZ4 frame."""
+    """Decompress exactly one LZ4 frame, and reject trailing bytes."""
     import lz4.frame
 
     frame = lz4.frame.LZ4FrameDecompressor()
@@ -215,7 +220,8 @@ def _zstd_compress(data: Buffer, level: int) -> Buffer:
 
 
 def _zstd_decompress(data: Buffer, max_bytes: int) -> Buffer:
-    """The size in the frame is not trusted: the output buffer is doubled until it suffices."""
+    """Decompress zstd data. The size in the frame is not trusted, so the output buffer grows until
+    it suffices or reaches `max_bytes`."""
     import cramjam
 
     size = min(max(len(data) * _FIRST_GUESS_RATIO, _GUESS_BYTES_MIN), max_bytes)

@@ -1,7 +1,8 @@
-"""Control batches: the markers that end a transaction in a partition (KIP-98).
+"""Builds and parses control batches, the markers that commit or abort a transaction in a partition
+(KIP-98).
 
-Key: version int16 (0), type int16. Value of an end marker: version int16 (0), coordinator
-epoch int32.
+    key    version int16 (0), type int16
+    value  version int16 (0), coordinator epoch int32
 """
 
 from __future__ import annotations
@@ -22,7 +23,8 @@ _CONTROL_BYTES_MAX = 4096
 
 
 class ControlType(IntEnum):
-    """Types of control records."""
+    """The type in a control record's key, which says whether a transaction was aborted or
+    committed."""
 
     ABORT = 0
     COMMIT = 1
@@ -42,7 +44,8 @@ def build_end_txn_marker(
     producer_epoch: int,
     timestamp: int,
 ) -> bytearray:
-    """A control batch of one record, spanning one offset. `timestamp` is ms since 1970."""
+    """Build the control batch for a transaction marker, which takes one offset. `timestamp` is in
+    milliseconds since 1970."""
     record = Record(key=_KEY.pack(0, marker.type), value=_VALUE.pack(0, marker.coordinator_epoch))
     return build_batch(
         [record],
@@ -55,7 +58,8 @@ def build_end_txn_marker(
 
 
 def parse_end_txn_marker(batch: Buffer) -> EndTxnMarker | None:
-    """Read a control batch; None for other control types, which are skipped.
+    """Parse the transaction marker in a control batch, or return None for a control record of
+    another type.
 
     Raises KafkaError(INVALID_RECORD) if the record does not match its type.
     """
@@ -74,10 +78,11 @@ def parse_end_txn_marker(batch: Buffer) -> EndTxnMarker | None:
 def with_visibility(
     records: Buffer, aborted: Sequence[tuple[int, int]]
 ) -> Iterator[tuple[BatchHeader, memoryview, bool]]:
-    """Every batch, and whether consumers see its records: not those of markers and of the `aborted`
-    transactions, which are (first offset, producer id).
+    """Yield (header, batch, is_visible) for each batch, where `is_visible` says whether a
+    `read_committed` consumer sees its records.
 
-    An aborted transaction begins at its first offset, and ends with the producer's next marker.
+    Markers and the batches of aborted transactions are invisible. `aborted` lists those as (first
+    offset, producer id). Each lasts from its first offset to the producer's next abort marker.
     """
     waiting, skipped = sorted(aborted, reverse=True), set[int]()
     for header, batch in split_batches(records):

@@ -1,9 +1,22 @@
-"""The header of a version 2 record batch, and splitting a request's record data into batches.
+"""Parses the header of a version 2 record batch, and splits a request's record data into batches.
 
-Layout (KIP-98), big-endian, byte position first: 0 base offset, 8 length of what follows it,
-12 leader epoch, 16 magic, 17 CRC32C of all from 21 on, 21 attributes, 23 last offset delta,
-27 base timestamp, 35 maximum timestamp, 43 producer id, 51 producer epoch, 53 base sequence,
-57 records count, 61 records.
+The layout (KIP-98) is big-endian:
+
+    byte  field
+     0    base offset
+     8    length of all that follows this field
+    12    leader epoch
+    16    magic
+    17    CRC32C of everything from byte 21 on
+    21    attributes
+    23    last offset delta
+    27    base timestamp
+    35    maximum timestamp
+    43    producer id
+    51    producer epoch
+    53    base sequence
+    57    number of records
+    61    the records
 """
 
 from __future__ import annotations
@@ -16,12 +29,14 @@ from raftlog.types import Buffer
 
 HEADER_BYTES = 61
 LENGTH_PREFIX_BYTES = 12
-"""Size of base offset and length, which the length field does not include."""
+"""The base offset and the length field take this many bytes, which a batch's length does not
+include."""
 LEADER_EPOCH_AT = 12
 MAGIC_AT = 16
 CRC_AT = 17
 ATTRIBUTES_AT = 21
-"""The CRC covers everything from here on: the fields before it may be stamped freely."""
+"""The CRC covers everything from this byte on, so the fields before it can be changed without
+recomputing it."""
 MAX_TIMESTAMP_AT = 35
 MAGIC = 2
 NO_TIMESTAMP = -1
@@ -37,11 +52,11 @@ _HEAD = struct.Struct(">qiibIhiqqqhii").unpack_from
 
 
 class BatchHeader(NamedTuple):
-    """All fields of the header, as read."""
+    """The fields of a record batch's header, as they are on the wire."""
 
     base_offset: int
     length: int
-    """Bytes after the length field; the whole batch is 12 more."""
+    """The number of bytes after the length field. The whole batch has 12 more."""
     leader_epoch: int
     magic: int
     crc: int
@@ -56,54 +71,59 @@ class BatchHeader(NamedTuple):
 
     @property
     def size(self) -> int:
-        """Bytes of the whole batch."""
+        """Return the size of the whole batch in bytes, including its header."""
         return self.length + LENGTH_PREFIX_BYTES
 
     @property
     def span(self) -> int:
-        """Offsets the batch takes."""
+        """Return the number of offsets that the batch covers. After compaction, that can exceed its
+        number of records."""
         return self.last_offset_delta + 1
 
     @property
     def last_offset(self) -> int:
-        """Offset of the last record."""
+        """Return the last offset that the batch covers."""
         return self.base_offset + self.last_offset_delta
 
     @property
     def next_offset(self) -> int:
-        """The offset after the batch."""
+        """Return the first offset after the batch."""
         return self.base_offset + self.last_offset_delta + 1
 
     @property
     def last_sequence(self) -> int:
-        """Sequence number of the last record; sequences wrap to 0 after 2**31 - 1."""
+        """Return the producer's sequence number of the last record, which wraps to 0 after 2**31 -
+        1. It is negative if the batch has none."""
         if self.base_sequence < 0:
             return self.base_sequence
         return (self.base_sequence + self.last_offset_delta) & 0x7FFF_FFFF
 
     @property
     def codec(self) -> int:
-        """Compression codec number, see `compression.Codec`."""
+        """Return the number of the batch's compression codec (`compression.Codec`)."""
         return self.attributes & CODEC_MASK
 
     @property
     def append_time(self) -> bool:
-        """Is `max_timestamp` the broker's time, valid for all records?"""
+        """Return whether the batch has LogAppendTime, so that `max_timestamp` is the broker's time
+        and applies to all records."""
         return bool(self.attributes & APPEND_TIME)
 
     @property
     def transactional(self) -> bool:
-        """Is the batch part of a transaction?"""
+        """Return whether the batch is part of a transaction."""
         return bool(self.attributes & TRANSACTIONAL)
 
     @property
     def control(self) -> bool:
-        """Does it hold control records (a transaction's marker) rather than data?"""
+        """Return whether the batch holds a control record, such as a transaction marker, rather
+        than data."""
         return bool(self.attributes & CONTROL)
 
 
 def parse_header(buffer: Buffer, position: int = 0) -> BatchHeader:
-    """Read the 61 bytes at `position`. Raises KafkaError(CORRUPT_MESSAGE) when there are fewer."""
+    """Parse the 61 bytes of a batch header at `position`. Raises KafkaError(CORRUPT_MESSAGE) if
+    there are fewer."""
     try:
         return tuple.__new__(BatchHeader, _HEAD(buffer, position))
     except struct.error:
@@ -137,7 +157,7 @@ def split_batches(records: Buffer) -> list[tuple[BatchHeader, memoryview]]:
 
 
 def end_of(batches: Buffer) -> int:
-    """The offset after the last of some valid batches."""
+    """Return the offset after the last batch in a buffer of one or more valid batches."""
     position, end = 0, len(batches)
     while True:
         header = parse_header(batches, position)
@@ -164,7 +184,8 @@ def _too_short(size: int) -> KafkaError:
 
 
 def plausible(header: BatchHeader) -> bool:
-    """Could these be the first 61 bytes of a batch?"""
+    """Return whether a header could belong to a real batch, judging only by its magic, length and
+    offsets."""
     return (
         header.magic == MAGIC
         and header.length >= HEADER_BYTES - LENGTH_PREFIX_BYTES

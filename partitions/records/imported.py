@@ -1,8 +1,9 @@
-"""Batches of another log, as this one stores them at the same offsets.
+"""Adapts batches from another cluster's log, so that a restore or a mirror can store them at their
+original offsets.
 
-The offsets of a log stay dense: a gap is written as batches without records. A batch loses its
-producer, whose id may be that of one of ours, and with it its transaction. Its records are not
-touched, and not decompressed.
+A log's offsets must stay contiguous, so a gap is written as batches without records. A batch loses
+its producer id, which could collide with one of this cluster's, and with it its transactional flag.
+Its records are neither changed nor decompressed, unless the batch has to be cut.
 """
 
 from __future__ import annotations
@@ -29,27 +30,34 @@ from partitions.records.validation import crc_matches, write_crc
 from raftlog.types import Buffer
 
 SPAN_MAX: Final = 2**29 - 1
-"""The offsets of one batch: a quarter of a segment's. Compaction fills half of a file's offsets,
-and needs space for the gap before the next one."""
+"""An imported batch covers at most this many offsets, a quarter of a segment's range. Compaction
+fills half of a file's range, and needs space for the gap before the next file."""
 OFFSET_MAX: Final = 2**44
-"""A gap costs a segment for every 2**31 offsets, until a trim removes it."""
+"""Imported offsets may not exceed this. A gap costs one segment for every 2**31 offsets, until a
+trim removes it."""
 BATCHES_MAX: Final = 1024
-"""Batches that one call looks at."""
+"""One call of `continuation` processes at most this many of the given batches."""
 FULL_SPANS_MAX: Final = 64
-"""The longest empty batches of one call: every fourth begins a segment."""
+"""One call of `continuation` fills a gap with at most this many empty batches of SPAN_MAX offsets,
+because every fourth begins a new segment."""
 BATCH_BYTES_MAX: Final = 64 * 1024 * 1024
-"""The highest `max.message.bytes`."""
+"""An imported batch may be as large as the highest allowed `max.message.bytes`."""
 
 _PRODUCER_AT: Final = 43
 _NO_PRODUCER: Final = struct.pack(">qhi", -1, -1, -1)
 
 
 def continuation(log_end: int, offset: int, end: int, batches: Buffer) -> list[bytearray]:
-    """What to append to a log that ends at `log_end`, if the offsets from `offset` to `end` - 1
-    hold exactly these batches.
+    """Return the batches to append to a log that ends at `log_end`, given that the offsets from
+    `offset` to `end` - 1 hold exactly `batches`.
 
-    The result has no gaps. It may end before `end`: after much work, or at a batch that begins
-    below `log_end` and ends above it. Raises KafkaError.
+    Gaps are filled with empty batches, and batches that the log already has are skipped, so
+    repeating an import changes nothing. For example, with `log_end` 10, `end` 20 and batches at 5-9
+    and 14-17, the result is an empty batch for 10-13, the batch at 14-17, and an empty batch for
+    18-19.
+
+    The result stops before `end` when a limit on the work is reached, or at a batch that straddles
+    `log_end`. Raises KafkaError.
     """
     if not 0 <= offset <= end <= OFFSET_MAX:
         text = f"offset {offset} and end {end} must be in this order, from 0 to {OFFSET_MAX}"
@@ -76,7 +84,8 @@ def continuation(log_end: int, offset: int, end: int, batches: Buffer) -> list[b
 
 
 def _parts(offset: int, end: int, data: memoryview) -> Iterator[tuple[int, int, memoryview | None]]:
-    """The first offset, the end and the bytes of each batch with records, and last `end` alone."""
+    """Validate the batches, and yield (base offset, next offset, bytes) for each that has records.
+    A last item without bytes has the offset that was reached."""
     position = 0
     for _ in range(BATCHES_MAX):
         if position == len(data):
@@ -118,15 +127,20 @@ def _without_producer(batch: memoryview) -> bytearray:
 
 
 def rest_of_batch(batch: Buffer, offset: int) -> bytearray:
-    """A batch from one of its offsets on, for a log that ends there. Raises KafkaError."""
+    """Validate a batch, and return its part from `offset` on, for a log that ends inside the batch.
+    Raises KafkaError."""
     header = parse_header(batch)
     _check(header, memoryview(batch), 0, OFFSET_MAX)
     return cut_batch(header, batch, offset, header.next_offset)
 
 
 def cut_batch(header: BatchHeader, batch: Buffer, start: int, end: int) -> bytearray:
-    """A batch with the records between two offsets, or nothing. This alone compresses: a log that
-    was trimmed, and a restore to a time, may begin or end inside a batch. Raises KafkaError."""
+    """Return a batch with only the records from offset `start` up to `end`, or empty bytes if there
+    are none. Raises KafkaError.
+
+    This is the only step of an import that recompresses. It is needed because a trimmed log may
+    begin inside a batch, and a restore to a point in time may end inside one.
+    """
     data = decompress(header.codec, memoryview(batch)[HEADER_BYTES:])
     base, last = max(start, header.base_offset), min(end - 1, header.last_offset)
     kept, times, at = bytearray(), [], 0

@@ -1,7 +1,6 @@
-"""The last value of every key in a batch, for compacted logs.
+"""Extracts the last value of every key from a batch, to load the state in a compacted log quickly.
 
-Like `iter_records`, but without the offsets, timestamps and headers of records. It takes a fifth of
-the time, since it creates only a record's key and value.
+Unlike `iter_records`, it skips offsets, timestamps and headers, and so takes a fifth of the time.
 """
 
 from __future__ import annotations
@@ -19,10 +18,10 @@ def last_values(
     *,
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
 ) -> None:
-    """Set `into[key]` to the value of each record in turn; None: a tombstone.
+    """Set `into[key]` to the value of each record in order. A tombstone sets None.
 
-    `header` and batch must be validated already, with ascending offsets. Raises the same errors as
-    `iter_records`, possibly after some of the records.
+    The header and the batch must already be validated, with ascending offsets. Raises the same
+    errors as `iter_records`, possibly after some records were applied.
     """
     data = bytes(decompress(header.codec, memoryview(batch)[HEADER_BYTES : header.size], max_bytes))
     try:
@@ -34,10 +33,10 @@ def last_values(
 
 
 def _read(data: bytes, count: int, into: dict[bytes | None, bytes | None]) -> int:
-    """Read `count` records; returns the position after them. One loop, because a function call
-    would take as long as a record.
+    """Read `count` records into the dictionary, and return the position after them.
 
-    Most sizes are one byte with an even number: twice the size (zigzag); 1 means null.
+    It is one inlined loop, because a function call would cost as much as a record. Most sizes are a
+    single even byte, which is twice the size (zigzag). The byte 1 means null.
     """
     at = 0
     for _ in range(count):
@@ -67,7 +66,7 @@ def _read(data: bytes, count: int, into: dict[bytes | None, bytes | None]) -> in
 
 
 def _size(data: bytes, at: int) -> tuple[int, int]:
-    """(size, position after it) of any size; -1: null."""
+    """Read a length varint, and return it with the position after it. The length -1 means null."""
     size, at = read_varint(data, at)
     if size < -1:
         raise invalid(f"a length {size} in a record is invalid")

@@ -1,4 +1,5 @@
-"""One record, and its encoding inside a batch: zigzag varints throughout (KIP-98)."""
+"""Encodes and decodes single records inside a batch, whose numbers are all zigzag varints
+(KIP-98)."""
 
 from __future__ import annotations
 
@@ -19,19 +20,19 @@ class Record(NamedTuple):
 
     offset: int = -1
     timestamp: int = -1
-    """Milliseconds since 1970."""
+    """The record's timestamp, in milliseconds since 1970."""
     key: bytes | None = None
     value: bytes | None = None
     headers: tuple[tuple[str, bytes | None], ...] = ()
 
 
 def invalid(what: str) -> KafkaError:
-    """The error for an invalid record."""
+    """Return a KafkaError with the code INVALID_RECORD and this message."""
     return KafkaError(ErrorCode.INVALID_RECORD, what)
 
 
 def write_varint(out: bytearray, value: int) -> None:
-    """Append a signed value, zigzag: small magnitudes take few bytes."""
+    """Append a signed integer as a zigzag varint, in which small magnitudes take few bytes."""
     value = value << 1 if value >= 0 else ~(value << 1)
     while value >= 0x80:
         out.append(value & 0x7F | 0x80)
@@ -40,7 +41,10 @@ def write_varint(out: bytearray, value: int) -> None:
 
 
 def read_varint(buffer: Buffer, position: int) -> tuple[int, int]:
-    """(value, position after it). Raises KafkaError(INVALID_RECORD), or IndexError at the end."""
+    """Read a zigzag varint, and return its value and the position after it.
+
+    Raises KafkaError(INVALID_RECORD) if it is too long, or IndexError if the buffer ends.
+    """
     byte = buffer[position]
     position += 1
     value = byte & 0x7F
@@ -56,7 +60,7 @@ def read_varint(buffer: Buffer, position: int) -> tuple[int, int]:
 
 
 def encode_record(out: bytearray, record: Record, offset_delta: int, timestamp_delta: int) -> None:
-    """Append one record with its length before it."""
+    """Append one encoded record to `out`, prefixed with its length."""
     body = bytearray(b"\x00")
     write_varint(body, timestamp_delta)
     write_varint(body, offset_delta)
@@ -71,7 +75,8 @@ def encode_record(out: bytearray, record: Record, offset_delta: int, timestamp_d
 
 
 def write_bytes(out: bytearray, value: bytes | None) -> None:
-    """Append a byte string with its length before it; None is -1."""
+    """Append a byte string to `out`, prefixed with its length as a varint. None is written as the
+    length -1."""
     if value is None:
         out.append(1)
         return
@@ -82,7 +87,7 @@ def write_bytes(out: bytearray, value: bytes | None) -> None:
 def decode_record(
     data: Buffer, position: int, base_offset: int, base_timestamp: int, errors: str = "strict"
 ) -> tuple[Record, int]:
-    """Read the record at `position`: (record, position after it).
+    """Decode the record at `position`, and return it with the position after it.
 
     Raises KafkaError(INVALID_RECORD), or IndexError when `data` ends too early.
     """

@@ -1,7 +1,8 @@
-"""One pass over the records of a batch: are they well-formed, and what are their timestamps?
+"""Checks in one pass that the records of a batch are well-formed, and collects their timestamps.
 
-Like `columns` it is one loop, because a function call would take as long as a record. Nothing is
-copied. Most numbers take one or two bytes; the lowest bit is the sign (zigzag).
+The scanner is one inlined loop, because a function call would cost as much as a record. It copies
+no whole keys or values. Most varints take one or two bytes, and their lowest bit is the sign
+(zigzag).
 """
 
 from __future__ import annotations
@@ -21,31 +22,37 @@ from partitions.records.record import invalid, read_varint, write_varint
 from raftlog.types import Buffer
 
 SCANNED_BYTES_MAX = 8 * 1024 * 1024
-"""Decompressed bytes of a batch whose records are read on the event loop."""
+"""A batch's records are only scanned on the event loop if they decompress to at most this many
+bytes."""
 TIMESTAMP_MAX = 2**63 - 1
 START_BYTES = 5
-"""Serializers put a zero and the id of the schema in front."""
+"""Schema-aware serializers begin a key or value with this many bytes: a zero, and the schema id."""
 _NULL = 1
-"""The length of a null key or value, -1, as it is encoded."""
+"""This byte is the zigzag encoding of -1, the length of a null key or value."""
 
 
 class Scanned(NamedTuple):
-    """What a pass over the records has found."""
+    """The findings of `scan_records` about the records of one batch."""
 
     deltas: list[int]
     """The timestamp of each record, relative to the batch's base timestamp."""
     keyless: list[int]
-    """The numbers of the records without a key."""
+    """The indexes of the records whose key is null."""
     misnumbered: list[int]
-    """The numbers of the records whose offset delta is not their number."""
+    """The indexes of the records whose offset delta differs from their index."""
     key_starts: set[bytes]
     value_starts: set[bytes]
-    """If asked for: the first START_BYTES of those that are not null; empty for shorter ones."""
+    """The distinct first START_BYTES bytes of the non-null values, if requested, as `key_starts`
+    has for keys. A shorter value gives empty bytes."""
 
 
 def scan_records(data: bytes, count: int, *, keys: bool = False, values: bool = False) -> Scanned:
-    """Check that `data` are exactly `count` records. Raises KafkaError(INVALID_RECORD), whose text
-    names the first broken one. `keys`, `values`: also collect how these start."""
+    """Check that `data` consists of exactly `count` well-formed records, and return what the pass
+    found.
+
+    `keys` and `values` also collect their first bytes, for schema validation. Raises
+    KafkaError(INVALID_RECORD), which names the first malformed record.
+    """
     found = Scanned([], [], [], set(), set())
     try:
         end = _scan(data, count, found, keys, values)
@@ -64,7 +71,7 @@ def _malformed(found: Scanned, reason: str) -> KafkaError:
 
 
 def _scan(data: bytes, count: int, found: Scanned, keys: bool, values: bool) -> int:  # noqa: C901 - calls would double its time
-    """Returns the position after the records."""
+    """Scan `count` records into `found`, and return the position after them."""
     add_delta = found.deltas.append
     end = 0
     key_start = value_start = None
@@ -118,13 +125,15 @@ def _scan(data: bytes, count: int, found: Scanned, keys: bool, values: bool) -> 
 
 
 def _long(data: bytes, at: int) -> tuple[int, int]:
-    """(a number of any size, still in zigzag; the position after it)."""
+    """Read a varint of any length, and return it still zigzag-encoded, with the position after
+    it."""
     value, at = read_varint(data, at)
     return value << 1 if value >= 0 else ~(value << 1), at
 
 
 def _skip(data: bytes, at: int, least: int = -1) -> int:
-    """The position after a byte string; the length -1 is null."""
+    """Return the position after the length-prefixed byte string at `at`. The length -1 means
+    null."""
     length, at = read_varint(data, at)
     if length < least:
         raise invalid(f"it has the length {length} inside")
@@ -144,7 +153,7 @@ def _skip_headers(data: bytes, at: int, end: int) -> int:
 
 
 def renumbered(data: bytes, count: int) -> bytearray:
-    """Well-formed records, with the offset deltas 0 to `count` - 1."""
+    """Return well-formed records re-encoded with the consecutive offset deltas 0 to `count` - 1."""
     out = bytearray()
     end = 0
     for number in range(count):
@@ -160,7 +169,8 @@ def renumbered(data: bytes, count: int) -> bytearray:
 
 
 def hides_time(header: BatchHeader) -> bool:
-    """May a record be later than the header says? Sarama before 1.45.1 leaves the maximum unset."""
+    """Return whether a record's timestamp may exceed the header's `max_timestamp`. Sarama before
+    1.45.1 leaves that field unset."""
     if header.attributes & APPEND_TIME or not header.records_count:
         return False
     if header.max_timestamp == NO_TIMESTAMP:
@@ -169,8 +179,10 @@ def hides_time(header: BatchHeader) -> bool:
 
 
 def latest_timestamp(batch: Buffer, header: BatchHeader) -> int:
-    """The largest timestamp of a stored batch that `hides_time`; that of its first record if the
-    others cannot be read."""
+    """Return the largest timestamp in a stored batch whose header cannot be trusted (`hides_time`).
+
+    If the records cannot be read, the result comes from the header alone.
+    """
     latest = header.base_timestamp
     try:
         body = memoryview(batch)[HEADER_BYTES : header.size]

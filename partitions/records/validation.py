@@ -1,7 +1,7 @@
-"""Validation of a batch before it is appended, and stamping of its header.
+"""Validates a batch before it is appended, and writes the broker's fields into its header.
 
-The cost is per batch, not per record. Base offset and leader epoch are outside the CRC and stamped
-in place; a log-append timestamp is inside it.
+The cost is per batch, not per record. The base offset and the leader epoch are outside the CRC, and
+are written in place. A log-append timestamp is inside it, so the CRC is recomputed.
 """
 
 from __future__ import annotations
@@ -89,7 +89,8 @@ def _check_counts(header: BatchHeader, size: int) -> None:
 
 
 def _check_producer(header: BatchHeader) -> None:
-    """A producer id comes with an epoch, and with sequence numbers unless it is a marker."""
+    """Check that a batch with a producer id has an epoch and, unless it is a marker, a sequence,
+    and that a transactional batch has a producer id."""
     if header.producer_id < 0:
         if header.attributes & (CONTROL | 0x10):
             raise KafkaError(ErrorCode.INVALID_RECORD, "a transactional batch has no producer id")
@@ -117,7 +118,8 @@ def set_append_time(batch: bytearray | memoryview, timestamp_ms: int) -> None:
 
 
 def set_create_time(batch: bytearray | memoryview, max_timestamp_ms: int) -> None:
-    """Mark the batch as having its producer's times, and write the largest, with the CRC."""
+    """Mark the batch as having CreateTime, set its maximum timestamp, and recompute its CRC in
+    place."""
     (attributes,) = _GET_ATTRIBUTES(batch, ATTRIBUTES_AT)
     _PUT_ATTRIBUTES(batch, ATTRIBUTES_AT, attributes & ~APPEND_TIME)
     _PUT_OFFSET(batch, MAX_TIMESTAMP_AT, max_timestamp_ms)
@@ -125,10 +127,12 @@ def set_create_time(batch: bytearray | memoryview, max_timestamp_ms: int) -> Non
 
 
 def write_crc(batch: bytearray | memoryview) -> None:
-    """Compute the CRC32C of everything after it and write it in place."""
+    """Recompute a batch's CRC32C, which covers everything after that field, and write it in
+    place."""
     _PUT_CRC(batch, CRC_AT, crc32c(memoryview(batch)[ATTRIBUTES_AT:]))
 
 
 def crc_matches(batch: Buffer, header: BatchHeader) -> bool:
-    """Does the stored CRC match the content? For recovery, which needs no other checks."""
+    """Return whether a batch's stored CRC matches its content, without the other checks of
+    `validate_batch`."""
     return bool(crc32c(memoryview(batch)[ATTRIBUTES_AT : header.size]) == header.crc)

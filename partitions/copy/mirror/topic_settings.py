@@ -1,7 +1,8 @@
-"""Tells the settings that a mirror has given a copy from those that an operator has changed.
+"""Distinguishes the topic settings that a mirror has given a copy from those that an operator has
+changed in the target.
 
-The journal has the settings as the mirror left them. While it changes them, it has those before and
-those after. Any other value of a setting is the operator's, and so is its removal.
+The journal has the settings as the mirror left them. During a change, it has both the old and the
+new ones. Any other value of a setting is the operator's, and so is its removal.
 """
 
 from __future__ import annotations
@@ -19,14 +20,15 @@ Settings = Mapping[str, str]
 
 
 class TopicSettings:
-    """Lets the settings of copies follow their sources, except those that were changed here."""
+    """Makes the settings of mirrored topics follow the source, except those that an operator has
+    changed in the target."""
 
     def __init__(self, journal: MirrorJournal) -> None:
         self._journal = journal
 
     def kept(self, topic: SourceTopic, own: Settings) -> dict[str, str]:
-        """Return a sentence for each of the operator's settings that is not as in the source.
-        `own` are the settings of the copy."""
+        """Return, by setting, a message for each value that an operator has set differently from
+        the source. `own` are the copy's current settings."""
         theirs = topic.effective
         return {
             key: f"topic {topic.name}: {key} stays {own.get(key, 'unset')}, as it is in this "
@@ -37,7 +39,8 @@ class TopicSettings:
         }
 
     async def claim(self, topic: SourceTopic, given: Settings) -> None:
-        """Record that the copy may have these settings, also if another copier writes others."""
+        """Add `given` to the settings that the journal attributes to mirrors, keeping those that
+        another copier has recorded."""
         await self._record(
             topic, [*self._recorded(topic), {k: given[k] for k in filter(_is_copied, given)}]
         )
@@ -49,8 +52,8 @@ class TopicSettings:
         changes: Mapping[str, str | None],
         write: Callable[[Mapping[str, str | None]], Awaitable[bool]],
     ) -> None:
-        """Make those `changes` that undo nothing of the operator's. `write` returns whether the
-        cluster has accepted them."""
+        """Apply the `changes` to a copy's settings that do not override an operator's. `write`
+        returns whether the cluster accepted them."""
         if len(self._recorded(topic)) == 1 and changes.keys() <= self._foreign(topic, own):
             return
         await self._journal.catch_up()
@@ -62,9 +65,13 @@ class TopicSettings:
             await self._record(topic, [before])
             return
         after = {key: value for key, value in {**before, **changes}.items() if value is not None}
+        # Old and new settings are recorded before the write, so that after a crash neither is
+        # mistaken for the operator's.
         claimed = await self._record(topic, [*self._recorded(topic), before, after])
         is_accepted = await write(changes)
         await self._journal.catch_up()
+        # If another copier has changed the record meanwhile, its write may still land, so nothing
+        # is dropped from it.
         if self._recorded(topic) != claimed:
             await self.claim(topic, after)
         else:  # From now on, the former value would be the operator's.
@@ -79,7 +86,8 @@ class TopicSettings:
         }
 
     def _made(self, topic: SourceTopic, own: Settings) -> list[Settings]:
-        """Earlier releases have recorded nothing. What equals the source counts as their work."""
+        """Return the sets of settings that mirrors may have written. Earlier releases recorded
+        none, so then whatever equals the source counts as their work."""
         if recorded := self._recorded(topic):
             return recorded
         theirs = topic.effective
@@ -96,7 +104,8 @@ class TopicSettings:
 
 
 def _is_copied(key: str) -> bool:
-    """The others are a topic's state, such as `import.source`."""
+    """Return whether a topic setting is configuration that can be copied, rather than state such as
+    `import.source`."""
     return key not in TOPIC_CONFIGS or TOPIC_CONFIGS[key].copied
 
 
