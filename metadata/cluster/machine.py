@@ -51,7 +51,10 @@ class MetadataStateMachine:
         it was. An entry that does not follow the last one is the caller's bug: ImageError.
         """
         if position.index <= self._image.position.index:
-            raise ImageError(f"entry {position.index} is part of {self._image.position.index}")
+            raise ImageError(
+                f"entry {position.index} was already applied: the metadata is at entry "
+                f"{self._image.position.index}"
+            )
         image, delta = apply_records(self._image, decode_entry(command), position)
         check_known(image)
         self._become(image, delta)

@@ -191,8 +191,9 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "SASL_SSL:SASL_SSL,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT",
         Scope.BROKER,
         Parsed(_map_of_protocols, "a list of NAME:PROTOCOL"),
-        "The security protocol of each listener name. With ADMIN:SSL, `admin.listener` uses HTTPS, "
-        "with STORE:SSL, `store.listener` uses TLS, and with ETCD:SSL, `store.etcd.listener`.",
+        "The security protocol of each listener name. Three names are special: ADMIN:SSL turns on "
+        "HTTPS for `admin.listener`, STORE:SSL turns on TLS for `store.listener`, and ETCD:SSL "
+        "for `store.etcd.listener`.",
     ),
     ConfigDef(
         "peer.listener",
@@ -218,8 +219,9 @@ LISTENERS: tuple[ConfigDef, ...] = (
         None,
         Scope.BROKER,
         Pattern(r"[!-~]{1,256}", "up to 256 ASCII characters without spaces"),
-        "Shared secret with which brokers authenticate each other: the same on all, or not set. "
-        "It encrypts nothing: `security.inter.broker.protocol` does. Use a long random value.",
+        "Shared secret with which brokers authenticate each other. Set the same long random value "
+        "on all brokers, or on none. It does not encrypt the traffic: use "
+        "`security.inter.broker.protocol` for that.",
         kafka=False,
     ),
     ConfigDef(
@@ -248,8 +250,8 @@ LISTENERS: tuple[ConfigDef, ...] = (
         ),
         "With SSL, brokers encrypt the connections between them, and prove their `node.id` with "
         "certificates: each has the URI `quorate:node:ID` among its alternative names. The peer "
-        "listener has the TLS settings with the prefix `listener.name.peer.`. With PLAINTEXT, it "
-        "accepts TLS in addition if it has a certificate and trusted ones.",
+        "listener's TLS settings have the prefix `listener.name.peer.`. With PLAINTEXT, the peer "
+        "listener also accepts TLS if it has a certificate and a trust store.",
     ),
     ConfigDef(
         "unsafe.open.peers",
@@ -257,9 +259,9 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "false",
         Scope.BROKER,
         Boolean(),
-        "Accept every program that knows the cluster id as a broker. Without "
-        "`security.inter.broker.protocol=SSL`, `peer.secret` or this, `peer.listener` must be a "
-        "loopback address.",
+        "Let any program that knows the cluster id join as a broker, without authentication. "
+        "Unless this, `security.inter.broker.protocol=SSL` or `peer.secret` is set, "
+        "`peer.listener` must be a loopback address.",
         kafka=False,
     ),
     ConfigDef(
@@ -291,10 +293,10 @@ LISTENERS: tuple[ConfigDef, ...] = (
         None,
         Scope.BROKER,
         Parsed(_optional_address, "host:port, or empty for none"),
-        "Address where this broker serves the same store with etcd's API, for etcdctl, Patroni and "
-        "other clients of etcd. Its TLS settings have the prefix `listener.name.etcd.`. With "
-        "`store.secret`, it must be a loopback address or require certificates. It needs "
-        "the extra `etcd` (docs/start/install.md).",
+        "Address where this broker serves the key-value store with etcd's API, for etcdctl, "
+        "Patroni and other clients of etcd. Its TLS settings have the prefix "
+        "`listener.name.etcd.`. If `store.secret` is set, it must be a loopback address or "
+        "require client certificates. It needs the extra `etcd` (docs/start/install.md).",
         kafka=False,
     ),
     ConfigDef(
@@ -303,9 +305,9 @@ LISTENERS: tuple[ConfigDef, ...] = (
         None,
         Scope.BROKER,
         Parsed(_optional_url, "http[s]://host:port, or empty for none"),
-        "The URL of this broker in the list of members that clients of etcd's API get. Defaults "
-        "to `store.etcd.listener`; if that is on all interfaces, with the host that other brokers "
-        "connect to.",
+        "The URL under which etcd's member list shows this broker. Defaults to "
+        "`store.etcd.listener`. If that binds all interfaces, the host is the one that other "
+        "brokers connect to.",
         kafka=False,
         side_effects=True,
     ),
@@ -330,15 +332,15 @@ LISTENERS: tuple[ConfigDef, ...] = (
         "store.history.revisions",
         10_000,
         0,
-        "Past revisions that the store keeps for reads and watches; fewer when it is near "
-        "`store.quota.bytes`. Its leader's value applies.",
+        "Past revisions that the key-value store keeps for reads and watches. It keeps fewer when "
+        "it is near `store.quota.bytes`. The value on the store's leader applies.",
     ),
     _store_limit(
         "store.max.transaction.keys",
         1_000_000,
         1,
-        "Maximum number of keys in the ranges of one transaction of the store. Brokers pause while "
-        "they scan them.",
+        "Maximum number of keys in the ranges of one transaction of the key-value store. A broker "
+        "serves nothing else while it scans them.",
     ),
     _store_limit(
         "store.max.watches",
@@ -362,10 +364,10 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(100 * 1024 * 1024),
         Scope.BROKER,
         Whole(1024, INT32),
-        "Largest request frame, capped at a sixteenth of the process's memory limit (cgroup or "
-        "ulimit). A larger one is not read, and its connection is closed. Requests other than "
-        "Produce and quorate's ImportBatches are refused above a tenth of it, or 1 MiB if that is "
-        "more.",
+        "Maximum size of a request, capped at a sixteenth of the process's memory limit (cgroup "
+        "or ulimit). The broker closes a connection that sends a larger one. Requests other than "
+        "Produce and quorate's ImportBatches are limited to a tenth of this size, or to 1 MiB if "
+        "that is more.",
     ),
     ConfigDef(
         "queued.max.request.bytes",
@@ -433,8 +435,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(INT32),
         Scope.BROKER,
         Whole(1, INT32),
-        "Client connections accepted per second, over all listeners; further ones wait. For "
-        "addresses there are quotas (`quorate quota`).",
+        "Client connections accepted per second, over all listeners; further ones wait. To limit "
+        "single IP addresses, use `quorate quota`.",
         dynamic=True,
     ),
     ConfigDef(
@@ -456,10 +458,10 @@ LIMITS: tuple[ConfigDef, ...] = (
         "header",
         Scope.BROKER,
         OneOfWords(("header", "records")),
-        "What is checked of a produced batch. `header`: its header and CRC; a batch with broken "
-        "records is stored, and stops its consumers. `records`: every record too, which takes "
-        "the broker's time. Records are always checked in compacted topics, in delay topics, "
-        "and in topics that check schemas.",
+        "How much of a produced batch the broker validates. With `header`, only its header and "
+        "CRC: a batch with malformed records is stored, and its consumers fail on it. With "
+        "`records`, every record too, which costs CPU time. Records are always validated in "
+        "compacted topics, in delay topics, and in topics that check schemas.",
         dynamic=True,
         kafka_note="Kafka has no such setting, and always checks the records.",
     ),
@@ -469,9 +471,9 @@ LIMITS: tuple[ConfigDef, ...] = (
         "86400000",
         Scope.BROKER,
         Whole(1, INT32),
-        "The state of an idempotent producer expires when it wrote nothing for this long, by the "
-        "clock of the partition's leader; up to an eighth of it later, plus two "
-        "`log.retention.check.interval.ms`.",
+        "The state of an idempotent producer expires when it has written nothing for this long, "
+        "by the clock of the partition's leader. Expiry may be late by up to an eighth of this "
+        "time, plus twice `log.retention.check.interval.ms`.",
     ),
     ConfigDef(
         "log.dirs.free.bytes.min",
@@ -492,10 +494,10 @@ LIMITS: tuple[ConfigDef, ...] = (
         "1000",
         Scope.BROKER,
         Whole(1, INT32),
-        "If syncs of the write-ahead log take longer than this on average, for ten seconds, the "
-        "broker transfers its leaderships, until they took less than half of it for a minute. If "
-        "more than half of the brokers are slow, none does this. A sync that has not returned "
-        "counts from its start.",
+        "The time above which a sync of the write-ahead log counts as slow. If the average stays "
+        "above it for ten seconds, the broker transfers its leaderships, until syncs have taken "
+        "less than half of this time for a minute. If more than half of the brokers are slow, "
+        "none does this. A sync that has not returned counts with its duration so far.",
         dynamic=True,
         kafka=False,
     ),
@@ -505,7 +507,7 @@ LIMITS: tuple[ConfigDef, ...] = (
         "8",
         Scope.BROKER,
         Whole(1, INT32),
-        "Threads that read what is not in the page cache; at most 64 are used.",
+        "Number of threads that read data which is not in the page cache. At most 64 are used.",
         dynamic=True,
     ),
     ConfigDef(
@@ -514,8 +516,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         str(64 * 1024 * 1024),
         Scope.BROKER,
         Whole(1, INT64),
-        "Memory for what the threads of `num.io.threads` have read, with read-ahead. It is freed "
-        "after ten idle seconds.",
+        "Memory for the data that the threads of `num.io.threads` have read from disk, including "
+        "read-ahead. It is freed after ten idle seconds.",
         dynamic=True,
         kafka=False,
     ),
@@ -525,7 +527,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         "10000",
         Scope.BROKER,
         Whole(1, INT32),
-        "A client whose read from the disk takes longer gets KAFKA_STORAGE_ERROR, and retries.",
+        "Timeout of a read from disk for a client. After it, the client gets KAFKA_STORAGE_ERROR, "
+        "and retries.",
         dynamic=True,
         kafka=False,
     ),
@@ -535,7 +538,8 @@ LIMITS: tuple[ConfigDef, ...] = (
         "15000",
         Scope.BROKER,
         Lenient(Whole(1, INT64), Whole(0, INT64)),
-        "How often compacted partitions are checked, when there was nothing to do. 0 counts as 1.",
+        "How long the cleaner waits before it checks the compacted partitions again, after it "
+        "found nothing to do. 0 counts as 1.",
         dynamic=True,
     ),
     ConfigDef(
@@ -648,8 +652,9 @@ BALANCE: tuple[ConfigDef, ...] = (
         "false",
         Scope.BROKER,
         Boolean(),
-        "Give a broker that has joined its share of the partitions, replace lost and damaged "
-        "replicas, and relieve disks that are filling. Use the same value on all brokers.",
+        "Let the controller move replicas by itself: it gives a new broker its share of the "
+        "partitions, replaces lost and damaged replicas, and moves replicas off disks that are "
+        "filling. Use the same value on all brokers.",
         dynamic=True,
         kafka=False,
     ),
@@ -671,8 +676,9 @@ BALANCE: tuple[ConfigDef, ...] = (
         "80",
         Scope.BROKER,
         Whole(20, 100),
-        "With auto.replica.rebalance.enable, replicas leave a disk that is fuller than this, or "
-        "close to log.dirs.free.bytes.min, for disks that stay ten points below it.",
+        "With auto.replica.rebalance.enable, replicas move off a disk whose usage exceeds this "
+        "percentage, or whose free space is close to log.dirs.free.bytes.min. They go to disks "
+        "that stay ten percentage points below this limit.",
         dynamic=True,
         kafka=False,
     ),
@@ -682,7 +688,8 @@ BALANCE: tuple[ConfigDef, ...] = (
         "1",
         Scope.BROKER,
         Whole(0, 255),
-        "No move for space begins while more registered brokers than this are down.",
+        "While more than this many registered brokers are down, the controller does not begin to "
+        "move replicas off disks that are filling.",
         dynamic=True,
         kafka=False,
     ),
@@ -704,8 +711,9 @@ BALANCE: tuple[ConfigDef, ...] = (
         "300",
         Scope.BROKER,
         Lenient(Whole(1, INT32), Whole(1, INT64)),
-        "How often a broker checks for leaderships to move back. Seconds. A broker that has "
-        "started or reconnected gets its own back sooner, after ten seconds.",
+        "How often, in seconds, a broker checks for leaderships to return to their preferred "
+        "replicas. A broker that has started or reconnected gets its leaderships back sooner, "
+        "after ten seconds.",
         dynamic=True,
     ),
 )
@@ -738,7 +746,7 @@ LIVENESS: tuple[ConfigDef, ...] = (
         "9000",
         Scope.BROKER,
         Whole(1, INT32),
-        "The controller fences a broker without heartbeats for this long.",
+        "The controller fences a broker that has sent no heartbeat for this long.",
     ),
 )
 

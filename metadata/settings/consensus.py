@@ -32,10 +32,11 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         "1200",
         Scope.BROKER,
         Whole(2, 600_000),
-        "Followers wait a random time between the minimum and this before they start an "
-        "election. A leader that hears from no quorum for this long steps down. It counts as "
-        "at least a tenth more than the minimum. A broker with 256 replicas or more waits 0.1 ms "
-        "longer for each, if the silent broker's machine still answers.",
+        "A follower that hears nothing from its leader starts an election after a random time "
+        "between `raft.election.timeout.min.ms` and this. A leader that hears from no quorum for "
+        "this long steps down. The effective value is at least 10% above the minimum. A broker "
+        "with 256 replicas or more waits 0.1 ms longer per replica if the silent broker's machine "
+        "still responds.",
         kafka=False,
     ),
     ConfigDef(
@@ -89,9 +90,9 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         str(1024 * _MIB),
         Scope.BROKER,
         Whole(0, INT64),
-        "Bound of the write-ahead log's files, never less than four times `wal.part.bytes`. "
-        "Producers and other leaders are slowed before it; only writes that are "
-        "already under way can pass it.",
+        "Maximum total size of the write-ahead log's files, never less than four times "
+        "`wal.part.bytes`. Producers and the leaders on other brokers are slowed down as it comes "
+        "near. Only writes that are already under way can exceed it.",
         kafka=False,
     ),
     ConfigDef(
@@ -100,10 +101,10 @@ CONSENSUS: tuple[ConfigDef, ...] = (
         str(128 * 1024),
         Scope.BROKER,
         Whole(0, INT64),
-        "Batches of a partition that arrive together and have at least this size are written only "
-        "to their segment, at the price of one more sync; the threshold rises if many partitions "
-        "have such batches. 0 writes all batches to the write-ahead log too. From feature level 6 "
-        "on.",
+        "Batches of a partition that arrive together and have at least this size bypass the "
+        "write-ahead log: they are written only to their segment, which costs one more sync. The "
+        "threshold rises if many partitions have such batches. With 0, all batches go through the "
+        "write-ahead log. Needs feature level 6.",
         kafka=False,
     ),
     ConfigDef(

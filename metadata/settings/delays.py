@@ -19,8 +19,8 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         "0",
         Scope.TOPIC,
         Whole(0, 10 * _YEAR_MS),
-        "How long a record without a header `deliver-at` or `deliver-after` waits in a waiting "
-        "delay topic. A change does not apply to records that were written before.",
+        "How long a record waits in a delay topic if it has neither a `deliver-at` nor a "
+        "`deliver-after` header. A change does not apply to records that were written before.",
         dynamic=True,
         kafka=False,
     ),
@@ -54,9 +54,9 @@ DELAYS: Final[tuple[ConfigDef, ...]] = (
         Scope.TOPIC,
         Pattern(r"[a-zA-Z0-9._-]{0,249}", "a topic's name"),
         "Makes this topic a delay topic: brokers append each of its records to the named topic "
-        "when it is due. Setting it needs READ on this topic and WRITE on that one. Only an empty "
-        "topic that is neither compacted nor tiered can get it. It can be changed, but not "
-        "removed.",
+        "when the record is due. Setting it needs READ on this topic and WRITE on the target. "
+        "Only an empty topic that is neither compacted nor tiered can become a delay topic. The "
+        "target can be changed, but not removed.",
         dynamic=True,
         kafka=False,
     ),

@@ -87,8 +87,9 @@ REPLICATION: tuple[ConfigDef, ...] = (
         "30000",
         Scope.BROKER,
         Whole(0, INT64),
-        "A follower that lacks records which were committed so long ago leaves `isr`, until it has "
-        "caught up. A write waits no longer for the replicas that `min.insync.replicas` needs.",
+        "A follower that lacks records which were committed this long ago leaves the ISR, until "
+        "it has caught up. A write also waits at most this long for the replicas that "
+        "`min.insync.replicas` requires.",
         kafka_note="In Kafka, commits wait for the follower until then.",
     ),
 )

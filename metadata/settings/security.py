@@ -176,9 +176,9 @@ TLS: Final = (
         ConfigType.LIST,
         "",
         _TEXT,
-        "Accepted cipher suites, for TLS 1.2 with OpenSSL's or Java's names. Empty: those that "
-        "OpenSSL considers secure. Naming any suite of TLS 1.3 enables all of them. A version of "
-        "TLS with no suite in the list is turned off.",
+        "Accepted cipher suites. Those of TLS 1.2 may have OpenSSL's or Java's names. Empty: the "
+        "suites that OpenSSL considers secure. Naming any suite of TLS 1.3 enables all of them. A "
+        "version of TLS with no suite in the list is turned off.",
     ),
     _setting(
         "ssl.principal.mapping.rules",
@@ -216,7 +216,8 @@ SASL: Final = (
         ConfigType.CLASS,
         None,
         OneOfWords(CALLBACK_HANDLERS),
-        "It need not be set: authentications are always checked as by these classes of Kafka.",
+        "Accepted for compatibility, and not needed: the broker always checks credentials as "
+        "these classes of Kafka do.",
         kafka_note="Other classes cannot be loaded.",
     ),
     _setting(
@@ -242,8 +243,8 @@ KERBEROS: Final = (
         ConfigType.STRING,
         None,
         Pattern(r"[^\x00-\x20/@]{1,255}", "the first part of the broker's principal"),
-        "The service that clients of GSSAPI connect to. It is that of the principal in "
-        "`sasl.jaas.config`, so it need not be set.",
+        "The Kerberos service name that GSSAPI clients connect to. It need not be set, since it "
+        "must equal the first part of the principal in `sasl.jaas.config`.",
     ),
     _setting(
         "sasl.kerberos.principal.to.local.rules",
@@ -275,8 +276,8 @@ LDAP: Final = (
         ConfigType.STRING,
         None,
         Pattern(r"[^\x00-\x1f{}]{0,1000}\{\}[^\x00-\x1f{}]{0,1000}", "a DN with {} for the name"),
-        "How users authenticate to the LDAP server, such as `uid={},ou=people,dc=example,dc=org`. "
-        "Active Directory also accepts `{}@example.org`.",
+        "The DN with which a user binds to the LDAP server, with `{}` for the user's name, such "
+        "as `uid={},ou=people,dc=example,dc=org`. Active Directory also accepts `{}@example.org`.",
         kafka=False,
     ),
     _setting(
@@ -296,7 +297,8 @@ LDAP: Final = (
             r"\([^\x00-\x1f]{1,1000}\{\}[^\x00-\x1f]{0,1000}\)",
             "a filter in parentheses with {} for the name",
         ),
-        "The filter of the search. For Active Directory: `(sAMAccountName={})`.",
+        "The LDAP filter that finds a user, with `{}` for the user's name. For Active Directory: "
+        "`(sAMAccountName={})`.",
         kafka=False,
     ),
     _setting(
@@ -304,7 +306,8 @@ LDAP: Final = (
         ConfigType.STRING,
         None,
         _DN,
-        "How the broker itself authenticates to search. Not set: it searches anonymously.",
+        "The DN with which the broker binds to the LDAP server to search for users. Not set: it "
+        "searches anonymously.",
         kafka=False,
     ),
     _setting(
@@ -328,7 +331,8 @@ LDAP: Final = (
         ConfigType.STRING,
         None,
         _PATH,
-        "File with the certificates that may sign the LDAP server's. Not set: those of the system.",
+        "File with the CA certificates that verify the LDAP server. Not set: the system's are "
+        "used.",
         kafka=False,
     ),
 )
@@ -351,14 +355,16 @@ OAUTH: Final = (
         ConfigType.LONG,
         "3600000",
         _MS,
-        "How often the keys are fetched. An unknown key in a token also causes it.",
+        "How often the issuer's keys are fetched again. A token with an unknown key also triggers "
+        "a fetch.",
     ),
     _setting(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms",
         ConfigType.LONG,
         "100",
         _MS,
-        "Time until the keys are fetched again after an error. It doubles with each further one.",
+        "Time until the issuer's keys are fetched again after an error. It doubles with each "
+        "further error.",
     ),
     _setting(
         "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
@@ -380,7 +386,7 @@ OAUTH: Final = (
         ConfigType.LIST,
         "",
         Parsed(_words, "a list separated by commas"),
-        "Tokens must be meant for one of these (`aud`).",
+        "A token's audience (`aud`) must include one of these values.",
     ),
     _setting(
         "sasl.oauthbearer.allow.unverified.issuer",
@@ -409,7 +415,7 @@ OAUTH: Final = (
         ConfigType.STRING,
         "scope",
         _CLAIM,
-        "The claim with the scopes.",
+        "The name of the claim that holds a token's scopes.",
     ),
     _setting(
         "sasl.oauthbearer.sub.claim.name",

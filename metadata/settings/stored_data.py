@@ -25,7 +25,8 @@ STORED_DATA: tuple[ConfigDef, ...] = (
     _dynamic(
         "log.index.cache.bytes",
         16 * 1024 * 1024,
-        "Memory for the indexes and aborted transactions of segments, which stay on disk.",
+        "Memory for caching the segments' indexes and lists of aborted transactions, which are "
+        "otherwise read from disk.",
     ),
     _dynamic(
         "log.scrub.bytes.per.second",
@@ -35,6 +36,7 @@ STORED_DATA: tuple[ConfigDef, ...] = (
     _dynamic(
         "log.scrub.interval.ms",
         3_600_000,
-        "A pass of the scrub begins at least this long after the one before began.",
+        "Minimum time between the starts of two passes of the scrub, which reads all replicas to "
+        "find damage.",
     ),
 )

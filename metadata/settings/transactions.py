@@ -22,7 +22,7 @@ TRANSACTIONS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, 7),
         "Replicas of `__transaction_state`. The topic cannot be created, and no transaction begun, "
-        "before the cluster has so many brokers, of which a majority is live.",
+        "before the cluster has this many brokers, of which a majority is live.",
         kafka_note="At most 7, as for any topic.",
     ),
     ConfigDef(

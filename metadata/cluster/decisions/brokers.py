@@ -104,7 +104,7 @@ def register_broker(
     _check_directory(image, request)
     known = image.brokers.get(request.node)
     if known is None and len(image.brokers) >= BROKERS_MAX:
-        raise _invalid(f"there are {BROKERS_MAX} brokers, which is the most: remove one first")
+        raise _invalid(f"there are {BROKERS_MAX} brokers, which is the limit: remove one first")
     if known is None:
         return Decision((record,), RegistrationResult(record.epoch))
     if known.registration.incarnation == request.incarnation:

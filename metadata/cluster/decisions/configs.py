@@ -132,7 +132,8 @@ def _check_resource(image: MetadataImage, resource: ConfigResource) -> None:
     elif resource.name and not _is_broker(image, resource.name):
         raise MetadataError(
             ErrorCode.INVALID_REQUEST,
-            f"{resource.name[:80]!r} is not a registered broker's node id, nor empty for all",
+            f"{resource.name[:80]!r} is not a registered broker's node id: give one, or an "
+            "empty name for all brokers",
         )
 
 

@@ -31,7 +31,7 @@ def recreate_lost(image: MetadataImage, node: int) -> Decision[None]:
     Partitions that are moving or were ever tiered are skipped, because their records may exist
     elsewhere. A cancelled move does not count: without a leader it would never complete.
     """
-    require_level(image, PENDING_OPERATIONS, "new beginnings of lost partitions")
+    require_level(image, PENDING_OPERATIONS, "requests to recreate lost partitions")
     broker = image.brokers.get(node)
     if broker is None or broker.fenced:
         raise MetadataError(ErrorCode.POLICY_VIOLATION, f"broker {node} is not running")

@@ -434,7 +434,7 @@ def require_readable(
 
 def _require_space_level(image: MetadataImage, configs: Mapping[str, str | None]) -> None:
     if any(configs.get(name) is not None for name in _SPACE_SETTINGS):
-        require_level(image, PENDING_OPERATIONS, "the dynamic settings of moves for space")
+        require_level(image, PENDING_OPERATIONS, "dynamic settings for balancing disk space")
 
 
 def _layout(

@@ -62,7 +62,7 @@ def _kerberos(values: Mapping[str, Any], listener: str) -> Iterator[str]:
         return
     service = value("sasl.kerberos.service.name")
     if service is not None and service != jaas.principal.partition("/")[0]:
-        yield f"sasl.kerberos.service.name: the principal in {name} has another service"
+        yield f"sasl.kerberos.service.name: the principal in {name} names another service"
 
 
 def _ldap(values: Mapping[str, Any], listener: str) -> Iterator[str]:

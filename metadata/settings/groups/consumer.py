@@ -31,7 +31,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, 7),
         "Replicas of `__consumer_offsets`. The topic cannot be created, and no group used, "
-        "before the cluster has so many brokers, of which a majority is live.",
+        "before the cluster has this many brokers, of which a majority is live.",
         kafka_note="At most 7, as for any topic.",
     ),
     ConfigDef(
@@ -51,9 +51,9 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         "10080",
         Scope.BROKER,
         Whole(1, INT32),
-        "How long committed offsets are kept after the last member has left the group, or after "
-        "the commit if the group never had members, or its members no longer subscribe to the "
-        "topic. Minutes.",
+        "How many minutes committed offsets are kept after the last member has left the group. "
+        "The time counts from the commit instead if the group never had members, or if its "
+        "members no longer subscribe to the topic.",
     ),
     ConfigDef(
         "offsets.retention.check.interval.ms",
@@ -108,7 +108,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
     ),
     *timeouts(
         "consumer",
-        "A member of a consumer group (KIP-848) that is silent for so long is removed.",
+        "A member of a consumer group (KIP-848) that is silent for this long is removed.",
     ),
     ConfigDef(
         "group.consumer.max.size",
@@ -126,7 +126,7 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         OneOfWords(("uniform,range", "range,uniform", "uniform", "range")),
         "The assignors that may divide the partitions among the members of a consumer group. "
         "Members choose one, and the first one is the default.",
-        kafka_note="No classes of your own.",
+        kafka_note="Custom assignors cannot be loaded.",
     ),
     ConfigDef(
         "group.consumer.migration.policy",
@@ -134,8 +134,9 @@ CONSUMER_GROUPS: tuple[ConfigDef, ...] = (
         "bidirectional",
         Scope.BROKER,
         OneOfWords(("bidirectional", "upgrade", "downgrade", "disabled")),
-        "Whether a group with members may change its protocol: from classic to consumer with the "
-        "first member of the new one (upgrade), and back when its last one leaves (downgrade).",
+        "Whether a group with members may change its protocol. `upgrade` lets a classic group "
+        "switch when the first member with the consumer protocol joins, `downgrade` lets it "
+        "switch back when the last such member leaves, and `bidirectional` allows both.",
     ),
 )
 

@@ -52,7 +52,7 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         Scope.BROKER,
         Whole(1, 7),
         "Replicas of `__share_group_state`. The topic cannot be created, and no share group used, "
-        "before the cluster has so many brokers, of which a majority is live.",
+        "before the cluster has this many brokers, of which a majority is live.",
         kafka_note="At most 7, as for any topic.",
     ),
     ConfigDef(
@@ -72,8 +72,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "5",
         Scope.BROKER,
         Whole(2, 10),
-        "How often a record is delivered to a share group before it is archived, if no member "
-        "acknowledges it.",
+        "Maximum number of times that a record is delivered to a share group. If no member "
+        "accepts it by then, it is archived.",
     ),
     ConfigDef(
         "group.share.min.delivery.count.limit",
@@ -99,7 +99,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "30000",
         Scope.BROKER,
         Whole(1000, 3_600_000),
-        "How long a member of a share group has for a record, before others may get it.",
+        "How long a member of a share group holds the acquisition lock on a record. If it has not "
+        "acknowledged the record by then, the record can be delivered again.",
     ),
     ConfigDef(
         "group.share.min.record.lock.duration.ms",
@@ -127,9 +128,9 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "2000",
         Scope.BROKER,
         Whole(100, 10_000),
-        "Records of one partition that a share group works on at the same time: those that are "
-        "locked, pause, or wait for their dead letters.",
-        kafka_note="In Kafka, finished records behind an open one count too.",
+        "Maximum number of a partition's records that a share group has in flight: acquired, "
+        "waiting for redelivery after a backoff, or being written to the dead-letter topic.",
+        kafka_note="Kafka also counts the finished records that follow an unfinished one.",
     ),
     ConfigDef(
         "group.share.min.partition.max.record.locks",
@@ -159,7 +160,9 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "Maximum number of share sessions: one for each member of a share group that reads from "
         "this broker.",
     ),
-    *timeouts("share", "A member of a share group that sends no heartbeat for so long is removed."),
+    *timeouts(
+        "share", "A member of a share group that sends no heartbeat for this long is removed."
+    ),
     ConfigDef(
         "group.share.max.size",
         ConfigType.INT,
@@ -174,7 +177,8 @@ SHARE_GROUPS: tuple[ConfigDef, ...] = (
         "dlq.",
         Scope.BROKER,
         Pattern(r"[a-zA-Z0-9._-]{0,249}", "the beginning of a topic's name"),
-        "How the names of topics for dead letters have to begin. Empty: any name is allowed.",
+        "The prefix that the name of every dead-letter topic must have. Empty: any name is "
+        "allowed.",
         dynamic=True,
     ),
     ConfigDef(
@@ -204,8 +208,9 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         "latest",
         Scope.GROUP,
         Parsed(_first_age_ms, "latest, earliest or by_duration:PnDTnHnMnS"),
-        "Where a new share group begins: with the records that are written from now on, with the "
-        "first ones that are there, or with those of the last hours (`by_duration:PT2H`).",
+        "Where a new share group starts to read: at the end of the log (`latest`), at its start "
+        "(`earliest`), or at the records of a given age (`by_duration:PT2H` for the last two "
+        "hours).",
     ),
     ConfigDef(
         "share.isolation.level",
@@ -229,9 +234,9 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         "0",
         Scope.GROUP,
         Whole(0, BACKOFF_MS_MAX),
-        "How long a record waits after its first delivery has failed: it was released, its lock "
-        "ended, or its member left. Each pause is up to 20% longer, by chance. 0: records are "
-        "delivered again at once.",
+        "How long a record waits for redelivery after its first delivery has failed: it was "
+        "released, its lock expired, or its member left. Random jitter adds up to 20% to each "
+        "pause. 0: records are delivered again at once.",
         kafka=False,
     ),
     ConfigDef(
@@ -240,8 +245,8 @@ OF_ONE_GROUP: tuple[ConfigDef, ...] = (
         "900000",
         Scope.GROUP,
         Whole(0, BACKOFF_MS_MAX),
-        "The length at which the pauses between deliveries stop growing. No pause is shorter than "
-        "`share.redelivery.backoff.ms`.",
+        "The upper limit to which the pause between a record's deliveries grows. No pause is "
+        "shorter than `share.redelivery.backoff.ms`.",
         kafka=False,
     ),
     ConfigDef(

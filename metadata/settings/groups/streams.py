@@ -12,7 +12,7 @@ from metadata.settings.topics import INT32
 STREAMS_GROUPS: tuple[ConfigDef, ...] = (
     *timeouts(
         "streams",
-        "A member of a streams group that sends no heartbeat for so long is removed, and others "
+        "A member of a streams group that sends no heartbeat for this long is removed, and others "
         "get its tasks.",
     ),
     ConfigDef(
@@ -21,8 +21,9 @@ STREAMS_GROUPS: tuple[ConfigDef, ...] = (
         "0",
         Scope.BROKER,
         Whole(0, INT32),
-        "Copies of the state of each task, in other processes of the application. If a process "
-        "fails, one with a copy goes on without reading the whole changelog.",
+        "Number of standby copies of each task's state, kept by other instances of the "
+        "application. If an instance fails, one with a copy takes over without reading the whole "
+        "changelog.",
     ),
     ConfigDef(
         "group.streams.max.standby.replicas",

@@ -83,7 +83,8 @@ _OF_TOPICS = (
         "false",
         Scope.TOPIC,
         Boolean(),
-        "Whether a tiered topic uploads no further segments. Those in the store are still read.",
+        "If `true`, a tiered topic uploads no further segments. Those already in the object store "
+        "can still be read.",
         dynamic=True,
     ),
     ConfigDef(
@@ -172,8 +173,9 @@ _OF_THE_STORE = (
         None,
         Scope.BROKER,
         _URL,
-        "While the store has data, `remote.log.storage.url` can only be changed together with this "
-        "setting, which names the former URL, and says that you have copied all objects.",
+        "Confirms that you have copied all objects to a new object store, and names the former "
+        "URL. While the store has data, `remote.log.storage.url` can only be changed together "
+        "with this setting.",
         dynamic=True,
         kafka=False,
         hides_refused=True,
@@ -185,7 +187,8 @@ _OF_THE_STORE = (
         None,
         Scope.BROKER,
         Parsed(plain_endpoint, "an address like https://HOST:PORT"),
-        "The store's server, if it is not the cloud's own: that of MinIO, Ceph or an emulator.",
+        "The address of the object store's server, for MinIO, Ceph or an emulator. Not set: the "
+        "cloud provider's own.",
         kafka=False,
         hides_refused=True,
         side_effects=True,
@@ -225,8 +228,8 @@ _OF_THE_STORE = (
         None,
         Scope.BROKER,
         Pattern(r"[^\x00-\x1f]{0,4096}", "a path"),
-        "A PEM file with authorities that are trusted for the store, beside those of the system. "
-        "Not set: for S3, `AWS_CA_BUNDLE`.",
+        "A PEM file with CA certificates that verify the object store, in addition to the "
+        "system's. Not set: for S3, `AWS_CA_BUNDLE`.",
         kafka=False,
     ),
     ConfigDef(
@@ -247,8 +250,9 @@ _OF_BROKERS = (
         "3600000",
         Scope.BROKER,
         Whole(-1, INT64),
-        "The open segment of a tiered topic is closed and uploaded when its first record was "
-        "written so long ago; -1: no limit. Changing it while brokers run needs feature level 8.",
+        "The active segment of a tiered topic is closed and uploaded once its first record was "
+        "written this long ago; -1: no limit. Changing it while brokers run needs feature level "
+        "8.",
         dynamic=True,
         kafka=False,
     ),
@@ -298,7 +302,8 @@ _OF_BROKERS = (
         str(128 * 1024 * 1024),
         Scope.BROKER,
         Whole(1024 * 1024, INT64),
-        "Memory for what a broker has read from the store, and reads ahead.",
+        "Memory for caching data that a broker has read from the object store, including "
+        "read-ahead.",
         dynamic=True,
         kafka=False,
     ),

@@ -29,7 +29,7 @@ class InputNames(NamedTuple):
     region: str = "remote.log.storage.region"
     trust_store: str = "remote.log.storage.truststore.location"
     credentials: str = (
-        "remote.log.storage.access.key and remote.log.storage.secret.key, or into the brokers' "
+        "remote.log.storage.access.key and remote.log.storage.secret.key, or in the brokers' "
         "environment"
     )
     s3_keys: str = (
@@ -66,12 +66,12 @@ def parse_url(text: str, names: InputNames = BROKER_INPUTS) -> ObjectStoreUrl:
     scheme, found, rest = text.strip().partition("://")
     scheme = scheme.lower()
     if scheme in ("http", "https"):
-        raise ValueError(f"the address of a server belongs into {names.endpoint}")
+        raise ValueError(f"put the address of a server in {names.endpoint}")
     if not found or scheme not in SCHEMES:
         raise ValueError("it must begin with s3://, gs://, az:// or file://")
     if "?" in rest or "#" in rest or ("@" in rest and not rest.startswith("/")):
         raise ValueError(
-            f"it must have no user and no parameters; credentials belong into {names.credentials}"
+            f"it must have no user and no parameters; put credentials in {names.credentials}"
         )
     bucket, _, path = rest.partition("/")
     if scheme == "file":
@@ -85,7 +85,7 @@ def parse_url(text: str, names: InputNames = BROKER_INPUTS) -> ObjectStoreUrl:
         return ObjectStoreUrl(scheme, "", "/" + "/".join(parts))
     if not _BUCKET.fullmatch(bucket):
         raise ValueError(
-            "it must begin with the name of a bucket; a server and its port belong into "
+            "it must begin with the name of a bucket; put a server and its port in "
             f"{names.endpoint}"
         )
     if len(path) > PATH_CHARACTERS_MAX or not all(map(_PART.fullmatch, parts)):
@@ -104,7 +104,7 @@ def plain_endpoint(text: str) -> str | None:
     """Validate the address of an object store's server, and return it without a trailing `/`.
     Return None for an empty text."""
     if "@" in text or "?" in text:
-        raise ValueError(f"credentials belong into {BROKER_INPUTS.credentials}")
+        raise ValueError(f"put credentials in {BROKER_INPUTS.credentials}")
     if text and not _ENDPOINT.fullmatch(text):
         raise ValueError
     return text.rstrip("/") or None

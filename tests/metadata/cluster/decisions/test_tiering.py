@@ -130,18 +130,18 @@ def test_what_a_topic_is_restored_from_never_changes() -> None:
 @pytest.mark.parametrize(
     ("name", "text", "says"),
     [
-        (URL, "s3://id:sesame@bucket/path", "credentials belong into"),
-        (URL, "s3://id:ses/ame+sesame@bucket", "credentials belong into"),
-        (URL, "az://container?sig=sesame", "credentials belong into"),
+        (URL, "s3://id:sesame@bucket/path", "put credentials in"),
+        (URL, "s3://id:ses/ame+sesame@bucket", "put credentials in"),
+        (URL, "az://container?sig=sesame", "put credentials in"),
         (URL, "s3://id:sesame", "the name of a bucket"),
-        (URL, "https://sesame.example/bucket", "belongs into remote.log.storage.endpoint"),
+        (URL, "https://sesame.example/bucket", "of a server in remote.log.storage.endpoint"),
         (URL, "file://sesame/folder", "absolute path"),
         (URL, "file:///a/../sesame", "no parts"),
         (URL, "file:///a/%2E%2e%2Fsesame", "no parts"),
         (URL, "file:///sesame%00", "absolute path"),
         (URL, "s3://bucket/sesame%20", "may only have"),
         (URL, "sesame", "must begin with"),
-        ("remote.log.storage.endpoint", "http://id:sesame@host", "credentials belong into"),
+        ("remote.log.storage.endpoint", "http://id:sesame@host", "put credentials in"),
         ("remote.log.storage.endpoint", "sesame:9000", "an address like"),
     ],
 )

@@ -123,7 +123,7 @@ def test_the_machine_applies_entries_in_order_and_restores_snapshots() -> None:
     assert delta.cluster
     assert seen == [delta]
     assert machine.image.position == (2, 3, 11)
-    with pytest.raises(ImageError, match="is part of"):
+    with pytest.raises(ImageError, match="was already applied"):
         machine.apply(encode_entry([r.FeatureLevelSet(2)]), LogPosition(2, 3, 11))
     with pytest.raises(RecordError):
         machine.apply(b"nonsense", LogPosition(3, 3, 12))
