@@ -49,7 +49,8 @@ ROWS = Items(_ROW, ROWS_PER_MESSAGE_MAX)
 
 
 class OutOfSyncRow(NamedTuple):
-    """The nodes that a leader has found to be outside of `isr`."""
+    """The followers that a partition's leader has found to be outside the ISR. Within a term, the
+    row with the higher revision wins."""
 
     leadership: LeaderRow
     revision: int
@@ -66,7 +67,8 @@ OUT_OF_SYNC_ROWS = Items(
 
 
 class LeaderDelta(NamedTuple):
-    """Rows that changed, oldest change first; the receiver then holds `version`."""
+    """The rows of a leader table that changed, oldest change first. They bring the receiver to
+    `version`."""
 
     version: int
     rows: tuple[LeaderRow, ...]
@@ -97,7 +99,8 @@ class LeaderTable:
 
     @property
     def version(self) -> int:
-        """Counts changes; a cache of anything derived from the table is keyed by it."""
+        """Return the number of changes so far. Caches of anything derived from the table use it as
+        a key."""
         return self._version
 
     def __len__(self) -> int:
@@ -133,7 +136,7 @@ class LeaderTable:
         return True
 
     def out_of_sync(self, group: int) -> tuple[int, ...]:
-        """The nodes that are outside of `isr`, as the group's last known leader has said."""
+        """Return the followers outside the ISR, according to the Raft group's last known leader."""
         slot = self._slots.get(group)
         return () if slot is None else slot.out_of_sync
 
@@ -166,7 +169,8 @@ class LeaderTable:
                 self._version += 1
 
     def since(self, version: int, limit: int = ROWS_PER_MESSAGE_MAX) -> LeaderDelta:
-        """What changed after `version`, at most `limit` rows; 0 gives the full table."""
+        """Return at most `limit` rows that changed after `version`. Version 0 gives the whole
+        table."""
         changed: list[tuple[int, _Slot]] = []
         for group, slot in reversed(self._slots.items()):
             if slot.version <= version:

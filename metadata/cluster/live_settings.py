@@ -29,7 +29,8 @@ class LiveSettings:
         self._image = image
 
     def layers(self) -> BrokerLayers:
-        """All configuration layers, as text."""
+        """Return the broker's settings as text: its own dynamic ones, the cluster's, and its static
+        ones."""
         image = self._image()
         return BrokerLayers(image.config(self._own), image.config(ALL_BROKERS), self._static)
 

@@ -19,7 +19,8 @@ from raftlog.types import Entry, EntryKind
 
 
 class LoggedSettings:
-    """The settings of topics as of the last entry that was added."""
+    """Tracks the topics' settings in a starting broker's metadata log, including uncommitted
+    entries."""
 
     def __init__(self, static: Mapping[str, str], node: int) -> None:
         """`static` is `BrokerSettings.static` of broker `node`."""
@@ -48,7 +49,8 @@ class LoggedSettings:
                     values[record.key] = record.value
 
     def of_topic(self, name: str) -> TopicConfig:
-        """The topic's own settings, and the broker's defaults for the rest."""
+        """Return the topic's effective settings: its own, and the broker's defaults for the
+        rest."""
         config = self._topics.get(name)
         if config is None:
             own = self._image.topic_config(name)

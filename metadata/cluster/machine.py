@@ -37,7 +37,8 @@ class MetadataStateMachine:
 
     @property
     def image(self) -> MetadataImage:
-        """The state after the last entry applied; stays valid when later ones are."""
+        """Return the metadata after the last applied entry. The image never changes, so it can be
+        kept."""
         return self._image
 
     def watch(self, watcher: Watcher) -> None:

@@ -72,11 +72,11 @@ class _Attempt(NamedTuple):
 
 
 class ControllerClient:
-    """Sends operations to the controller, and retries when it has moved.
+    """Sends operations to the controller, and retries when the controller has changed.
 
-    An operation is only retried when it was certainly not applied: no controller was known, or the
-    broker answered that it is not the controller (any more). A lost answer is reported as
-    UNREACHABLE: the operation may have been applied.
+    An operation is only retried if it was certainly not applied: no controller was known, or the
+    broker responded that it is not the controller. A lost response is reported as UNREACHABLE,
+    because the operation may have been applied.
     """
 
     def __init__(

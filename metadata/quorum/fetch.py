@@ -63,7 +63,8 @@ class _EncodedImage(NamedTuple):
 
 
 class MetadataSource:
-    """Serves the log and the image, with at most one pending fetch per broker."""
+    """Serves the metadata log and its snapshots to brokers without a replica. Each broker has at
+    most one pending fetch."""
 
     def __init__(self, reactor: Reactor, rpc: Rpc, app: MetadataReplica) -> None:
         self._reactor = reactor

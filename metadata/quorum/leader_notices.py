@@ -97,7 +97,7 @@ class LeaderNotices:
         self._schedule()
 
     def disconnected(self, node: int) -> None:
-        """Stop sending to `node`."""
+        """Stop sending changes of leaders to a broker that has disconnected."""
         self._sent.pop(node, None)
         self._get_own_only.discard(node)
         self._send_own_only.discard(node)
@@ -121,7 +121,7 @@ class LeaderNotices:
             self._schedule()
 
     def image_changed(self, delta: ImageDelta) -> None:
-        """Remove the groups of deleted topics."""
+        """Remove the partitions of deleted topics from the leader table."""
         for topic in delta.topics_deleted:
             self.table.forget([partition.group for partition in topic.partitions])
 

@@ -44,7 +44,8 @@ class Proposals:
         self._app = app
         self._pipeline = Pipeline(app.image)
         self._under_way: list[_Told] | None = None
-        """Callbacks that wait for the last proposed entry; None when no entry is pending."""
+        """These callbacks wait for the last proposed entry to commit. It is None if no entry is
+        pending."""
 
     @property
     def image(self) -> MetadataImage:
@@ -64,8 +65,8 @@ class Proposals:
         *,
         at_once: bool = False,
     ) -> None:
-        """Decide, propose, and call `done` or `failed` once the outcome is final. With `at_once`,
-        decisions without an entry are answered immediately."""
+        """Make a decision on the pending image, propose it, and call `done` or `failed` once the
+        outcome is final. With `at_once`, a decision that needs no entry does not wait."""
         try:
             decision = decide_on(self._pipeline.image)
             if decision.records:

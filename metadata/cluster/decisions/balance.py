@@ -60,7 +60,8 @@ class BalancedQuantity(Enum):
 
 
 class BalancedBroker(NamedTuple):
-    """A broker that has replicas, or may get some."""
+    """A broker as balancing sees it: its location, its share of the replicas, and its free
+    space."""
 
     node: int
     machine: str
@@ -76,7 +77,7 @@ class Load(NamedTuple):
     """A partition's brokers, and the disk space and traffic that each of its replicas needs."""
 
     replicas: Nodes
-    """Node ids; the first one is the preferred leader."""
+    """These are the node ids of the partition's replicas, the preferred leader first."""
     size_bytes: int = 0
     bytes_per_s: int = 0
     is_fixed: bool = False
@@ -236,7 +237,7 @@ class ReplicaLayout:
         )
 
     def takers(self, partition: TopicAndPartition, source: int) -> list[int]:
-        """The brokers that could get the replica on `source`, the best first."""
+        """Return the brokers that could take the partition's replica from `source`, best first."""
         return [node for _, _, node in self._takers(partition, source)]
 
     # --- 1. brokers that are to be emptied, and racks

@@ -38,7 +38,7 @@ _WILDCARDS = ("", "0.0.0.0", "::")
 
 
 class BrokerRegistration(NamedTuple):
-    """The fields of a broker's registration."""
+    """A broker's request to register its process with the controller."""
 
     cluster_id: str
     node: int
@@ -58,7 +58,7 @@ class RegistrationResult(NamedTuple):
 
 
 class BrokerHeartbeat(NamedTuple):
-    """A heartbeat of a broker."""
+    """A broker's periodic request to renew its session with the controller."""
 
     node: int
     epoch: int

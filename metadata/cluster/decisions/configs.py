@@ -51,12 +51,12 @@ class ConfigOperation(Enum):
 
 
 class ConfigChange(NamedTuple):
-    """One setting to change."""
+    """One operation on one setting, as in an IncrementalAlterConfigs request."""
 
     operation: ConfigOperation
     name: str
     value: str | None = None
-    """Required, except for DELETE, which ignores it."""
+    """Every operation needs a value, except DELETE, which ignores it."""
 
 
 def alter_configs(

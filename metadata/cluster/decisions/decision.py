@@ -43,7 +43,8 @@ class Pipeline:
 
     @property
     def image(self) -> MetadataImage:
-        """The image to base decisions on. Its position is that of the image it started from."""
+        """Return the image after all proposed entries, on which the next decision must be based.
+        Its `position` is still that of the committed image that it started from."""
         return self._image
 
     def start(self, image: MetadataImage) -> None:

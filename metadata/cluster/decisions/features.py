@@ -24,9 +24,10 @@ def supports(features: Iterable[FeatureRange], level: int) -> bool:
 
 
 def unconfirmed(image: MetadataImage, level: int) -> dict[int, int]:
-    """Epochs of the brokers that are not registered with support for `level`, by node id.
+    """Return the epoch, by node id, of each broker whose registration does not support `level`.
 
-    They may have been upgraded: a controller of an earlier release does not record the features.
+    Such a broker may support it anyway: a controller of an earlier release does not record
+    features.
     """
     return {
         node: broker.epoch

@@ -16,7 +16,8 @@ _POLICY = "cleanup.policy"
 
 
 def survives_replacement(setting: str) -> bool:
-    """Does a request that replaces all settings of a topic keep this one?"""
+    """Return whether a request that replaces all of a topic's settings leaves this setting as it
+    is."""
     if setting in TOPIC_CONFIGS and TOPIC_CONFIGS[setting].read_only:
         return True
     return any(kind.setting == setting and kind.stays_because for kind in KINDS)
@@ -25,7 +26,8 @@ def survives_replacement(setting: str) -> bool:
 def check_kind(
     name: str, before: Mapping[str, str] | None, after: Mapping[str, str], broker: BrokerLayers
 ) -> None:
-    """Check a topic's own settings; `before` is None for a new topic. Raises INVALID_CONFIG."""
+    """Raise INVALID_CONFIG if a topic's new settings break the rules of its kind or state. `before`
+    is None for a new topic."""
     kind, former = kind_of(name, after), kind_of(name, before or {})
     for other in KINDS:
         if other is not kind and other.is_selected_by(after):

@@ -72,7 +72,8 @@ _SPACE_SETTINGS = (
 
 
 class NewTopic(NamedTuple):
-    """A topic to create. -1 leaves a number to the cluster's default, or to `assignments`."""
+    """A request to create a topic. A number that is -1 comes from the cluster's default, or from
+    `assignments`."""
 
     name: str
     partitions: int = -1
@@ -194,7 +195,8 @@ def require_topic(image: MetadataImage, topic: str | bytes) -> Topic:
 def assigned(
     image: MetadataImage, topic_id: bytes, first: int, layout: list[Replicas]
 ) -> list[PartitionAssigned]:
-    """Records for new partitions `first`, `first + 1`, ... with groups allotted in order."""
+    """Return the records for new partitions numbered from `first`, each with the next Raft group
+    id."""
     return [
         PartitionAssigned(topic_id, first + at, image.next_group_id + at, replicas, 0)
         for at, replicas in enumerate(layout)
@@ -204,15 +206,17 @@ def assigned(
 def placed(
     image: MetadataImage, partitions: int, factor: int, full: Collection[int] = ()
 ) -> list[Replicas]:
-    """Replicas for new partitions: on live brokers, and not on draining ones if there are enough
-    others. If the live ones are too few, or on too few machines, a minority of each partition's
-    replicas goes to brokers that are down. A broker whose disk is `full` counts as down: it creates
-    such a replica when it has space.
+    """Choose the replicas of new partitions.
 
-    Such a replica is an initial voter like the others, in the directory that its broker has
-    registered. It has neither voted nor acknowledged anything when that directory returns, however
-    late. A broker that returns with another directory is another replica, which only a leader can
-    add.
+    They go to live brokers, and to draining ones only if there are too few others. If the live
+    brokers are too few, or on too few machines, a minority of each partition's replicas goes to
+    brokers that are down. A broker whose disk is `full` counts as down, and creates its replica
+    once it has space.
+
+    A replica on a broker that is down is an initial voter like the others, in the directory that
+    the broker has registered. However late that directory returns, it has neither voted nor
+    acknowledged anything. A broker that returns with another directory is another replica, which
+    only a leader can add.
 
     Raises INVALID_REPLICATION_FACTOR if there are too few brokers, or no live majority.
     """
@@ -305,7 +309,8 @@ def explicit(
 
 
 def replicas_on(image: MetadataImage, number: int, nodes: tuple[int, ...]) -> Replicas:
-    """The replicas on `nodes`, each node registered and given once."""
+    """Return the replica ids for these nodes. Raises INVALID_REPLICA_ASSIGNMENT if a node is
+    repeated or not registered."""
     if len(set(nodes)) < len(nodes):
         raise _misassigned(f"partition {number}: {list(nodes)} names a node twice")
     for node in nodes:
@@ -369,7 +374,7 @@ def _check_name(image: MetadataImage, name: str) -> None:
 
 
 def name_fault(name: str) -> str:
-    """Why no topic can have this name; empty when one can."""
+    """Return why the name is not a valid topic name, or an empty string if it is valid."""
     if not 1 <= len(name) <= NAME_CHARACTERS_MAX:
         return f"must have 1 to {NAME_CHARACTERS_MAX} characters"
     if name in (".", ".."):

@@ -1,4 +1,4 @@
-"""Which brokers are to vote in the metadata quorum."""
+"""Decides which brokers should vote in the metadata quorum."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ Voters = tuple[int, ...]
 
 
 class BrokerLocation(NamedTuple):
-    """Where a broker runs."""
+    """The machine and the rack of a broker, over which voters are spread."""
 
     machine: str
     rack: str | None

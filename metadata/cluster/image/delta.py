@@ -67,7 +67,7 @@ class ImageDelta:
 
 
 class Touched(NamedTuple):
-    """Keys that may differ between two images; comparing the rest is not needed."""
+    """The keys that may differ between two images. No other key needs comparing."""
 
     brokers: Iterable[int]
     topics: Iterable[bytes]
@@ -75,7 +75,7 @@ class Touched(NamedTuple):
 
 
 def difference(old: MetadataImage, new: MetadataImage) -> ImageDelta:
-    """The delta between any two images; for a watcher that missed some, or a snapshot."""
+    """Return the changes between any two images, for example after a snapshot was installed."""
     everything = Touched(
         _keys(old.brokers, new.brokers),
         _keys(old.topics, new.topics),

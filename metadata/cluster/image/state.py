@@ -28,7 +28,7 @@ V = TypeVar("V")
 
 @dataclass(frozen=True, slots=True)
 class Cluster:
-    """Facts about the cluster as a whole."""
+    """The cluster's id and its current feature level."""
 
     cluster_id: str
     feature_level: int
@@ -71,7 +71,8 @@ class Partition:
     """Preferred leader first."""
     assignment_epoch: int
     former: tuple[ReplicaId, ...] = ()
-    """The last assignment that was complete, while the partition is moving; otherwise empty."""
+    """While the partition is moving, this is its last complete assignment. Otherwise it is
+    empty."""
     settled_term: int = 0
     """The term in which the last reassignment was completed; 0 if there was none."""
     first_term: int = 0
@@ -109,7 +110,7 @@ class Topic:
 
 @dataclass(frozen=True, slots=True)
 class PartitionRef:
-    """Which partition a Raft group carries."""
+    """The topic id and the partition number to which a Raft group belongs."""
 
     topic_id: bytes
     partition: int
@@ -135,7 +136,7 @@ class MetadataImage:
     """This maps `collision_name` of each topic to its real name, to reject names that differ only
     in '.' and '_'."""
     groups: Mapping[int, PartitionRef] = field(default_factory=dict)
-    """Partition by Raft group id."""
+    """This maps each Raft group id to its partition."""
     configs: Mapping[ConfigResource, Mapping[str, str]] = field(default_factory=dict)
     """Dynamic configurations; a resource without any is absent."""
     next_group_id: int = 1
@@ -161,7 +162,8 @@ class MetadataImage:
     """This counts the bytes of text and keys in `configs`, `acls`, `credentials` and `quotas`, to
     enforce their limit."""
     wishes: Mapping[OperationKey, tuple[int, ...]] = field(default_factory=dict)
-    """The `nodes` of each pending operation of the controller. The field's name is released."""
+    """This maps each pending operation's (kind, subject) to its `WishSet.nodes`. The field keeps
+    its released name."""
     stop_reservation: StopReserved = field(default_factory=StopReserved)
     owner_token: OwnerTokenSet | None = None
 
@@ -205,7 +207,7 @@ class MetadataImage:
         return {**stored, "cleanup.policy": "compact"} if name in COMPACTED_TOPICS else stored
 
     def unfenced(self) -> tuple[BrokerImage, ...]:
-        """The live brokers, by node id."""
+        """Return the brokers that are not fenced, sorted by node id."""
         return tuple([b for _, b in sorted(self.brokers.items()) if not b.fenced])
 
 

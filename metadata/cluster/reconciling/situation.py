@@ -110,12 +110,13 @@ class ClusterSituation:
 
     @cached_property
     def silent(self) -> frozenset[int]:
-        """The brokers that have not answered, and are not fenced yet."""
+        """Return the brokers that have not responded to the controller, but are not fenced yet."""
         return self.live.difference(self.reports, self.earlier)
 
     @cached_property
     def takers(self) -> frozenset[int]:
-        """The brokers that may get replicas and votes."""
+        """Return the brokers that may get replicas and votes: those that are live and not
+        draining."""
         return frozenset(node for node in self.live if not is_draining(self.image, node))
 
     @cached_property
@@ -131,7 +132,7 @@ class ClusterSituation:
 
     @cached_property
     def led(self) -> Mapping[int, LedPartition]:
-        """The partitions that have a leader, by group."""
+        """Return the leaders' reports on their partitions, by Raft group id."""
         return {each.group: each for report in self.reports.values() for each in report.led}
 
     @cached_property
