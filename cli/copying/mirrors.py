@@ -134,7 +134,10 @@ def _notices(done: CopyCycle) -> list[str]:
         done.description.registry,
     )
     if not done.is_finished:
-        notices.append(f"nothing is copied without its schemas; --exclude {registry} does that")
+        notices.append(
+            f"no records are copied while the schemas in {registry} cannot be copied; "
+            f"--exclude {registry} copies the records without them"
+        )
     if not done.description.topics:
         notices.append("the source has no such topics yet, or none that this user may see")
     return notices

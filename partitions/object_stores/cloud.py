@@ -420,9 +420,9 @@ def _authorities(path: str) -> str:
     try:
         text = files.read_text(Path(path), files.CERTIFICATES)
     except files.InvalidFile as error:
-        raise ObjectStoreDenied(f"the authorities for the store: {error}") from None
+        raise ObjectStoreDenied(f"the object store's CA certificates: {error}") from None
     if "-----BEGIN CERTIFICATE-----" not in text:
-        raise ObjectStoreDenied(f"the authorities for the store: {path} has no PEM certificate")
+        raise ObjectStoreDenied(f"the object store's CA file {path} has no PEM certificate")
     return text
 
 

@@ -120,7 +120,11 @@ class _Request(Generic[Result]):
 
     def start(self, work: Callable[[], Result]) -> None:
         if len(self._pool.waiting) >= QUEUED_MAX:
-            self._end_soon(ObjectStoreUnavailable(f"{QUEUED_MAX} requests wait for the store"))
+            self._end_soon(
+                ObjectStoreUnavailable(
+                    f"the object store is overloaded: {QUEUED_MAX} requests are already queued"
+                )
+            )
         else:
             self._job = partial(self._run, work)
             self._pool.add(self._job)

@@ -355,7 +355,7 @@ def encode_point(number: int, point: RecoveryPoint) -> tuple[str, bytes]:
         f"{cycle_prefix(POINTS, number)}_{point.description.taken_ms:015}_{checksum(data)}.json.gz"
     )
     if not is_point(key):
-        raise CopyRefused("no recovery point can have the time of this machine's clock")
+        raise CopyRefused("this machine's clock is out of range for a recovery point: correct it")
     return key, data
 
 

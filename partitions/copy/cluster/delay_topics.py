@@ -66,7 +66,7 @@ async def write_states(client: Client, states: Mapping[TopicPartition, bytes]) -
         if error is not None:
             raise CopyUnavailable(
                 f"{topic_partition.topic}-{topic_partition.partition} "
-                f"does not take its state: {error}"
+                f"did not accept the delay topic's delivery state: {error}"
             )
 
 

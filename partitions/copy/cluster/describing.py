@@ -71,7 +71,6 @@ _SECRET: Final = "the secret setting"
 _NO_EXPORT: Final = "the cluster cannot export them"
 """Backups store omissions only as sentences, and `cannot_be_exported` recognizes two kinds by these
 words. So they must not change."""
-"""Stored recovery points have these words, so they stay."""
 _DENIED: Final = (ErrorCode.CLUSTER_AUTHORIZATION_FAILED, ErrorCode.GROUP_AUTHORIZATION_FAILED)
 _ABSENT: Final = (ErrorCode.SECURITY_DISABLED, ErrorCode.UNSUPPORTED_VERSION)
 
@@ -340,7 +339,10 @@ async def described(
     if kind is ConfigOwnerType.TOPIC and (unknown := [n for n in found if not found[n]]):
         if any(topic.name in unknown for topic in (await latest_metadata(client)).topics):
             client.routes.rotate()
-            raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{unknown[0]} is too new")
+            raise ClientError.of(
+                ErrorCode.LEADER_NOT_AVAILABLE,
+                f"not all brokers know the new topic {unknown[0]} yet",
+            )
     return found
 
 

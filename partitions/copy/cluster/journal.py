@@ -126,7 +126,9 @@ class MirrorJournal:
         async def find() -> None:
             await self.load(self._cluster_id)
             if not self.exists and not self.is_denied:
-                raise ClientError.of(ErrorCode.LEADER_NOT_AVAILABLE, f"{JOURNAL} is too new")
+                raise ClientError.of(
+                    ErrorCode.LEADER_NOT_AVAILABLE, f"the brokers do not list {JOURNAL} yet"
+                )
 
         await client.retrying(find)
 

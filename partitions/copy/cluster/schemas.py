@@ -308,7 +308,9 @@ async def add(
             before: list[Record] = []
             while written := await writing.write(partial(_change, additions, differs)):
                 if written == before:
-                    raise CopyRefused(f"the registry does not take {written[0].key!r}")
+                    raise CopyRefused(
+                        f"the schema registry ignores the restored record {written[0].key!r}"
+                    )
                 before = written
     except RegistryRefusal as error:
         raise CopyUnavailable(str(error)) from error

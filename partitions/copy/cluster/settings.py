@@ -38,7 +38,9 @@ def accepted(
             left_out(f"{name} is left out: {error}")
             continue
         if known.side_effects and name not in acting and value != known.default:
-            left_out(f"{name}={value} is left out, because it acts; --with-setting brings it back")
+            left_out(
+                f"{name}={value} is left out, because it has side effects; --with-setting copies it"
+            )
         else:
             kept[name] = value
     return kept

@@ -296,7 +296,7 @@ async def inherited_settings_are_kept_and_acting_ones_are_not(site):
     await site.backup()
     await site.topic("theirs", client=site.new)
     differences = (await site.restore()).differences
-    assert ["acts" in each for each in differences] == [True, False]
+    assert ["side effects" in each for each in differences] == [True, False]
     assert await describing.cluster_settings(site.new) == {}
     assert await settings_of(site.new, "t") == await settings_of(site.old, "t")
 
