@@ -42,7 +42,7 @@ def check_registry_can_go(topic: str, cleanup_policy: str | None, *, is_copy: bo
     if cleanup_policy == "compact" and not is_copy:
         raise KafkaError(
             ErrorCode.POLICY_VIOLATION,
-            f"{topic} has the schemas of the schema registry, and no record that names "
-            "one could be decoded without it. To delete it anyway, first run `quorate topic "
+            f"{topic} has the schemas of the schema registry: without it, records that refer to a "
+            "schema cannot be decoded. To delete it anyway, first run `quorate topic "
             f"alter {shell_word(topic)} --config cleanup.policy=delete`",
         )

@@ -75,7 +75,9 @@ class Kafka:
         """The URL of a schema registry on these brokers, which is started when first used."""
         with self._turn:
             if not self._registries:
-                raise RuntimeError("use it in a block `with kafka.own_schema_registry():`")
+                raise RuntimeError(
+                    "`schema_registry` is only available inside `with kafka.own_schema_registry():`"
+                )
             return self._registries[-1].url()
 
     @contextmanager

@@ -559,7 +559,7 @@ class Broker:
 
     def _engine_failed(self, error: Exception) -> None:
         if isinstance(error, DiskFailed):
-            self._fail(f"a disk write failed, this broker cannot keep its promises: {error}")
+            self._fail(f"a disk write failed, so this broker cannot guarantee durability: {error}")
         else:
             self._fail(f"its engine failed with an unexpected error: {error!r}", error)
 

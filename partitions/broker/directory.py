@@ -140,7 +140,7 @@ def open_wal(
     refuse_stale_directory(fs)
     if not peers.known and not settings.bootstrap:
         raise Misconfigured(
-            "this broker knows no other, so it can never find a cluster: set "
+            "this broker knows no other broker, so it can never find a cluster: set "
             "controller.quorum.bootstrap.servers to the peer listeners of some brokers"
         )
     part_bytes, check = settings.integer("wal.part.bytes"), partial(_check, fs, properties)

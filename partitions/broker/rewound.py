@@ -25,9 +25,9 @@ START_AGAIN = "Start it again"
 """Error messages give this advice when a restart is the cure. The simulations' operators look for
 it, and restart the broker."""
 RESTART = (
-    "its snapshot has a later state of the {name} than those from which the restored cluster has "
-    f"continued. {START_AGAIN}: it then gets the {{name}} from the other brokers, and keeps its "
-    "partitions"
+    "this broker's volume snapshot has a later state of the {name} than the snapshots from which "
+    f"the restored cluster has continued. {START_AGAIN}: it then gets the {{name}} from the other "
+    "brokers, and keeps its partitions"
 )
 _SUFFIX = ".rejoins"
 

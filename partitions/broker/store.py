@@ -136,7 +136,11 @@ class BrokerStore:
 
         def ask_support(on_support: OnSupport) -> None:
             level = 2 if self._metadata.image.feature_level >= STORE_MEMBERS else 1
-            on_support(Support(level, "the cluster's is too low: run `quorate cluster upgrade`"))
+            on_support(
+                Support(
+                    level, "the cluster's feature level is too low: run `quorate cluster upgrade`"
+                )
+            )
 
         replica = MachineReplica(
             StoreMachine(), eager_commit=True, command_bytes_max=ENTRY_BYTES_MAX

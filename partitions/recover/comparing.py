@@ -125,7 +125,10 @@ def _check(mine: RecoveryReport, name: str, other: RecoveryReport) -> None:
             f"{name} is this directory's own report: use only those of the other brokers"
         )
     if other.properties.recovery != mine.properties.recovery:
-        raise Misconfigured(f"{name} belongs to another side of a forced recovery")
+        raise Misconfigured(
+            f"{name} belongs to another side of a forced recovery: its recovery id differs from "
+            "this directory's"
+        )
     if other.forced:
         raise Misconfigured(
             f"{name}'s broker has had a forced recovery already: let this one follow it with "

@@ -41,7 +41,8 @@ def plan_follow(here: ExaminedDirectory, report: RecoveryReport) -> Following:
     if mine.replica in theirs.abandoned:
         raise Misconfigured(
             f"node {theirs.node_id} has abandoned this directory, and refuses it from now on: "
-            "format a new one for this broker. (To keep it, its report was needed with --compare.)"
+            "format a new one for this broker. (A directory is only kept if its report was given "
+            "to the forced recovery with --compare.)"
         )
     abandoned = tuple(sorted({*mine.abandoned, *theirs.abandoned}))
     after = mine._replace(abandoned=abandoned)
@@ -49,7 +50,8 @@ def plan_follow(here: ExaminedDirectory, report: RecoveryReport) -> Following:
         after = after._replace(voters=theirs.voters, recovery=theirs.recovery)
     elif mine.recovery != theirs.recovery:
         raise Misconfigured(
-            "the report belongs to another side of a forced recovery of the metadata"
+            "the report belongs to another side of a forced recovery of the metadata: its "
+            "recovery id differs from this directory's"
         )
     retired = [copy for copy in here.copies if copy.group in report.forced and not copy.is_store]
     return Following(after, tuple(retired))

@@ -188,8 +188,8 @@ class Remains:
         self.has_manifest = False
         if is_tiered or not self.bases:
             raise Misconfigured(
-                f"{self.path}/{MANIFEST_NAME} is damaged or missing, which tells where the older "
-                "records are. If they are in object storage, use `quorate topic restore`"
+                f"{self.path}/{MANIFEST_NAME} is damaged or missing, so the older records cannot "
+                "be found. If they are in object storage, use `quorate topic restore`"
             )
         return self._guessed(first, compacted)
 

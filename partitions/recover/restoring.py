@@ -58,8 +58,8 @@ def plan_restore(here: ExaminedDirectory, name: str) -> Restoring:
     metadata = next((copy for copy in here.copies if copy.group == METADATA_GROUP), None)
     if metadata is None:
         raise Misconfigured(
-            "no broker has run on this directory, so it is no snapshot of one. Is the volume "
-            "mounted?"
+            "no broker has run on this directory, so it is not a snapshot of a broker's volume. Is "
+            "the volume mounted?"
         )
     for copy in here.copies:
         forced_term(copy.hard_state.term, 0)  # It refuses a group that has too few terms left.

@@ -108,7 +108,9 @@ def remains_of(fs: FileSystem, wal: Wal, copy: LocalReplica, known: RecoveredGro
     except OSError as error:
         if error.errno not in DENIED:
             raise
-        raise Misconfigured(f"its files are not damaged. {describe(error)}") from error
+        raise Misconfigured(
+            f"its files are not damaged, but inaccessible. {describe(error)}"
+        ) from error
 
 
 def _originals(group: int, known: RecoveredGroup) -> str:
