@@ -1,4 +1,4 @@
-"""The client: sends a request to the right broker, in the right version, until there is a result.
+"""The client, which finds the right broker and API version for a request, and retries it.
 
 `request` is `send` inside `retrying`. `send` finds the broker, and `_exchange` talks to it.
 """
@@ -37,25 +37,28 @@ T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 D = TypeVar("D", LeaderDestination, CoordinatorDestination)
 Batched = Callable[[Address, list[K]], Coroutine[Any, Any, Mapping[K, T | ClientError]]]
-"""One request to a broker for several items, with a result for each."""
+"""A Batched function sends one request for several items to a broker, and returns a result for
+each."""
 Version = int | range | None
-"""Exactly this one; or the highest that both sides have, within a range or at all."""
+"""An int selects exactly that API version. A range selects the highest version in it that both
+sides support, and None the highest of all."""
 
 TIMEOUT_S: Final = 30.0
 ALL_ERRORS: Final = range(-(2**15), 2**15)
-"""To `accept` in a response with a result for each item: every code that is not retried."""
+"""Pass this as `accept` when a response has a result for each item: only codes that the retry
+policy covers are then raised."""
 _BROKEN: Final = (OSError, wire.MalformedFrame, ClientError)
 _RETRIABLE: Final = frozenset(code for code in ErrorCode if code.retriable)
 _KEYS_MAX: Final = 5000
-"""Of one FindCoordinator request."""
+"""One FindCoordinator request has at most this many keys."""
 _METADATA_VERSIONS: Final = range(4, 14)
-"""Earlier ones create the topics that they ask for."""
+"""Metadata before version 4 is not used, because it cannot turn off automatic topic creation."""
 _NAMED_VERSION: Final = 3
-"""The first version of ApiVersions in which the client names its software."""
+"""This is the first version of ApiVersions in which the client names its software."""
 
 
 class Client:
-    """A client of one cluster, with one connection to each broker. Methods raise ClientError."""
+    """Sends requests to one cluster, over one connection per broker. Methods raise ClientError."""
 
     def __init__(
         self,
@@ -66,8 +69,11 @@ class Client:
         retry: RetryPolicy | None = None,
         versions: Mapping[ApiKey, int] | None = None,
     ) -> None:
-        """`timeout_s` is for each connection and response, and by default also for retries.
-        `versions` are used without asking brokers which ones they have."""
+        """`timeout_s` limits each connect and each response, and by default also the time for
+        retries.
+
+        `versions` pins the versions of some APIs, so that brokers are not asked which they support.
+        """
         if not bootstrap:
             raise ValueError("a client needs the address of a broker")
         self.network = network
@@ -77,14 +83,17 @@ class Client:
         self.routes = RoutingTable(bootstrap)
         self._connections: dict[Address, ClientConnection] = {}
         self._offered: dict[ClientConnection, dict[int, range]] = {}
-        """The versions of the broker at the other end, by API."""
+        """For each connection, this has the version ranges that the broker supports, by API key."""
         self._has_connected = False
         self._brokers_forward = True
-        """Until a broker says NOT_CONTROLLER, any one gets the requests for the controller."""
+        """Requests for the controller go to any broker, until one responds with NOT_CONTROLLER."""
 
     @property
     def broker_timeout_ms(self) -> int:
-        """For the `timeout` of a request: the broker gives up first, and can say why."""
+        """Return the value for a request's `timeout` field, two thirds of the client's own timeout.
+
+        The broker then times out first, and can report the reason.
+        """
         return min(round(self.timeout_s * 2000 / 3), 2**31 - 1)
 
     def close(self) -> None:
@@ -105,10 +114,11 @@ class Client:
         wait_s: float = 0,
         timeout_s: float | None = None,
     ) -> R:
-        """The response, after retries. Raises the first error in it whose code is not in `accept`.
+        """Send a request with retries, and return the response.
 
-        `idempotent`: it does no harm if the request takes effect twice. `wait_s`: how long the
-        broker may hold it back, in addition to the timeout.
+        The first error code in the response that is not in `accept` is raised as ClientError. Set
+        `idempotent` if it does no harm when the request takes effect twice. `wait_s` is how long
+        the broker may delay its response, in addition to the timeout.
         """
 
         async def attempt() -> R:
@@ -131,12 +141,16 @@ class Client:
         wait_s: float = 0,
         timeout_s: float | None = None,
     ) -> R:
-        """One attempt. The response may contain error codes."""
+        """Send a request once, without retries. The response may contain error codes."""
         return (await self._send(to, request, version, timeout_s, wait_s))[1]
 
     async def retrying(self, attempt: Callable[[], Awaitable[T]], *, idempotent: bool = False) -> T:
-        """Repeat `attempt` as the policy allows. Raises its last error, which is `unknown` if any
-        was."""
+        """Call `attempt` until it succeeds or the retry policy gives up, and then raise its last
+        error.
+
+        That error is marked `unknown` if any attempt may have taken effect. After such an attempt,
+        there is a retry only if `idempotent` is set.
+        """
         retry, network = self.retry, self.network
         deadline_s = network.now_s() + retry.timeout_s
         unknown = False
@@ -166,7 +180,10 @@ class Client:
         timeout_s: float | None,
         wait_s: float,
     ) -> tuple[Address, R]:
-        """The response, and who has sent it. Forgets a route that may be out of date."""
+        """Send a request once, and return the broker's address and its response.
+
+        A route that may be stale is forgotten.
+        """
         exchange = partial(self._exchange, request, version, timeout_s or self.timeout_s, wait_s)
         if addresses := self._any_brokers(to):
             address, response = await self._with_any(addresses, exchange)
@@ -202,7 +219,7 @@ class Client:
         raise ClientError.of_all(causes)
 
     def _any_brokers(self, to: Destination) -> Sequence[Address]:
-        """The brokers to try in turn; none if `to` stands for a particular one."""
+        """Return the brokers to try in turn, or none if `to` stands for one particular broker."""
         is_any = to is ANY or (to is CONTROLLER and self._brokers_forward)
         return self.routes.in_turn() if is_any else ()
 
@@ -228,7 +245,8 @@ class Client:
             raise error from cause
 
     async def connect(self, to: Destination) -> ClientConnection:
-        """The open connection to a broker. One attempt, after `locate`."""
+        """Return an open connection to a broker. Finding the broker is retried, but connecting is
+        not."""
         try:
             return await self._connect(await self.locate(to), self.timeout_s)
         except ClientError:
@@ -252,7 +270,10 @@ class Client:
         return connection
 
     async def version(self, to: Destination, key: ApiKey, wanted: Version = None) -> int:
-        """The version that a request would have. One attempt, after `locate`."""
+        """Return the API version that a request to this destination would use.
+
+        Finding the broker is retried, but asking it for its versions is not.
+        """
         return await self._version(await self.locate(to), key, wanted, self.timeout_s)
 
     async def _version(
@@ -286,8 +307,11 @@ class Client:
     async def _own_versions(
         self, address: Address, offered: Mapping[int, range], timeout_s: float
     ) -> dict[int, range]:
-        """The versions of each of our own requests, which brokers only tell a client by our name.
-        Other brokers ignore the name, and so have none."""
+        """Ask a broker for its versions of quorate's own APIs.
+
+        A quorate broker only lists them to a client that gives quorate's software name. Other
+        brokers ignore the name, so that the ranges stay empty.
+        """
         own: dict[int, range] = {key: range(0) for key in ApiKey if key.is_own}
         if _NAMED_VERSION in offered.get(ApiKey.API_VERSIONS, ()):
             request = wire.api_versions.ApiVersionsRequest(
@@ -299,7 +323,8 @@ class Client:
     # --- several brokers at once
 
     async def gather(self, works: Mapping[K, Coroutine[Any, Any, T]]) -> dict[K, T | ClientError]:
-        """Run coroutines at once. Each key gets the result of its own, or the error."""
+        """Run coroutines concurrently, and return the result or the ClientError of each under its
+        key."""
         caught = [_caught(work) for work in works.values()]
         done = [await caught[0]] if len(caught) == 1 else await self.network.gather(caught)
         return dict(zip(works, done, strict=True))
@@ -307,15 +332,21 @@ class Client:
     async def per_leader(
         self, partitions: Iterable[TopicPartition], work: Batched[TopicPartition, T]
     ) -> dict[TopicPartition, T | ClientError]:
-        """Call `work` for all leaders at once, each with its partitions. It makes one attempt, and
-        is called again for those that have failed, so it must be idempotent."""
+        """Call `work` concurrently for each leader, with that leader's partitions.
+
+        `work` makes one attempt. It is called again for the partitions that have failed, so it must
+        be idempotent. The result has a value or an error for each partition.
+        """
         routes = {partition: LeaderDestination(*partition) for partition in partitions}
         return await self._per_broker(routes, self._leaders, work)
 
     async def per_coordinator(
         self, groups: Iterable[str], work: Batched[str, T]
     ) -> dict[str, T | ClientError]:
-        """Like `per_leader`, for groups."""
+        """Call `work` concurrently for each coordinator, with that coordinator's groups.
+
+        `work` is called again for the groups that have failed, so it must be idempotent.
+        """
         routes = {group: CoordinatorDestination(group) for group in groups}
         return await self._per_broker(routes, self._coordinators, work)
 
@@ -363,30 +394,35 @@ class Client:
     async def metadata(
         self, topics: Iterable[str] | None = None, to: Destination = ANY
     ) -> wire.metadata.MetadataResponse:
-        """The brokers, and these topics or all. Topics and partitions may have error codes."""
+        """Fetch the metadata of the brokers and of these topics, or of all topics for None.
+
+        Topics and partitions in the response may have error codes.
+        """
         names = None if topics is None else list(topics)
         return await self.retrying(partial(self._metadata, names, to))
 
     async def brokers(self) -> dict[int, Address]:
-        """The running brokers, by id."""
+        """Return the addresses of the running brokers, by id."""
         return {b.node_id: Address(b.host, b.port) for b in (await self.metadata([])).brokers}
 
     async def locate(self, to: Destination) -> Address:
-        """The address that a destination stands for."""
+        """Resolve a destination, such as a partition's leader, to a broker's address, with
+        retries."""
         if isinstance(to, Address):
             return to
         return (await self.retrying(partial(self.look_up, to))).address
 
     async def leader(self, partition: TopicPartition) -> int:
-        """The id of a partition's leader."""
+        """Return the broker id of a partition's leader, from the cache if it is known."""
         return (await self.retrying(partial(self.look_up, LeaderDestination(*partition)))).node
 
     async def coordinator(self, of: CoordinatorDestination) -> int:
-        """The id of a coordinator."""
+        """Return the broker id of the coordinator of a group or a transactional id."""
         return (await self.retrying(partial(self.look_up, of))).node
 
     async def topic_id(self, topic: str) -> bytes:
-        """The id that a topic had when its leaders were last looked up."""
+        """Return a topic's id as of the last metadata lookup, which is made now if there was
+        none."""
         if topic not in self.routes.topic_ids:
             metadata = await self.metadata([topic])
             if topic not in self.routes.topic_ids:
@@ -394,11 +430,12 @@ class Client:
         return self.routes.topic_ids[topic]
 
     def forget(self, to: Destination) -> None:
-        """Look a destination up again before the next request."""
+        """Drop the cached route to a destination, so that the next request looks it up again."""
         self.routes.known.pop(to, None)
 
     async def look_up(self, to: Destination) -> RoutedBroker:
-        """One attempt to find a broker, unless it is known."""
+        """Return the broker for a destination, from the cache or else by one lookup without
+        retries."""
         if broker := self.routes.known.get(to):
             return broker
         if isinstance(to, LeaderDestination | CoordinatorDestination):
@@ -421,7 +458,7 @@ class Client:
         raise ClientError.of(ErrorCode.NOT_CONTROLLER, "the cluster has no controller")
 
     async def _leaders(self, leaders: list[LeaderDestination]) -> list[RoutedBroker | ClientError]:
-        """One attempt, with one request for all that are not known."""
+        """Find the leaders of partitions, with one Metadata request for all that are not cached."""
         found = [self.routes.known.get(each) for each in leaders]
         topics = [each.topic for each, broker in zip(leaders, found, strict=True) if broker is None]
         if not topics:
@@ -449,7 +486,8 @@ class Client:
     async def _coordinators(
         self, wanted: list[CoordinatorDestination]
     ) -> list[RoutedBroker | ClientError]:
-        """One attempt, with few requests for all that are not known. They are of one type."""
+        """Find coordinators of one key type, with as few requests as possible for those not
+        cached."""
         known = self.routes.known
         found: dict[str, RoutedBroker | ClientError] = {
             of.key: known[of] for of in wanted if of in known

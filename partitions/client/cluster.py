@@ -1,4 +1,4 @@
-"""The cluster as a whole: its quorums."""
+"""Describes the cluster's Raft quorums, such as that of the metadata."""
 
 from __future__ import annotations
 
@@ -17,8 +17,10 @@ NEEDING_TOPIC: Final = "__needing"
 async def describe_quorum(
     client: Client, to: Destination = ANY, topic: str = QUORUM_TOPIC, partition: int = 0
 ) -> wire.describe_quorum.DescribeQuorumResponse:
-    """A quorum as one broker knows it, with error codes if it does not. This has the true
-    controller: Metadata may name any broker."""
+    """Return one broker's view of a Raft quorum, with error codes if the broker does not know it.
+
+    Use this to find the real controller: a Metadata response may name any broker as controller.
+    """
     part = wire.describe_quorum.RequestPartitionData(partition_index=partition)
     wanted = wire.describe_quorum.RequestTopicData(topic_name=topic, partitions=[part])
     return await client.send(to, wire.describe_quorum.DescribeQuorumRequest(topics=[wanted]))

@@ -1,4 +1,4 @@
-"""Compaction on request, and its progress."""
+"""Requests the compaction of a topic, and reads its progress."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ from partitions.client.routing import CONTROLLER, Destination
 
 
 async def request(client: Client, topic: str, after_ms: int = 0) -> int:
-    """Ask all replicas to compact a topic. Returns the request's time, which is after `after_ms`.
-    Brokers of earlier releases are asked through a setting."""
+    """Ask all replicas to compact a topic, and return the request's timestamp, later than
+    `after_ms`.
+
+    Brokers of earlier releases are asked through a topic setting instead.
+    """
     wanted = wire.compact_topic.CompactTopicRequest(topic=topic, after_time=after_ms)
     response = await unless_lacking(client.request(CONTROLLER, wanted, idempotent=True))
     if response is not None:
@@ -27,7 +30,8 @@ async def request(client: Client, topic: str, after_ms: int = 0) -> int:
 async def replicas(
     client: Client, broker: Destination, topic: str
 ) -> Sequence[wire.describe_compaction.CompactedReplica] | None:
-    """How far a broker has compacted its replicas of a topic; None if it lacks the request."""
+    """Return how far a broker has compacted its replicas of a topic, or None if it lacks this
+    API."""
     wanted = wire.describe_compaction.DescribeCompactionRequest(topic=topic)
     response = await unless_lacking(client.request(broker, wanted))
     return None if response is None else response.partitions

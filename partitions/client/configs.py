@@ -1,4 +1,4 @@
-"""The settings of topics, brokers and groups."""
+"""Describes and alters the settings of topics, brokers and groups."""
 
 from __future__ import annotations
 
@@ -11,17 +11,17 @@ from partitions.client.routing import ANY, CONTROLLER, Destination
 
 
 class ConfigOwnerType(IntEnum):
-    """What has settings."""
+    """Lists the resource types of DescribeConfigs and IncrementalAlterConfigs."""
 
     TOPIC = 2
     BROKER = 4
     GROUP = 32
     STORED = 100
-    """quorate's own: a folder of the cluster's object store."""
+    """This type is quorate's own, and stands for a folder of the cluster's object store."""
 
 
 class AlterConfigOperation(IntEnum):
-    """What is done to a setting. The last two are for lists."""
+    """Lists the operations of IncrementalAlterConfigs. APPEND and SUBTRACT apply to list values."""
 
     SET = 0
     UNSET = 1
@@ -40,9 +40,10 @@ async def describe(
     in_detail: bool = False,
     wait_s: float = 0,
 ) -> dict[str, dict[str, wire.describe_configs.DescribeConfigsResourceResult]]:
-    """These settings, or all, by resource and key. A broker only describes its own.
+    """Return the settings in `keys`, or all for None, by resource name and key.
 
-    `in_detail`: with synonyms and documentation. `wait_s`: see `Client.request`.
+    A broker only describes its own broker settings. `in_detail` adds synonyms and documentation.
+    `wait_s` is extra time for the response.
     """
     resources = [
         wire.describe_configs.DescribeConfigsResource(
@@ -65,7 +66,7 @@ async def alter(
     changes: Mapping[str, Mapping[str, str | None]],
     to: Destination = CONTROLLER,
 ) -> None:
-    """Set values, by resource and key. None goes back to the default."""
+    """Set the values of settings, given by resource name and key. None restores the default."""
     edits = {
         name: [
             (k, AlterConfigOperation.UNSET if v is None else AlterConfigOperation.SET, v)
@@ -84,7 +85,8 @@ async def edit(
     *,
     validate_only: bool = False,
 ) -> None:
-    """Apply operations, each with key and value, to the settings of resources."""
+    """Apply (key, operation, value) edits to the settings of resources, with
+    IncrementalAlterConfigs."""
     resources = [
         wire.incremental_alter_configs.AlterConfigsResource(
             resource_type=kind,

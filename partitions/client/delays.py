@@ -1,4 +1,7 @@
-"""Delay topics: what waits in their partitions, what they keep, and their state for copies."""
+"""Lists, cancels and retries the records of delay topics, and exports and imports their state.
+
+A *kept* record is one that the target topic has refused. It stays until it is retried or dropped.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from raftlog.cbor_schema import Int, Items, Text, tuple_of
 from raftlog.untrusted_cbor import decode_stored
 
 PAGE_RECORDS: Final = 1000
-"""Brokers list or cancel so many records for one request."""
+"""Brokers list or cancel at most this many delayed records per request."""
 _RETRIED_AT_ONCE: Final = 100
 _CANCELLED_PER_PAGE: Final = 10_000
 _UNBOUNDED: Final = 2**63 - 1
@@ -32,7 +35,7 @@ _STATE: Final = tuple_of(
         tuple_of(offset=_NUMBER, due_ms=Int(), reason=Text(2000), stored_at=_NUMBER), 2**20
     ),
 )
-"""A backup stores this as compressed CBOR."""
+"""This is the schema of a partition's exported state, which a backup stores as compressed CBOR."""
 
 
 async def describe(
@@ -42,8 +45,11 @@ async def describe(
     max_records: int = 0,
     after: tuple[int, int] = (-1, -1),
 ) -> wire.describe_delays.DescribeDelaysResponse:
-    """The state of a partition, with a page of the records behind `after`, a due time and an
-    offset. Raises ClientError with INVALID_TOPIC_EXCEPTION if the topic is not a delay topic."""
+    """Describe a delay topic's partition, with up to `max_records` of its waiting records.
+
+    The listing starts after `after`, a due time and an offset. If the topic is not a delay topic,
+    raise ClientError with INVALID_TOPIC_EXCEPTION.
+    """
     request = wire.describe_delays.DescribeDelaysRequest(
         topic=topic,
         partition=partition,
@@ -55,7 +61,10 @@ async def describe(
 
 
 async def cancel(client: Client, topic: str, partition: int, offsets: Sequence[int]) -> list[int]:
-    """The offsets that are cancelled, and never arrive. The others do not wait any more."""
+    """Cancel delayed records, and return the offsets of those that will never be delivered.
+
+    The records at the other offsets were not waiting any more.
+    """
     cancelled: list[int] = []
     for at in range(0, len(offsets), PAGE_RECORDS):
         request = wire.cancel_delayed.CancelDelayedRequest(
@@ -79,7 +88,8 @@ async def refused(
     with_contents: bool = False,
     limit: int | None = None,
 ) -> list[wire.list_refused.KeptRecord]:
-    """Return the records that a partition keeps, in the order of their offsets."""
+    """Return a partition's records that the target topic has refused, in the order of their
+    offsets."""
     found: list[wire.list_refused.KeptRecord] = []
     while limit is None or len(found) < limit:
         request = wire.list_refused.ListRefusedRequest(
@@ -99,8 +109,11 @@ async def refused(
 async def retry(
     client: Client, topic: str, partition: int, offsets: Sequence[int]
 ) -> dict[int, str]:
-    """Give kept records to the target again. Returns by offset why a record stays, or an empty text
-    if it has arrived. Offsets that are not kept are left out."""
+    """Deliver refused records to the target topic again, and return the outcomes by offset.
+
+    An outcome is "" if the record was delivered, and otherwise the reason why it stays. Offsets
+    without a refused record are left out.
+    """
     obstacles: dict[int, str] = {}
     for at in range(0, len(offsets), _RETRIED_AT_ONCE):
         request = wire.retry_refused.RetryRefusedRequest(
@@ -115,7 +128,8 @@ async def retry(
 
 
 async def drop(client: Client, topic: str, partition: int, offsets: Sequence[int]) -> list[int]:
-    """Give kept records up, and return their offsets. The others are not kept."""
+    """Discard records that the target has refused, and return the offsets that had such a
+    record."""
     dropped: list[int] = []
     for at in range(0, len(offsets), PAGE_RECORDS):
         request = wire.drop_refused.DropRefusedRequest(
@@ -133,29 +147,36 @@ async def drop(client: Client, topic: str, partition: int, offsets: Sequence[int
 async def export_state(
     client: Client, partitions: Iterable[TopicPartition]
 ) -> dict[TopicPartition, bytes | ClientError]:
-    """Return the progress, the cancellations and the kept records of each partition. A step that
-    is under way counts as not done. The same state gives the same bytes."""
+    """Return each partition's delivery progress, cancellations and refused records, as bytes.
+
+    A delivery in flight counts as not done. Equal states give equal bytes.
+    """
     return await client.gather({partition: _export(client, *partition) for partition in partitions})
 
 
 async def import_state(
     client: Client, states: Mapping[TopicPartition, bytes]
 ) -> dict[TopicPartition, ClientError | None]:
-    """Merge states into delay topics that are being filled, as far as these have the records. It
-    does no harm to repeat that, or to import an older state after a newer one."""
+    """Merge exported states into delay topics that are being imported, as far as they have the
+    records.
+
+    It is safe to repeat this, or to import an older state after a newer one.
+    """
     return await client.gather(
         {partition: _import(client, partition, state) for partition, state in states.items()}
     )
 
 
 def all_done(end: int) -> bytes:
-    """Return the state in which no record below this offset waits."""
+    """Return an exported state in which no record below the offset `end` waits for delivery."""
     return _encode_state([(end, _UNBOUNDED, _UNBOUNDED)] if end else [], [], [], [])
 
 
 def includes(state: bytes, other: bytes) -> bool:
-    """Does a state know all that the other one has done, cancelled or kept? A merged state may say
-    the same with other bytes."""
+    """Return whether `state` covers every record that `other` has as done, cancelled or refused.
+
+    Comparing bytes is not enough, because a merged state may encode the same facts differently.
+    """
     (progress, _, cancelled, kept), theirs = _decode_state(state), _decode_state(other)
 
     def is_done(below: int, *key: int) -> bool:
@@ -173,8 +194,11 @@ def includes(state: bytes, other: bytes) -> bool:
 
 
 async def _export(client: Client, topic: str, partition: int) -> bytes:
-    """The delay topic goes on between the pages. Progress ends cancellations and adds kept records,
-    so it is read after the former and before the latter."""
+    """Read a partition's state page by page, while the delay topic keeps delivering.
+
+    Progress ends cancellations and adds refused records. So it is read after the cancellations and
+    before the refused records, and the result misses neither.
+    """
     times: list[int] = []
     offsets: list[int] = []
     request = wire.describe_room_state.DescribeRoomStateRequest(topic=topic, partition=partition)

@@ -1,7 +1,7 @@
-"""Connections with a time limit.
+"""Resolves host names and opens TCP connections, both with timeouts.
 
-A slow name server is not the broker's fault: `resolve` can be given more time than the connection,
-and its answer is kept, even if it comes later.
+A slow DNS server is not the broker's fault. So `resolve` can be given more time than the
+connection, and its result is cached even if it arrives after the timeout.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from raftlog.addresses import Address
 
 PORT_MAX = 65535
 KEPT_S = 30.0
-"""After this time a name is looked up again."""
+"""A resolved host name is cached for this long."""
 SLOW_S = 2.0
 _lock = threading.Lock()
 _lookups: dict[str, _Lookup] = {}
 
 
 def reason_of(error: OSError) -> str:
-    """The reason of a failed connection, for the middle of a sentence."""
+    """Return the reason for a failed connection in lower case, for use inside a sentence."""
     return (error.strerror or str(error)).lower()
 
 
@@ -55,7 +55,8 @@ def dial(address: Address, limit_s: float) -> socket.socket:
 
 
 def left_s(deadline: float) -> float:
-    """Seconds until `deadline` (of the monotonic clock); TimeoutError when it has passed."""
+    """Return the seconds until `deadline` on the monotonic clock, or raise TimeoutError if it has
+    passed."""
     left = deadline - time.monotonic()
     if left <= 0:
         raise TimeoutError
@@ -63,7 +64,7 @@ def left_s(deadline: float) -> float:
 
 
 class _Lookup:
-    """One look-up of a name. It cannot be cancelled, so it is left running."""
+    """Resolves one host name in a thread, which cannot be cancelled and so outlives a timeout."""
 
     def __init__(self, host: str, former: list[Any]) -> None:
         self.found = former
@@ -84,9 +85,10 @@ class _Lookup:
 
 
 def resolve(host: str, limit_s: float, on_slow: Callable[[str], None] | None = None) -> list[Any]:
-    """The addresses of a host, with port 0; the former ones while they are looked up again.
+    """Return a host's addresses, as `getaddrinfo` does for port 0, or raise OSError.
 
-    `on_slow` is called with the name, once, if the wait is long. Raises OSError.
+    While an expired name is resolved again, its previous addresses are returned. `on_slow` is
+    called once with the name if the lookup takes longer than SLOW_S.
     """
     try:
         return _lookup(host, socket.AI_NUMERICHOST)

@@ -1,4 +1,4 @@
-"""The one error of the client, and how it is found in a response."""
+"""Defines ClientError, the client's only exception, and helpers that find errors in responses."""
 
 from __future__ import annotations
 
@@ -26,12 +26,12 @@ UNDECIDED: Final = frozenset(
         ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ]
 )
-"""After these codes a write may still take effect. A broker also says that it does not lead when it
-has lost the leadership with the write in its log."""
+"""After these error codes, a write may still take effect. That includes NOT_LEADER_OR_FOLLOWER,
+which a broker also returns when it has lost the leadership with the write already in its log."""
 
 
 class FailureStage(Enum):
-    """How far a request got."""
+    """Tells how far a failed request got, from no connection to a response with an error code."""
 
     UNREACHABLE = "there is no connection"
     NO_RESPONSE = "there was a connection, but no usable response"
@@ -41,20 +41,21 @@ class FailureStage(Enum):
 
 @dataclass(eq=False)
 class ClientError(Exception):
-    """A request has failed, or one item of it. `str` gives a sentence."""
+    """A request, or one item of a request, has failed. `str` gives a sentence for the user."""
 
     reason: str
-    """The sentence without address and code, such as the broker's message."""
+    """This is the message without the address and the error code, such as the broker's own text."""
     failure: FailureStage = FailureStage.ERROR_CODE
     code: ErrorCode = ErrorCode.NETWORK_EXCEPTION
-    """The broker's code, or the one that Kafka's clients have for this failure."""
+    """This is the broker's error code, or the one that Kafka's clients use for this failure."""
     address: Address | None = None
     unknown: bool = False
-    """The request is a write that may have taken effect, or still may."""
+    """If this is set, the request is a write that may have taken effect, or still may."""
     causes: tuple[ClientError, ...] = ()
-    """If any broker would have done: the error of each one that was tried."""
+    """For a request that could go to any broker, this has the error of each broker that was
+    tried."""
     is_credential_rejected: bool = False
-    """The broker has checked the password, token or ticket, and does not accept it."""
+    """If this is set, the broker has checked the password, token or ticket, and rejected it."""
 
     def __post_init__(self) -> None:
         if self.failure is FailureStage.SETTINGS:
@@ -67,14 +68,15 @@ class ClientError(Exception):
 
     @property
     def retriable(self) -> bool:
-        """Might the same request have succeeded later?"""
+        """Return whether Kafka classifies the error code as retriable."""
         return self.code.retriable
 
     @classmethod
     def of(
         cls, code: int, message: str | None = None, address: Address | None = None
     ) -> ClientError:
-        """For a code in a response. That of a later release becomes UNKNOWN_SERVER_ERROR."""
+        """Build the error for a response's error code. An unknown code becomes
+        UNKNOWN_SERVER_ERROR."""
         try:
             known = ErrorCode(code)
         except ValueError:
@@ -86,7 +88,7 @@ class ClientError(Exception):
     def broken(
         cls, error: Exception, failure: FailureStage, address: Address, timeout_s: float
     ) -> ClientError:
-        """For an exception of a `ClientConnection`."""
+        """Build the error for an exception that a connection to a broker has raised."""
         if isinstance(error, ClientError):
             rejected = error.is_credential_rejected
             return cls(
@@ -104,7 +106,8 @@ class ClientError(Exception):
 
     @classmethod
     def of_all(cls, causes: list[ClientError]) -> ClientError:
-        """No broker has responded. The failure is that of the one that got furthest."""
+        """Combine the errors of all brokers that were tried. `failure` is the furthest stage
+        reached."""
         return cls(
             "no broker responds: " + ", ".join(f"{e.address} ({e.reason})" for e in causes),
             max((each.failure for each in causes), key=list(FailureStage).index),
@@ -114,7 +117,7 @@ class ClientError(Exception):
 
 
 def results(found: Mapping[K, T | ClientError]) -> dict[K, T]:
-    """The results of several items, if none has failed. Raises the first error."""
+    """Return the results by key if no item has failed, and otherwise raise the first error."""
     good = {}
     for key, result in found.items():
         if isinstance(result, ClientError):
@@ -124,7 +127,7 @@ def results(found: Mapping[K, T | ClientError]) -> dict[K, T]:
 
 
 async def unless_lacking(work: Awaitable[T]) -> T | None:
-    """The result of a request, or None if the broker does not have its API."""
+    """Await a request and return its result, or None if the broker does not support its API."""
     try:
         return await work
     except ClientError as error:
@@ -134,7 +137,7 @@ async def unless_lacking(work: Awaitable[T]) -> T | None:
 
 
 def message_of(response: wire.Message, code: int) -> str | None:
-    """The broker's message at the first place of a response that has this code."""
+    """Return the error message of the first part of a response that has this error code, if any."""
     having = (each for each in _structs(response) if getattr(each, "error_code", 0) == code)
     return getattr(next(having, None), "error_message", None)
 

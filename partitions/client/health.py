@@ -1,4 +1,4 @@
-"""What one broker finds wrong while it still works."""
+"""Asks a running broker for the problems that it has detected."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from partitions.client.routing import Destination
 async def describe(
     client: Client, broker: Destination
 ) -> wire.describe_health.DescribeHealthResponse | None:
-    """Ask a broker. Returns None if it lacks the request."""
+    """Return a broker's own health report, or None if it does not support DescribeHealth."""
     return await unless_lacking(
         client.request(broker, wire.describe_health.DescribeHealthRequest())
     )

@@ -1,7 +1,7 @@
-"""Filling topics with the batches of another log, at their offsets.
+"""Fills topics with the batches of another log, and preserves their offsets.
 
-A topic that is created with the setting SOURCE takes `append` and refuses producers, until
-`open_topics`. Retention leaves it alone meanwhile.
+A topic that is created with the setting SOURCE accepts `append` and refuses producers, until
+`open_topics` is called. Retention deletes nothing from it meanwhile.
 """
 
 from __future__ import annotations
@@ -22,41 +22,43 @@ from raftlog.addresses import Address
 from raftlog.types import Buffer
 
 SOURCE: Final = "import.source"
-"""The setting of a topic that is being filled: any text that says from what."""
+"""This setting marks a topic as being imported. Its value is any text that names the source."""
 _TOPICS_AT_ONCE: Final = 500
 
 
 class ImportPiece(NamedTuple):
-    """The offsets from `offset` to `end` - 1 of the source hold exactly these batches."""
+    """Holds all the batches that the source partition has at the offsets `offset` to `end` - 1."""
 
     offset: int
-    """At most the target's end."""
+    """The piece starts here, which must not be beyond the target partition's end offset."""
     batches: Buffer
-    """In order, with their own offsets; without markers, and without aborted batches. What
-    lies below `offset` is left out."""
+    """The batches are in order and have their original offsets, without transaction markers or
+    aborted batches. Records below `offset` are skipped."""
     end: int
     log_start: int = 0
-    """The target deletes the records below this offset, as far as the piece reaches."""
+    """The target deletes its records below this offset, but not beyond the piece's end."""
     topic_id: bytes = bytes(16)
-    """The target's id, so that no other topic of its name is filled; zero for any."""
+    """This is the target topic's id, so that no other topic of that name is filled. Zero matches
+    any."""
 
 
 class Filled(NamedTuple):
-    """The committed offsets of a partition."""
+    """Holds a partition's log start offset and committed end offset after an import."""
 
     log_start: int
     end: int
 
 
 async def require(client: Client) -> None:
-    """Raise ClientError unless this user can fill topics of this cluster."""
+    """Raise ClientError unless this cluster supports imports and this user may make them."""
     await client.request(ANY, wire.import_batches.ImportBatchesRequest(), idempotent=True)
 
 
 async def append(
     client: Client, pieces: Mapping[TopicPartition, ImportPiece]
 ) -> dict[TopicPartition, Filled | ClientError]:
-    """Commit what the partitions lack of these pieces. It does no harm to repeat that."""
+    """Append to each partition what it lacks of its piece, and wait for the commit. Repeating is
+    safe."""
     left: dict[TopicPartition, ImportPiece] = {}
     found: dict[TopicPartition, Filled | ClientError] = {}
 
@@ -94,7 +96,7 @@ async def append(
 
 
 def _first_part(piece: ImportPiece) -> ImportPiece:
-    """As much of a piece as a broker looks at."""
+    """Cut a piece down to the number of batches that a broker takes from one request."""
     data, position = memoryview(piece.batches), 0
     try:
         for _ in range(BATCHES_MAX):
@@ -108,7 +110,8 @@ def _first_part(piece: ImportPiece) -> ImportPiece:
 
 
 def _rest(piece: ImportPiece, offset: int) -> ImportPiece:
-    """What a log that ends at `offset` lacks of a piece. Raises KafkaError."""
+    """Return the part of a piece that a log ending at `offset` lacks. Bad batches raise
+    KafkaError."""
     data: Buffer = memoryview(piece.batches)
     while data and (header := parse_header(data)).base_offset < offset:
         first, data = data[: header.size], data[max(1, header.size) :]
@@ -155,7 +158,7 @@ async def _send(
 
 
 async def sources(client: Client, names: Iterable[str], to: Destination = ANY) -> dict[str, str]:
-    """The value of SOURCE, for those of these topics that are being filled."""
+    """Return the `import.source` of those of the named topics that are being imported."""
     wanted, found = list(names), {}
     for at in range(0, len(wanted), _TOPICS_AT_ONCE):
         some, gone = wanted[at : at + _TOPICS_AT_ONCE], [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
@@ -167,8 +170,10 @@ async def sources(client: Client, names: Iterable[str], to: Destination = ANY) -
 
 
 async def open_topics(client: Client, names: Iterable[str]) -> None:
-    """End the filling of topics for good. Returns when the running brokers take producers, which
-    would not retry a refusal."""
+    """End the import of topics for good, and wait until all running brokers accept producers.
+
+    The wait matters because a producer would not retry a refusal.
+    """
     wanted = list(names)
     for at in range(0, len(wanted), _TOPICS_AT_ONCE):
         changes = {name: {SOURCE: None} for name in wanted[at : at + _TOPICS_AT_ONCE]}

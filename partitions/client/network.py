@@ -1,4 +1,4 @@
-"""What a client needs from the outside: connections, time, and several things at once."""
+"""The interfaces through which the client gets connections, time and concurrency."""
 
 from __future__ import annotations
 
@@ -13,41 +13,44 @@ R = TypeVar("R", bound=wire.Response)
 
 
 class ClientConnection(Protocol):
-    """A connection to one broker, which the coroutines of a `Network.gather` may share.
+    """Connects to one broker. The coroutines of a `Network.gather` may share the connection.
 
-    Its methods raise OSError and MalformedFrame, and ClientError where other settings of TLS or of
-    the authentication are needed. After that, it has to be closed.
+    Its methods raise OSError and MalformedFrame, or ClientError if the TLS or authentication
+    settings are wrong. After any of these, the connection has to be closed.
     """
 
     @property
     def is_closed(self) -> bool:
-        """Is it of no further use?"""
+        """Return whether the connection can no longer be used."""
 
     async def open(self, timeout_s: float) -> None:
-        """Connect, encrypt and authenticate, unless that is done."""
+        """Connect, set up TLS and authenticate, unless the connection is open already."""
 
     def request(self, request: wire.Request[R], version: int, timeout_s: float) -> Awaitable[R]:
         """Send a request. The response may contain error codes."""
 
     def close(self) -> None:
-        """Close it at once. The broker may still execute what was sent."""
+        """Close the connection at once. The broker may still execute requests that were sent."""
 
 
 class Network(Protocol):
-    """Sockets, or a simulation. It also has the client id, and the settings of TLS and
-    authentication."""
+    """Gives a client its connections and clocks, either real or simulated.
+
+    An implementation also holds the client id, and the settings of TLS and authentication.
+    """
 
     def connection(self, address: Address) -> ClientConnection:
-        """A new connection, which is not open yet."""
+        """Return a new connection to this address, which is not open yet."""
 
     def now_s(self) -> float:
-        """Seconds on a clock that never goes back."""
+        """Return the time in seconds on a monotonic clock."""
 
     def wall_ms(self) -> int:
-        """Milliseconds since 1970, for the timestamps of records."""
+        """Return the time in milliseconds since 1970, for the timestamps of records."""
 
     async def sleep(self, seconds: float) -> None:
-        """Let time pass."""
+        """Wait for this many seconds of the network's clock."""
 
     async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-        """Run coroutines at once. Returns their results in order, or raises an exception of one."""
+        """Run coroutines concurrently, and return their results in order, or raise one's
+        exception."""

@@ -1,4 +1,4 @@
-"""The offsets of partitions, and those that groups have committed."""
+"""Lists the offsets of partitions, and fetches and commits the offsets of groups."""
 
 from __future__ import annotations
 
@@ -15,27 +15,30 @@ from raftlog.addresses import Address
 LATEST: Final = -1
 EARLIEST: Final = -2
 MAX_TIMESTAMP: Final = -3
-"""In the place of a time: the end, the start, and the record with the latest timestamp."""
+"""In ListOffsets, these special timestamps ask for the log's end, its start, and the record with
+the highest timestamp."""
 GROUPS_MAX: Final = 100
-"""So many groups are in one OffsetFetch request, which bounds its response."""
+"""One OffsetFetch request has at most this many groups, which bounds the size of its response."""
 
 
 class Offset(NamedTuple):
-    """Both are -1 for a time after the last record."""
+    """Holds a ListOffsets result. Both fields are -1 if the requested time is after the last
+    record."""
 
     offset: int
     timestamp: int
 
 
 class CommittedPosition(NamedTuple):
-    """A group's position in a partition. The offset is -1 if it has none."""
+    """Holds a group's committed offset in a partition, which is -1 if it has none."""
 
     offset: int
     metadata: str | None
 
 
 class CommittingMember(NamedTuple):
-    """The member of a group that commits offsets. The default is for a group without members."""
+    """Identifies the group member that commits offsets. The defaults suit a group without
+    members."""
 
     member: str = ""
     generation: int = -1
@@ -45,8 +48,10 @@ class CommittingMember(NamedTuple):
 async def list_offsets(
     client: Client, times: Mapping[TopicPartition, int], *, committed: bool = False
 ) -> dict[TopicPartition, Offset | ClientError]:
-    """For each partition, the first offset at or after a time in ms. With `committed`, partitions
-    end at the last stable offset."""
+    """Return each partition's first offset at or after a time in ms, or at LATEST or EARLIEST.
+
+    With `committed`, partitions end at the last stable offset.
+    """
     versions = range(7 if MAX_TIMESTAMP in times.values() else 2, 10)
 
     async def ask(
@@ -89,8 +94,10 @@ async def committed(
     stable: bool = False,
     wait_s: float = 0,
 ) -> dict[TopicPartition, CommittedPosition]:
-    """A group's offsets in these partitions, or in all. With `stable`, it is an error if an open
-    transaction has changed one."""
+    """Return a group's committed offsets in these partitions, or in all for None.
+
+    With `stable`, an offset that an open transaction has changed causes an error.
+    """
     request = wire.offset_fetch.OffsetFetchRequest(
         group_id=group, topics=None, require_stable=stable
     )
@@ -115,8 +122,10 @@ async def committed(
 async def committed_of_all(
     client: Client, groups: Iterable[str]
 ) -> dict[str, dict[TopicPartition, CommittedPosition] | ClientError]:
-    """All offsets of these groups, with a request for many of them. Brokers before Kafka 3.0 are
-    asked for each."""
+    """Return all committed offsets of these groups, with many groups in each request.
+
+    Brokers before Kafka 3.0 get one request for each group.
+    """
 
     async def ask(
         coordinator: Address, names: list[str]
@@ -158,7 +167,7 @@ def _of_group(
 def commit_request(
     group: str, offsets: Mapping[TopicPartition, int], who: CommittingMember | None = None
 ) -> wire.offset_commit.OffsetCommitRequest:
-    """For versions up to 9, which have the topics' names."""
+    """Build an OffsetCommit request for versions up to 9, which identify topics by name."""
     who = who or CommittingMember()
     topics = [
         wire.offset_commit.OffsetCommitRequestTopic(
@@ -187,7 +196,7 @@ async def commit(
     offsets: Mapping[TopicPartition, int],
     who: CommittingMember | None = None,
 ) -> None:
-    """Commit offsets of a group."""
+    """Commit a group's offsets as the member `who`, or from outside the group for None."""
     request = commit_request(group, offsets, who)
     await client.request(
         CoordinatorDestination(group), request, version=range(2, 10), idempotent=True

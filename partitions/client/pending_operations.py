@@ -13,7 +13,11 @@ from partitions.errors import ErrorCode
 
 
 async def request(client: Client, action: str, broker: int, successor: int = -1) -> None:
-    """Request to `decommission`, `replace` or `refill` a broker, or `recreate` what it has lost."""
+    """Ask the controller to start an operation on a broker.
+
+    `action` is `decommission`, `replace`, `refill` (re-replicate), or `recreate` for what the
+    broker has lost.
+    """
     body = wire.alter_wishes.AlterWishesRequest(
         action=action, broker_id=broker, successor_id=successor
     )
@@ -21,7 +25,7 @@ async def request(client: Client, action: str, broker: int, successor: int = -1)
 
 
 async def cancel(client: Client, broker: int = -1, topic: str = "", partition: int = -1) -> None:
-    """Cancel the operations for a broker or a partition. RESOURCE_NOT_FOUND if there is none."""
+    """Cancel the pending operations of a broker or a partition, or raise RESOURCE_NOT_FOUND."""
     body = wire.alter_wishes.AlterWishesRequest(
         action="cancel", broker_id=broker, topic=topic, partition=partition
     )
@@ -29,12 +33,13 @@ async def cancel(client: Client, broker: int = -1, topic: str = "", partition: i
 
 
 async def listed(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
-    """All pending operations, and the moves that cannot end."""
+    """Return the controller's pending operations, and the reassignments that cannot complete."""
     return (await _request(client, wire.list_wishes.ListWishesRequest())).pending_operations
 
 
 async def _request(client: Client, body: wire.Request[R], *, idempotent: bool = False) -> R:
-    """A broker of an earlier release cannot forward these, so the controller is then asked too."""
+    """Send a request for the controller, and go to it directly if a broker is too old to forward
+    it."""
     try:
         return await client.request(CONTROLLER, body, idempotent=idempotent)
     except ClientError as error:

@@ -1,4 +1,4 @@
-"""Writing and reading the batches of one partition."""
+"""Produces and fetches the record batches of one partition."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from partitions.errors import ErrorCode
 
 FETCH_BYTES: Final = 256 * 1024
 _PRODUCE_VERSIONS: Final = range(3, 13)
-"""Those with the topic's name."""
+"""These versions of Produce identify a topic by its name, and not by its id."""
 _FETCH_VERSIONS: Final = range(4, 14)
 
 
 def produce_request(
     client: Client, partition: TopicPartition, batch: bytes, transactional_id: str | None = None
 ) -> wire.produce.ProduceRequest:
-    """The request for one batch, with acks=all."""
+    """Build a Produce request for one batch, with acks=all."""
     part = wire.produce.PartitionProduceData(index=partition.partition, records=batch)
     return wire.produce.ProduceRequest(
         transactional_id=transactional_id,
@@ -37,7 +37,11 @@ async def produce(
     transactional_id: str | None = None,
     idempotent: bool = False,
 ) -> int:
-    """Write a batch, and return its first offset. `idempotent`: it has a producer id."""
+    """Produce a batch, and return its base offset.
+
+    Set `idempotent` if the batch has a producer id, so that it can be retried after an unknown
+    outcome.
+    """
     request = produce_request(client, partition, batch, transactional_id)
     response = await client.request(
         LeaderDestination(*partition), request, version=_PRODUCE_VERSIONS, idempotent=idempotent
@@ -66,8 +70,10 @@ async def fetch(
     max_bytes: int = FETCH_BYTES,
     committed: bool = False,
 ) -> wire.fetch.PartitionData:
-    """The batches from the one with `offset` on, or none after `wait_ms`. With `committed`, they
-    end at the last stable offset."""
+    """Fetch batches, starting with the one that contains `offset`. Wait up to `wait_ms` for any.
+
+    With `committed`, the batches end at the last stable offset.
+    """
     part = wire.fetch.FetchPartition(
         partition=partition.partition, fetch_offset=offset, partition_max_bytes=max_bytes
     )

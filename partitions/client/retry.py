@@ -1,4 +1,4 @@
-"""Which failed requests are repeated, and for how long."""
+"""Decides which failed requests are retried, and for how long."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ TRANSIENT: Final = frozenset(code for code in ErrorCode if code.retriable) - {
     ErrorCode.SHARE_SESSION_NOT_FOUND,
     ErrorCode.INVALID_SHARE_SESSION_EPOCH,
 }
-"""The retriable codes that pass by themselves. The others are results, such as that a topic does
-not exist, or need another request."""
+"""These are the retriable error codes that go away by themselves. Kafka's other retriable codes are
+results, such as that a topic does not exist, or call for a different request."""
 
 READS: Final = frozenset(
     [
@@ -35,20 +35,22 @@ READS: Final = frozenset(
         ApiKey.OFFSET_FOR_LEADER_EPOCH,
     ]
 )
-"""APIs that change nothing, so that their outcome is never unknown."""
+"""These APIs change nothing, so a failed request never has an unknown outcome."""
 
 
 class RetryPolicy(NamedTuple):
-    """A policy of retries."""
+    """Tells a client which errors to retry, how often, and for how long."""
 
     timeout_s: float
-    """No attempt begins later than this after the first one."""
+    """No attempt begins later than this many seconds after the first one."""
     backoff_s: float = 0.1
     codes: frozenset[ErrorCode] = TRANSIENT
-    """The errors to retry. A missing connection or response is NETWORK_EXCEPTION."""
+    """These error codes are retried. A failed connection or a missing response is
+    NETWORK_EXCEPTION."""
     wait_for_cluster: bool = False
-    """Also retry before any broker has been reached. More often, the address is mistyped."""
+    """If this is set, the client retries even before it has reached any broker. It is off by
+    default, because the usual cause is a mistyped address."""
 
 
 NO_RETRY: Final = RetryPolicy(0)
-"""For callers that have to know the outcome of each request."""
+"""This policy retries nothing, for callers that have to know the outcome of each request."""

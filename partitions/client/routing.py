@@ -1,4 +1,5 @@
-"""Where requests go, and what a client remembers about that."""
+"""Defines the destinations of requests, and the client's cache of the brokers that they stand
+for."""
 
 from __future__ import annotations
 
@@ -13,18 +14,18 @@ from partitions.errors import ErrorCode
 from raftlog.addresses import Address
 
 ROUTES_MAX: Final = 1_000_000
-"""A client that has learnt more routes forgets them all."""
+"""A client that has cached more routes than this clears its cache."""
 
 
 class TopicPartition(NamedTuple):
-    """A partition of a topic."""
+    """Identifies a partition by its topic's name and its number."""
 
     topic: str
     partition: int
 
 
 def by_topic(partitions: Iterable[tuple[str, int]]) -> dict[str, list[int]]:
-    """The numbers of partitions by topic, as requests list them."""
+    """Group partition numbers by topic, as Kafka's requests list them."""
     topics: dict[str, list[int]] = {}
     for topic, partition in partitions:
         topics.setdefault(topic, []).append(partition)
@@ -32,7 +33,7 @@ def by_topic(partitions: Iterable[tuple[str, int]]) -> dict[str, list[int]]:
 
 
 class KeyType(IntEnum):
-    """What a coordinator is responsible for."""
+    """Lists the key types of FindCoordinator: a group id or a transactional id."""
 
     GROUP = 0
     TRANSACTION = 1
@@ -40,14 +41,14 @@ class KeyType(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class NodeDestination:
-    """The broker with this id."""
+    """Routes a request to the broker with this id."""
 
     id: int
 
 
 @dataclass(frozen=True, slots=True)
 class LeaderDestination:
-    """The leader of a partition."""
+    """Routes a request to the leader of a partition."""
 
     topic: str
     partition: int
@@ -55,14 +56,14 @@ class LeaderDestination:
 
 @dataclass(frozen=True, slots=True)
 class CoordinatorDestination:
-    """The coordinator of a group, or of a transactional id."""
+    """Routes a request to the coordinator of a group or of a transactional id."""
 
     key: str
     type: KeyType = KeyType.GROUP
 
 
 class Role(Enum):
-    """The destinations that need no name."""
+    """Routes a request to any broker, or to the controller."""
 
     ANY = "the first broker that responds"
     CONTROLLER = "the controller, or a broker that forwards requests to it"
@@ -74,32 +75,35 @@ Destination = Address | NodeDestination | LeaderDestination | CoordinatorDestina
 
 
 class RoutedBroker(NamedTuple):
-    """The broker that a destination stands for."""
+    """Identifies the broker that a destination was resolved to. `node` is -1 if any broker will
+    do."""
 
     node: int
     address: Address
 
 
 class RoutingTable:
-    """What the responses so far have said about brokers, leaders and coordinators."""
+    """Caches the brokers, leaders and coordinators that responses have named so far."""
 
     def __init__(self, bootstrap: Sequence[Address]) -> None:
         self.bootstrap = bootstrap
         self.brokers: dict[int, Address] = {}
-        """Those of the latest Metadata response."""
+        """These are the brokers of the latest Metadata response, by id."""
         self.topic_ids: dict[str, bytes] = {}
         self.known: dict[Destination, RoutedBroker] = {}
         self._epochs: dict[tuple[bytes, str, int], int] = {}
         self._turn = 0
 
     def in_turn(self) -> list[Address]:
-        """The addresses to try if any broker will do. The first one stays until `rotate`."""
+        """Return the addresses to try if any broker will do. The same one is first until
+        `rotate`."""
         addresses = list(dict.fromkeys([*self.bootstrap, *self.brokers.values()]))
         first = self._turn % len(addresses)
         return addresses[first:] + addresses[:first]
 
     def rotate(self) -> None:
-        """Prefer the next broker: this one is down, or may be cut off from the others."""
+        """Prefer the next broker, because the current one is down or may be cut off from the
+        others."""
         self._turn += 1
 
     def learn(self, metadata: wire.metadata.MetadataResponse) -> None:
@@ -130,7 +134,7 @@ class RoutingTable:
 def why_no_leader(
     metadata: wire.metadata.MetadataResponse, leader: LeaderDestination
 ) -> ClientError:
-    """The error for a partition whose leader was not learnt from this response."""
+    """Build the error that explains why this Metadata response gave no leader for a partition."""
     name, partition = leader.topic, leader.partition
     topic = next((each for each in metadata.topics if each.name == name), None)
     if topic is None or topic.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:

@@ -1,6 +1,7 @@
-"""What the networks on real sockets share: settings, clocks, connecting, TLS and authentication.
+"""The base classes of networks on real sockets: settings, clocks, connecting, TLS and
+authentication.
 
-`sockets` and `trio_sockets` add how to wait.
+`sockets` adds blocking I/O to them, and `trio_sockets` adds I/O on trio.
 """
 
 from __future__ import annotations
@@ -22,12 +23,12 @@ from partitions.client.security import BlockingCaller, Security
 
 READ_BYTES: Final = 1 << 18
 LIFETIME_USED: Final = 0.85
-"""After this share of an authentication's lifetime, the next request gets a new connection."""
+"""After this fraction of a SASL session's lifetime, the next request opens a new connection."""
 NO_SECURITY: Final = Security()
 
 
 class SocketNetwork:
-    """The settings and the clocks of a `Network`."""
+    """Holds the settings and the clocks that the blocking and the trio `Network` have in common."""
 
     def __init__(
         self,
@@ -39,11 +40,11 @@ class SocketNetwork:
         on_slow_lookup: Callable[[str], None] | None = None,
         doubts_settings: bool = False,
     ) -> None:
-        """`lookup_s`: the time for a name server, if that is more than a connection has.
+        """`lookup_s` is the timeout for DNS, where that is longer than the timeout for connecting.
 
-        `doubts_settings`: until a broker has served a request, a connection that is closed at a
-        read means that the port wants TLS or authentication. ApiVersions is served without
-        authentication.
+        With `doubts_settings`, a connection that is closed on a read-only request is taken to mean
+        that the port wants TLS or authentication. That lasts until a broker has served a request
+        other than ApiVersions, which needs no authentication.
         """
         self.client_id = client_id
         self.security = security
@@ -53,16 +54,16 @@ class SocketNetwork:
         self.doubts_settings = doubts_settings
 
     def now_s(self) -> float:
-        """See `Network`."""
+        """Return the time in seconds on the monotonic clock."""
         return time.monotonic()
 
     def wall_ms(self) -> int:
-        """See `Network`."""
+        """Return the time in milliseconds since 1970."""
         return time.time_ns() // 1_000_000
 
 
 class SocketConnection(ClientConnection):
-    """The state of a connection, and how it is opened."""
+    """Opens, authenticates and closes a socket to one broker. Subclasses send the requests."""
 
     def __init__(self, network: SocketNetwork, address: Address) -> None:
         self._network = network
@@ -72,20 +73,21 @@ class SocketConnection(ClientConnection):
         self._closed = self._has_responded = False
         self._authentication_ends = math.inf
         self._failure: Exception = ConnectionAbortedError("the connection was closed")
-        """For those who were waiting for their turn when it was closed."""
+        """This is raised to callers that were waiting for the connection when it was closed."""
 
     @property
     @abstractmethod
     def is_closed(self) -> bool:
-        """See `ClientConnection`."""
+        """Return whether the connection can no longer be used."""
 
     def _close_if_over(self) -> None:
-        """Called between requests."""
+        """Close an idle connection if its SASL session is about to expire, or the broker has closed
+        it."""
         if time.monotonic() >= self._authentication_ends or self._has_input():
             self.close()
 
     def _has_input(self) -> bool:
-        """Between requests, a broker sends nothing but the end."""
+        """Return whether the idle socket is readable, which means that the broker has closed it."""
         assert self._socket is not None
         try:
             self._socket.settimeout(0)
@@ -110,7 +112,8 @@ class SocketConnection(ClientConnection):
             raise _no_response(timeout_s) from error
 
     def _connect(self, timeout_s: float) -> float:
-        """Connect and encrypt, which blocks. Returns the time at which the name was known."""
+        """Connect and do the TLS handshake, blocking. Return the monotonic time after the DNS
+        lookup."""
         network, host = self._network, self._address.host
         resolve(host, max(timeout_s, network.lookup_s), network.on_slow_lookup)
         began = time.monotonic()
@@ -137,13 +140,17 @@ class SocketConnection(ClientConnection):
             self._network.doubts_settings = False
 
     def _end(self, error: BaseException) -> None:
-        """Close it because of this."""
+        """Close the connection, and keep `error` to raise to later callers."""
         self._failure = error if isinstance(error, Exception) else self._failure
         self.close()
 
     def _explained(self, error: Exception, key: wire.ApiKey) -> Exception:
-        """A port that wants another protocol closes the connection at the first request, or
-        responds with bytes of TLS. TLS 1.3 refuses a client's certificate only then."""
+        """Return an error with advice if wrong security settings probably caused `error`, else
+        `error`.
+
+        A port that wants another protocol closes the connection at the first request, or responds
+        with TLS bytes. TLS 1.3 also rejects a client's certificate only at that point.
+        """
         if key not in READS and key is not wire.ApiKey.SASL_HANDSHAKE:
             return error  # its outcome is unknown
         security, closed = self._network.security, isinstance(error, ConnectionError)
@@ -161,7 +168,7 @@ class SocketConnection(ClientConnection):
         return ClientError(f"{found}{security.why_closed()}", FailureStage.SETTINGS)
 
     def close(self) -> None:
-        """See `ClientConnection`."""
+        """Close the connection at once. The broker may still execute requests that were sent."""
         self._closed = True
         if self._socket is not None:
             with suppress(OSError):  # it wakes a thread that waits for a response

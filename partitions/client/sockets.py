@@ -1,4 +1,4 @@
-"""The `Network` of commands, live tests and benchmarks: blocking sockets, and threads.
+"""Implements `Network` with blocking sockets and threads, for commands, live tests and benchmarks.
 
 Its coroutines never suspend, so `run` needs no event loop.
 """
@@ -25,7 +25,7 @@ THREADS_MAX: Final = 32
 
 
 def run(work: Coroutine[Any, Any, T]) -> T:
-    """The result of a coroutine that only awaits `Sockets`."""
+    """Run a coroutine without an event loop, and return its result. It may only await `Sockets`."""
     try:
         work.send(None)
     except StopIteration as done:
@@ -50,18 +50,22 @@ def _filled(opened: socket.socket, buffer: memoryview, deadline: float) -> memor
 
 
 class Sockets(SocketNetwork):
-    """Implements `Network`."""
+    """Implements the client's `Network` with blocking sockets, and with threads for concurrency."""
 
     reuses_buffers = False
-    """Each connection that is made from now on receives its fetches in one buffer, without copies.
-    The records of a response are then only valid until the connection's next fetch."""
+    """If this is set, each new connection receives all Fetch responses into one buffer, without
+    copying. The records of a response are then only valid until that connection's next fetch."""
 
     async def sleep(self, seconds: float) -> None:
-        """See `Network`."""
+        """Block the calling thread for this many seconds."""
         time.sleep(seconds)  # noqa: ASYNC251
 
     async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-        """See `Network`. Neither Ctrl-C nor the end of the process waits for the threads."""
+        """Run coroutines in threads, and return their results in order, or raise the first
+        exception.
+
+        Neither Ctrl-C nor the exit of the process waits for the threads.
+        """
         if len(works) <= 1:
             return [await work for work in works]
         waiting, results, errors = deque(enumerate(works)), dict[int, T](), list[BaseException]()
@@ -85,13 +89,15 @@ class Sockets(SocketNetwork):
         return [results[number] for number in range(len(works))]
 
     def connection(self, address: Address) -> ClientConnection:
-        """See `Network`."""
+        """Return a new blocking connection, which is not open yet."""
         return _Connection(self, address)
 
 
 class _Connection(SocketConnection):
-    """Implements `ClientConnection`. Threads take turns; the time of a request begins with its
-    turn."""
+    """Implements `ClientConnection` for threads, which take turns.
+
+    A request's timeout starts when its thread gets the connection.
+    """
 
     def __init__(self, network: Sockets, address: Address) -> None:
         super().__init__(network, address)
@@ -115,8 +121,11 @@ class _Connection(SocketConnection):
             super().close()
 
     def _free(self, ended: socket.socket) -> None:
-        """A thread that has the turn keeps the descriptor, and frees it afterwards. Otherwise
-        OpenSSL could go on with the number when it already belongs to another file."""
+        """Close the socket, unless another thread is using it. That thread closes it afterwards.
+
+        Otherwise OpenSSL could go on using a descriptor number that already belongs to another
+        file.
+        """
         if self._turn.acquire(blocking=False):
             try:
                 ended.close()

@@ -1,6 +1,6 @@
-"""Tiered storage: what the cluster's object store holds, and the state of partitions.
+"""Inspects and controls tiered storage: the object store's contents, and the state of partitions.
 
-Brokers of earlier releases lack these requests, and are asked through settings instead.
+Brokers of earlier releases lack these APIs, and are asked through special settings instead.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from partitions.client.routing import ANY, Destination, TopicPartition
 from partitions.errors import ErrorCode
 
 WAIT_S: Final = 20.0
-"""A broker waits so long for the object store, and then says so."""
+"""A broker waits this long for the object store before it reports a timeout."""
 _STATE: Final = "remote.log.state"
 _R = TypeVar(
     "_R",
@@ -29,7 +29,8 @@ _R = TypeVar(
 
 
 async def folders(client: Client, folder: str = "") -> list[str]:
-    """The folders of clusters in the object store, or the topics' in a cluster's folder."""
+    """List the clusters' folders in the object store, or the topics' folders in a cluster's
+    `folder`."""
     request = wire.list_stored_folders.ListStoredFoldersRequest(folder=folder)
     response = await unless_lacking(_from_object_store(client, request))
     return list(await _entries(client, folder, []) if response is None else response.folders)
@@ -38,7 +39,8 @@ async def folders(client: Client, folder: str = "") -> list[str]:
 async def stored_partitions(
     client: Client, folder: str, numbers: Sequence[int]
 ) -> list[wire.describe_stored_topic.StoredPartition]:
-    """Those of up to 32 partitions that have a manifest in a topic's folder."""
+    """Describe those of up to 32 partitions that have a manifest in a topic's object store
+    folder."""
     schema = wire.describe_stored_topic
     request = schema.DescribeStoredTopicRequest(folder=folder, partitions=numbers)
     if (response := await unless_lacking(_from_object_store(client, request))) is not None:
@@ -63,7 +65,8 @@ async def stored_partitions(
 async def take_over(
     client: Client, *, validate_only: bool = False, force: bool = False
 ) -> wire.take_over_object_store.TakeOverObjectStoreResponse:
-    """Make the cluster the owner of its objects. The response says whether that was done."""
+    """Make this cluster the owner of its tiered objects. The response tells whether that was
+    done."""
     request = wire.take_over_object_store.TakeOverObjectStoreRequest(
         validate_only=validate_only, force=force
     )
@@ -71,7 +74,8 @@ async def take_over(
 
 
 async def _from_object_store(client: Client, request: wire.Request[_R]) -> _R:
-    """A failure of the object store is not retried: the broker has done that."""
+    """Send a request that uses the object store. Store errors are not retried: the broker did
+    that."""
     response = await client.request(
         ANY, request, accept=[ErrorCode.KAFKA_STORAGE_ERROR], wait_s=WAIT_S
     )
@@ -89,8 +93,11 @@ async def _entries(client: Client, folder: str, numbers: Sequence[int]) -> dict[
 async def states(
     client: Client, broker: Destination, topics: Sequence[str]
 ) -> dict[TopicPartition, dict[str, Any]]:
-    """The fields of DescribeTiers, for the partitions of these topics that a broker leads. Absent
-    values are None. Apache Kafka tells none."""
+    """Return the tiering state of the partitions of these topics that one broker leads.
+
+    Each state has the fields of DescribeTiers, with None for absent values. For Apache Kafka, the
+    result is empty.
+    """
     request = wire.describe_tiers.DescribeTiersRequest(topics=topics)
     response = await unless_lacking(client.request(broker, request, accept=ALL_ERRORS))
     if response is not None:
@@ -122,7 +129,10 @@ def _values(state: wire.describe_tiers.PartitionTiers) -> dict[str, Any]:
 async def resume(
     client: Client, leader: Destination, topic_partition: TopicPartition, stop_id: str
 ) -> None:
-    """Have a leader give up the objects that its stop with this id names."""
+    """Make a leader resume tiering, and give up the objects because of which it has stopped.
+
+    `stop_id` identifies that stop, as the partition's tiering state reports it.
+    """
     request = wire.resume_tiering.ResumeTieringRequest(
         topic=topic_partition.topic, partition=topic_partition.partition, stop_id=stop_id
     )

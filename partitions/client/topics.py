@@ -1,4 +1,4 @@
-"""Creating, growing and deleting topics, and moving their partitions."""
+"""Creates, grows, trims and deletes topics, and reassigns their partitions."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ async def create(
     exist_ok: bool = False,
     validate_only: bool = False,
 ) -> None:
-    """Create a topic. -1 is the cluster's default."""
+    """Create a topic. -1 for `partitions` or `replication_factor` means the cluster's default."""
     request = _creation(client, [name], partitions, replication_factor, configs or {})
     request.validate_only = validate_only
     accept = [ErrorCode.TOPIC_ALREADY_EXISTS] if exist_ok else []
@@ -43,8 +43,11 @@ async def create_all(
     *,
     idempotent: bool,
 ) -> dict[str, ClientError | None]:
-    """Create topics at once; returns the error of each. `idempotent`: it does no harm if one is
-    said to exist because of an earlier attempt."""
+    """Create several topics in one request, and return each one's error, or None for success.
+
+    Set `idempotent` to retry after an unknown outcome. A topic that an earlier attempt created is
+    then reported as existing already.
+    """
 
     async def send(some: list[str]) -> _Results:
         request = _creation(client, some, partitions, replication_factor, configs)
@@ -74,7 +77,7 @@ def _creation(
 
 
 async def delete(client: Client, name: str, *, missing_ok: bool = False) -> None:
-    """Delete a topic."""
+    """Delete a topic. With `missing_ok`, a topic that does not exist is not an error."""
     accept = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION] if missing_ok else []
     await client.request(
         CONTROLLER, _deletion(client, [name]), accept=accept, idempotent=missing_ok
@@ -84,7 +87,11 @@ async def delete(client: Client, name: str, *, missing_ok: bool = False) -> None
 async def delete_all(
     client: Client, names: Iterable[str], *, idempotent: bool
 ) -> dict[str, ClientError | None]:
-    """Delete topics at once, as `create_all` creates them."""
+    """Delete several topics in one request, and return each one's error, or None for success.
+
+    Set `idempotent` to retry after an unknown outcome. A topic that an earlier attempt deleted is
+    then reported as unknown.
+    """
 
     async def send(some: list[str]) -> _Results:
         return (await client.send(CONTROLLER, _deletion(client, some))).responses
@@ -106,7 +113,8 @@ async def _for_all(
     send: Callable[[list[str]], Awaitable[_Results]],
     idempotent: bool,
 ) -> dict[str, ClientError | None]:
-    """Only the topics that have failed for a passing reason are sent again."""
+    """Send a request for many topics, and retry only those that have failed with a transient
+    error."""
     lacking = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, "the response lacks the topic")
     found: dict[str, ClientError | None] = dict.fromkeys(names, lacking)
     left = list(found)
@@ -131,7 +139,8 @@ async def _for_all(
 
 
 def _write_error(code: int, message: str | None, address: Address | None = None) -> ClientError:
-    """The error for one item of a write."""
+    """Build the error for one item of a write, marked `unknown` if the write may still take
+    effect."""
     error = ClientError.of(code, message, address)
     error.unknown = error.code in UNDECIDED
     return error
@@ -140,7 +149,8 @@ def _write_error(code: int, message: str | None, address: Address | None = None)
 async def trim(
     client: Client, offsets: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, int | ClientError]:
-    """Delete the records before these offsets, or all with -1; returns the new first offsets."""
+    """Delete the records before these offsets, or all for -1, and return the new log start
+    offsets."""
 
     async def ask(
         leader: Address, partitions: list[TopicPartition]
@@ -174,7 +184,7 @@ async def trim(
 
 
 async def grow(client: Client, name: str, count: int, *, validate_only: bool = False) -> None:
-    """Add partitions, so that the topic has `count`."""
+    """Add partitions to a topic, so that it has `count` in total."""
     topic = wire.create_partitions.CreatePartitionsTopic(name=name, count=count, assignments=None)
     request = wire.create_partitions.CreatePartitionsRequest(
         topics=[topic], timeout=client.broker_timeout_ms, validate_only=validate_only
@@ -187,7 +197,8 @@ async def reassign(
     plan: Mapping[TopicPartition, Sequence[int] | None],
     accept: Container[int] = (),
 ) -> wire.alter_partition_reassignments.AlterPartitionReassignmentsResponse:
-    """Begin to move partitions to these nodes, the preferred leader first. None cancels a move."""
+    """Start reassigning partitions to these brokers, preferred leader first. None cancels a
+    move."""
     topics = [
         wire.alter_partition_reassignments.ReassignableTopic(
             name=name,
@@ -210,7 +221,7 @@ async def reassign(
 async def reassignments(
     client: Client,
 ) -> dict[TopicPartition, wire.list_partition_reassignments.OngoingPartitionReassignment]:
-    """The partitions that are moving."""
+    """Return the partition reassignments that are in progress."""
     request = wire.list_partition_reassignments.ListPartitionReassignmentsRequest(
         topics=None, timeout=client.broker_timeout_ms
     )

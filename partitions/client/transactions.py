@@ -1,12 +1,12 @@
 """Lists, describes and aborts the transactions of other clients.
 
 A transaction is known in two places: to the coordinator of its transactional id, and to each
-partition that has records of it. Consumers with `read_committed` wait in a partition at the first
-record of an open transaction, until the coordinator has written its end there. If no coordinator
-knows the transaction, nobody will: it hangs.
+partition that has records of it. Consumers with `read_committed` stop at the first record of an
+open transaction, until the coordinator has written a commit or abort marker to that partition. If
+no coordinator knows the transaction, no marker will come: the transaction *hangs*.
 
-Brokers are asked for the ids that they coordinate, because FindCoordinator would create the topic
-of transactions.
+All brokers are asked for the ids that they coordinate, because FindCoordinator would create the
+topic `__transaction_state`.
 """
 
 from __future__ import annotations
@@ -23,15 +23,16 @@ from raftlog.addresses import Address
 
 ONGOING: Final = "Ongoing"
 OPEN: Final = (ONGOING, "PrepareCommit", "PrepareAbort")
-"""The last two are decided, but not all partitions have the marker yet."""
+"""These states count as open. In the two Prepare states the outcome is decided, but not all
+partitions have the marker yet."""
 _TOPIC: Final = "__transaction_state"
 _IDS_AT_ONCE: Final = 500
 _PARTITIONS_AT_ONCE: Final = 10
-"""A broker describes at most 100,000 producers at once, and a partition has a tenth of that."""
+"""A broker describes at most 100,000 producers per request, and a partition has up to 10,000."""
 
 
 class DescribedTransaction(NamedTuple):
-    """A transactional id, as its coordinator knows it."""
+    """Describes a transactional id and its current transaction, as its coordinator reports them."""
 
     transactional_id: str
     state: str
@@ -40,32 +41,33 @@ class DescribedTransaction(NamedTuple):
     producer_epoch: int = -1
     timeout_ms: int = -1
     started_ms: int | None = None
-    """None without an open transaction."""
+    """This is the open transaction's start in ms since 1970, or None if no transaction is open."""
     partitions: tuple[TopicPartition, ...] = ()
 
 
 class OpenTransaction(NamedTuple):
-    """A transaction in one partition."""
+    """Describes an open transaction as one partition's leader knows it."""
 
     partition: TopicPartition
     start_offset: int
-    """Its first record."""
+    """This is the offset of the transaction's first record in the partition."""
     producer_id: int
     producer_epoch: int
     coordinator_epoch: int
     last_ms: int
-    """The time of the producer's last batch there."""
+    """This is the timestamp of the producer's last batch in the partition."""
 
 
 class Hanging(NamedTuple):
-    """The result of a search for transactions that hang."""
+    """Holds the result of a search for open transactions that no coordinator knows."""
 
     found: list[OpenTransaction]
     coordinated: list[DescribedTransaction]
-    """The ids of the other producers with open transactions."""
+    """These are the transactional ids that coordinators know for producers with open
+    transactions."""
     coordinators: list[int]
     failures: dict[TopicPartition, ClientError]
-    """The partitions that could not be searched."""
+    """These partitions could not be searched, because of these errors."""
 
 
 # --- at coordinators
@@ -74,7 +76,11 @@ class Hanging(NamedTuple):
 async def list_transactions(
     client: Client, brokers: Mapping[int, Address], states: Iterable[str] = ()
 ) -> dict[int, list[DescribedTransaction] | ClientError]:
-    """Each broker's ids in one of `states`, or all. Only open transactions have all fields."""
+    """Return, by broker id, the transactional ids that are in one of `states`, or all if it is
+    empty.
+
+    Only open transactions have all fields filled in.
+    """
 
     async def ask(node: int) -> list[DescribedTransaction]:
         listed = await _listed(client, node, brokers[node], states=sorted(states))
@@ -93,7 +99,11 @@ async def list_transactions(
 async def describe(
     client: Client, brokers: Mapping[int, Address], names: Sequence[str]
 ) -> dict[str, DescribedTransaction | dict[int, ClientError]]:
-    """Each id, or the errors of the brokers that may coordinate it: none if it does not exist."""
+    """Describe transactional ids by asking all these brokers.
+
+    For an id that is not found, the value has the errors of the brokers that might coordinate it.
+    An empty dict means that the id does not exist.
+    """
     asked = {node: _described(client, node, brokers[node], names) for node in sorted(brokers)}
     answers = await client.gather(asked)
 
@@ -159,8 +169,10 @@ def _transaction(
 
 
 async def fence_producer(client: Client, transaction: DescribedTransaction) -> None:
-    """Give the id a new epoch, which aborts its open transaction. The error is
-    CONCURRENT_TRANSACTIONS until that is complete."""
+    """Bump a transactional id's epoch, which fences its producer and aborts its open transaction.
+
+    The coordinator responds with CONCURRENT_TRANSACTIONS until the abort is complete.
+    """
     request = wire.init_producer_id.InitProducerIdRequest(
         transactional_id=transaction.transactional_id, transaction_timeout=transaction.timeout_ms
     )
@@ -173,7 +185,8 @@ async def fence_producer(client: Client, transaction: DescribedTransaction) -> N
 async def open_transactions(
     client: Client, partitions: Iterable[TopicPartition]
 ) -> tuple[list[OpenTransaction], dict[TopicPartition, ClientError]]:
-    """Those in these partitions, and the partitions that did not tell."""
+    """Return the open transactions in these partitions, and the errors of partitions that
+    failed."""
 
     async def ask(
         leader: Address, own: list[TopicPartition]
@@ -218,11 +231,12 @@ def _open_in(
 async def find_hanging(
     client: Client, partitions: Collection[TopicPartition] | None = None
 ) -> Hanging:
-    """Search these partitions, or all. It is an error if a coordinator does not respond.
+    """Find the open transactions that no coordinator knows, in these partitions or in all.
 
-    A coordinator writes the end of a transaction to its partitions before it forgets them. So the
-    partitions are asked before the coordinators, and once more afterwards: what is open then, and
-    was not known in between, hangs.
+    A coordinator writes a transaction's markers before it forgets the partitions. So the partitions
+    are asked before the coordinators, and once more afterwards: a transaction that was open both
+    times, and unknown in between, hangs. If a coordinator does not respond, this raises
+    ClientError.
     """
     metadata = await client.metadata(None if partitions is None else [_TOPIC])
     parts = {
@@ -254,7 +268,7 @@ async def find_hanging(
 async def _coordinated(
     client: Client, coordinators: Mapping[int, Address], found: Iterable[OpenTransaction]
 ) -> list[DescribedTransaction]:
-    """What all coordinators know of the producers of these transactions."""
+    """Ask all coordinators what they know about the producers of these open transactions."""
     producers = sorted({each.producer_id for each in found})
 
     async def ask(node: int, address: Address) -> list[DescribedTransaction]:
@@ -275,7 +289,7 @@ def _unsure(reason: str) -> ClientError:
 
 
 async def abort_hanging(client: Client, transaction: OpenTransaction) -> None:
-    """Have the partition's leader write an abort marker."""
+    """Abort a hanging transaction in one partition, by having its leader write an abort marker."""
     topic, number = transaction.partition
     marker = wire.write_txn_markers.WritableTxnMarker(
         producer_id=transaction.producer_id,

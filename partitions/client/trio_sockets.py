@@ -1,4 +1,4 @@
-"""The `Network` of programs on trio. Threads connect, shake hands and compute SASL's messages."""
+"""Implements `Network` for programs on trio. Connecting, TLS handshakes and SASL use threads."""
 
 from __future__ import annotations
 
@@ -20,11 +20,15 @@ T = TypeVar("T")
 R = TypeVar("R", bound=wire.Response)
 
 _THREADS: Final = trio.CapacityLimiter(256)
-"""Not trio's own few: an attempt to reach a machine that is off keeps its thread for long."""
+"""This limit replaces trio's small default, because connecting to a machine that is off occupies a
+thread for a long time."""
 
 
 async def gather(works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-    """See `Network`. The first exception cancels the others, and is raised without a group."""
+    """Run coroutines concurrently on trio, and return their results in order.
+
+    The first exception cancels the others, and is raised without an exception group.
+    """
     results, errors = dict[int, T](), list[Exception]()
 
     async def run(number: int) -> None:
@@ -43,26 +47,27 @@ async def gather(works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
 
 
 class TrioSockets(SocketNetwork):
-    """Implements `Network`."""
+    """Implements the client's `Network` with non-blocking sockets on trio."""
 
     async def sleep(self, seconds: float) -> None:
-        """See `Network`."""
+        """Suspend the calling task for this many seconds."""
         await trio.sleep(seconds)
 
     async def gather(self, works: Sequence[Coroutine[Any, Any, T]]) -> list[T]:
-        """See `Network`."""
+        """Run coroutines concurrently, and return their results in order, or raise the first
+        exception."""
         return await gather(works)
 
     def connection(self, address: Address) -> ClientConnection:
-        """See `Network`."""
+        """Return a new connection for trio tasks, which is not open yet."""
         return _Connection(self, address)
 
 
 class _Connection(SocketConnection):
-    """Implements `ClientConnection`. Tasks take turns; the time of a request begins with its turn.
+    """Implements `ClientConnection` for trio tasks, which take turns.
 
-    A task that is cancelled while it waits for its response leaves the connection to the others:
-    the next one skips that response.
+    A request's timeout starts when its task gets the connection. A task that is cancelled while it
+    waits for its response leaves the connection usable: the next task skips that response.
     """
 
     def __init__(self, network: TrioSockets, address: Address) -> None:

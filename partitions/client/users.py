@@ -1,4 +1,4 @@
-"""Copying the users of SCRAM between clusters, with their keys. Passwords are not stored."""
+"""Copies SCRAM users between clusters by their derived keys, since passwords are not stored."""
 
 from __future__ import annotations
 
@@ -13,12 +13,14 @@ _USERS_AT_ONCE: Final = 500
 
 
 class Credential(NamedTuple):
-    """What checks one user's authentications with one mechanism. Passwords can be guessed from
-    it."""
+    """Holds one user's stored SCRAM keys for one mechanism.
+
+    Keep them secret, because they allow guessing the password offline.
+    """
 
     user: str
     mechanism: int
-    """Kafka's number: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512."""
+    """This is Kafka's number of the mechanism: 1 for SCRAM-SHA-256, 2 for SCRAM-SHA-512."""
     iterations: int
     salt: bytes
     stored_key: bytes
@@ -26,7 +28,7 @@ class Credential(NamedTuple):
 
 
 async def export_credentials(client: Client) -> list[Credential]:
-    """All of them. Only super users get them."""
+    """Return the SCRAM credentials of all users of the cluster. Only super users may do this."""
     request = wire.export_scram_credentials.ExportScramCredentialsRequest()
     response = await client.request(ANY, request, idempotent=True)
     return [
@@ -36,7 +38,7 @@ async def export_credentials(client: Client) -> list[Credential]:
 
 
 async def import_credentials(client: Client, credentials: Sequence[Credential]) -> None:
-    """Set these, also in place of those that the users have."""
+    """Store these SCRAM credentials in the cluster, replacing those that the users already have."""
     schema = wire.import_scram_credentials
     for at in range(0, len(credentials), _USERS_AT_ONCE):
         some = credentials[at : at + _USERS_AT_ONCE]

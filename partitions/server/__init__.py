@@ -1,9 +1,12 @@
-"""Client connections: the protocol session, and the trio host with its sockets.
+"""Serves the connections of Kafka clients: the protocol session, and the trio host with its
+sockets.
 
-`session` is sans-I/O: it receives bytes, calls the API handlers and returns bytes. It keeps
-responses in order, each connection within `limits`, and all connections together within
-`request_budget`. `host` (the only part that knows trio) owns sockets, buffers and tasks, one reader
-per connection. A session knows nothing of sockets, so the same code runs in simulation.
+`session` is sans-I/O: it receives bytes, calls the API handlers and returns bytes. So the same code
+runs in simulations. It keeps responses in order, each in a `response_slot`. It keeps each
+connection within `limits`, and all connections together within `request_budget`.
+
+`host` is the only part that imports trio. It owns sockets, buffers and tasks, with one reader per
+connection.
 
 Start reading at `session`.
 """

@@ -1,4 +1,4 @@
-"""Limits of one client connection, and the messages when they are exceeded."""
+"""Defines the limits of one client connection, and the messages for when they are exceeded."""
 
 from __future__ import annotations
 
@@ -12,29 +12,30 @@ MIB = 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class SessionLimits:
-    """The limits of one connection."""
+    """Holds the limits on one client connection's requests and unsent responses."""
 
     request_bytes_max: int = 100 * MIB
-    """socket.request.max.bytes: the largest frame, without its size prefix."""
+    """This is socket.request.max.bytes, the size of the largest frame without its size prefix."""
     control_request_bytes_max: int = 10 * MIB
-    """The largest request of a served API that has no records. Its strings are copied and may be
-    sent back, unlike the records of Produce and ImportBatches."""
+    """This limits the size of every request except Produce and ImportBatches. It is lower because
+    strings, unlike records, are copied and may be sent back."""
     in_flight_max: int = 100
-    """Requests being processed."""
+    """At most this many requests of one connection are processed at a time."""
     unsent_bytes_max: int = 8 * MIB
-    """Bytes of unsent responses; exceeded by at most one response."""
+    """Reading pauses at this many bytes of unsent responses. One response may exceed the limit."""
     request_bytes_setting: str = "socket.request.max.bytes"
-    """The setting of `request_bytes_max`."""
+    """Error messages name this setting as the source of `request_bytes_max`."""
 
 
 def limits_for(request_bytes_max: int, setting: str) -> SessionLimits:
-    """The limits that follow from the largest frame; `setting` says where that comes from."""
+    """Derive a connection's limits from the largest frame size, which `setting` names in
+    messages."""
     control_bytes = max(MIB, request_bytes_max // 10)
     return SessionLimits(request_bytes_max, control_bytes, request_bytes_setting=setting)
 
 
 def too_large(key: ApiKey, size: int, limits: SessionLimits) -> str:
-    """The reason for refusing a request above `control_request_bytes_max`."""
+    """Return the message that refuses a request larger than `control_request_bytes_max`."""
     return (
         f"{key.name} request of {size} bytes is too large: {limits.control_request_bytes_max} are "
         f"allowed, a tenth of {limits.request_bytes_setting}"
@@ -42,7 +43,8 @@ def too_large(key: ApiKey, size: int, limits: SessionLimits) -> str:
 
 
 def unauthenticated_limits(limits: SessionLimits, request_bytes_max: int) -> SessionLimits:
-    """The limits of a connection without authentication."""
+    """Return the limits of a connection that has not authenticated yet, with a smaller frame
+    size."""
     return replace(
         limits,
         request_bytes_max=min(request_bytes_max, limits.request_bytes_max),
@@ -54,7 +56,7 @@ NOT_AUTHENTICATED = (
     "before authentication, or after the end of its session: clients of this listener need "
     "security.protocol, sasl.mechanism and their credentials"
 )
-"""Why a request was refused, after the name of its API."""
+"""This text follows an API's name in the message that refuses an unauthenticated request."""
 
 
 _GUESSES = (
@@ -74,7 +76,8 @@ _PEER_KEY = int.from_bytes(MAGIC[:2], "big")
 
 
 def unserved(key: int, version: int) -> str:
-    """The reason for refusing a request of this API, with a guess at the sender."""
+    """Return the message that refuses an unsupported API or version, with a hint if a broker sent
+    it."""
     name = ApiKey(key).name if key in ApiKey._value2member_map_ else "unknown API"
     guess = ""
     if key == _PEER_KEY:
@@ -86,8 +89,8 @@ def unserved(key: int, version: int) -> str:
 
 
 def size_error(head: memoryview, size: int, limits: SessionLimits) -> str:
-    """The reason for refusing a frame of `size` bytes that begins with `head`, with a guess at the
-    cause."""
+    """Return the message that refuses a frame's size, with a hint if `head` looks like TLS or
+    HTTP."""
     start = bytes(head[:4])
     for prefix, guess in _GUESSES:
         if start.startswith(prefix):

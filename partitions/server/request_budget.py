@@ -1,18 +1,26 @@
-"""The memory budget for requests of all connections: `queued.max.request.bytes`.
+"""The memory budget for the requests of all connections: `queued.max.request.bytes`.
 
-It covers incomplete frames and requests being processed. A frame that is complete when it is read
-needs no grant; it is only counted until it is answered.
+It covers incomplete frames and requests being processed. An incomplete frame needs a *grant*, a
+reservation of its full size, before more of it is read, and keeps the grant until it is answered.
+So every granted frame can be completed, and the sum never exceeds the budget, however many clients
+start a frame. A connection without a grant is paused. A frame that is complete when it is read
+needs no grant, and is only counted until it is answered.
 
-An incomplete frame needs a grant for its full size before more of it is read, and keeps it until it
-is answered. So every granted frame can be completed, and the sum never exceeds the budget, however
-many clients start a frame. A connection without a grant is paused. There are three queues, by size,
-each with its share of the budget: a heartbeat does not wait behind megabytes, nor an ordinary batch
-behind the largest frames. The host closes connections that hold a grant without progress while
-others wait (`host.stalled_clients`), so that the queues always move.
+Grants have three queues by size, so that a heartbeat does not wait behind megabytes, nor an
+ordinary batch behind the largest frames:
 
-One address gets at most half of a share, or one frame, so that a slow client cannot use all of it;
-and addresses get grants in turn (round-robin), so that no client waits for all requests of another
-one. Within an address, the order is first come, first served.
+    frames                  share of the budget
+    small, up to 64 KiB     1/16
+    ordinary, up to 2 MiB   3/16
+    large                   8/16
+    complete when read      4/16, without a queue
+
+The host closes connections that hold a grant without progress while others wait
+(`host.stalled_clients`), so the queues always move.
+
+One address gets at most half of a share, or one frame, so that a slow client cannot use all of it.
+Addresses get grants round-robin, so that no client waits for all requests of another one. Within an
+address, the order is first come, first served.
 
 Bytes that are read before the frame's size is known cannot be put back. So while a connection
 waits, streams are read `CONTENDED_READ_BYTES` at a time: the budget may be exceeded by this much
@@ -26,63 +34,72 @@ from typing import NamedTuple, Protocol
 
 KIB = 1024
 SMALL_BYTES = 64 * KIB
-"""Frames up to this size are small: all usual requests except Produce."""
+"""Frames up to this size count as small, which covers all usual requests except Produce."""
 ORDINARY_BYTES = 2 * 1024 * KIB
-"""Frames up to this size are ordinary: batches within the default `message.max.bytes`."""
+"""Frames up to this size count as ordinary, which covers batches within the default
+`message.max.bytes`."""
 SMALL_PARTS, ORDINARY_PARTS, UNANSWERED_PARTS, PARTS = 1, 3, 4, 16
-"""Shares of small and ordinary frames. The rest, half of the budget, is for large frames, and no
-frame may be larger than that (`metadata.settings.consistency`)."""
+"""Small, ordinary and already complete frames get these sixteenths of the budget. The other half is
+for large frames, and no frame may be larger than that (`metadata.settings.consistency`)."""
 ADDRESS_PARTS = 2
-"""The part of a share for one address."""
+"""One client address may hold at most a queue's share of the budget divided by this."""
 READ_BYTES = 256 * KIB
 CONTENDED_READ_BYTES = 4 * KIB
 
 
 class Waiter(Protocol):
-    """A session that waits for a grant."""
+    """The request budget needs this interface of a session that waits for memory."""
 
     address: str
-    """The client's address, without its port."""
+    """This is the client's IP address, without its port."""
 
     def granted(self) -> None:
-        """The grant is available; runs inside `release`, and must only schedule work."""
+        """Learn that the requested memory is reserved. This runs inside `release`, so only schedule
+        work."""
 
 
 class RequestBudgetStatistics(NamedTuple):
-    """The current state."""
+    """Reports how much of the request budget is in use, and how many connections wait for it."""
 
     granted_bytes: int
     unanswered_bytes: int
     waiting: int
-    """Connections that are paused because there is no space for their frame."""
+    """This counts the connections that are paused because there is no memory for their frame."""
 
 
 class _Queue:
-    """The queue and the grants of one size class."""
+    """Reserves memory for the frames of one size class, and queues the sessions that must wait."""
 
     __slots__ = ("_held", "_limit", "used", "waiting")
 
     def __init__(self, limit: int) -> None:
         self._limit = limit
         self._held: dict[str, int] = {}
-        """Granted bytes by address."""
+        """This has the reserved bytes, by client address."""
         self.used = 0
         self.waiting: OrderedDict[str, OrderedDict[Waiter, int]] = OrderedDict()
-        """By address, the next one first."""
+        """This has the waiting sessions and their frame sizes by address, the next address
+        first."""
 
     def fits(self, size: int) -> bool:
-        """Is there space? A frame larger than the whole share is admitted alone, so every frame is
-        admitted eventually."""
+        """Return whether the share has space for a frame of this size.
+
+        A frame larger than the whole share is admitted alone, so that every frame gets its turn.
+        """
         return self.used + size <= self._limit or not self.used
 
     def may(self, address: str, size: int) -> bool:
-        """Is `address` within its half with another frame of `size` bytes?"""
+        """Return whether `address` stays within its half of the share with another frame of `size`
+        bytes."""
         held = self._held.get(address, 0)
         return not held or held + size <= self._limit // ADDRESS_PARTS
 
     def next(self) -> tuple[Waiter, int] | None:
-        """The next waiting session, whether or not there is space. Skips at most a few addresses:
-        those that have reached their half."""
+        """Return the session that is next in line and its frame size, whether or not there is
+        space.
+
+        Addresses that have reached their half of the share are skipped. There can only be a few.
+        """
         for address, waiters in self.waiting.items():
             waiter, size = next(iter(waiters.items()))
             if self.may(address, size):
@@ -90,12 +107,12 @@ class _Queue:
         return None
 
     def take(self, address: str, size: int) -> None:
-        """Grant `size` bytes to `address`."""
+        """Reserve `size` bytes for a frame from `address`."""
         self.used += size
         self._held[address] = self._held.get(address, 0) + size
 
     def release(self, address: str, size: int) -> None:
-        """Undo `take`."""
+        """Free `size` bytes that `take` has reserved for `address`."""
         self.used -= size
         left = self._held.pop(address, 0) - size
         assert left >= 0, "more bytes given back than were granted"
@@ -103,11 +120,11 @@ class _Queue:
             self._held[address] = left
 
     def wait(self, waiter: Waiter, size: int) -> None:
-        """Queue a session behind those of its address."""
+        """Queue a session behind the other waiting sessions of its address."""
         self.waiting.setdefault(waiter.address, OrderedDict())[waiter] = size
 
     def leave(self, waiter: Waiter) -> None:
-        """Remove a session from the queue; another address is next."""
+        """Remove a session from the queue, and move its address to the back of the line."""
         waiters = self.waiting[waiter.address]
         del waiters[waiter]
         if waiters:
@@ -117,38 +134,48 @@ class _Queue:
 
 
 class RequestBudget:
-    """The budget of one broker. Runs on the loop thread; sizes are in bytes, with size prefixes."""
+    """Limits the memory that the requests of all a broker's connections occupy.
+
+    It runs on the event loop's thread. Sizes are in bytes, and include the frames' size prefixes.
+    """
 
     __slots__ = ("_queues", "read_bytes", "unanswered_bytes", "unanswered_max")
 
     def __init__(self, limit: int) -> None:
-        """`limit`: queued.max.request.bytes."""
+        """`limit` is the total budget, the setting queued.max.request.bytes."""
         small, ordinary = limit * SMALL_PARTS // PARTS, limit * ORDINARY_PARTS // PARTS
         self.unanswered_max = limit * UNANSWERED_PARTS // PARTS
         large = limit - small - ordinary - self.unanswered_max
         self._queues = (_Queue(small), _Queue(ordinary), _Queue(large))
         self.unanswered_bytes = 0
-        """Bytes of frames that were complete when they were read."""
+        """This counts the bytes of unanswered frames that were complete when read, and so had no
+        grant."""
         self.read_bytes = READ_BYTES
-        """Limit of a read from a stream before the frame's size is known."""
+        """A socket read may take at most this many bytes while the next frame's size is unknown."""
 
     @property
     def is_contended(self) -> bool:
-        """Is a session waiting, or are reads limited?"""
+        """Return whether memory is short: a session waits for it, or unanswered requests fill their
+        share."""
         return self.read_bytes != READ_BYTES
 
     def delays_others(self, address: str, size: int) -> bool:
-        """Does the grant of a frame of `size` bytes from `address` make others wait?
+        """Return whether the memory reserved for a frame of `size` bytes from `address` makes
+        others wait.
 
-        A session that waits because its own address has reached its half does not count.
+        A session of another address that only waits because that address has reached its half does
+        not count.
         """
         queue = self._queue(size)
         full = self.unanswered_bytes >= self.unanswered_max
         return full or address in queue.waiting or queue.next() is not None
 
     def acquire(self, waiter: Waiter, size: int) -> bool:
-        """Request a grant for a frame of `size` bytes: True if granted now, else
-        `waiter.granted` is called later."""
+        """Reserve memory for a frame of `size` bytes, and return whether that has succeeded at
+        once.
+
+        Otherwise the session is queued, and `waiter.granted` is called later.
+        """
         queue = self._queue(size)
         address = waiter.address
         first = address not in queue.waiting and queue.next() is None
@@ -160,13 +187,13 @@ class RequestBudget:
         return False
 
     def cancel(self, waiter: Waiter, size: int) -> None:
-        """Cancel the request of a session that is still waiting."""
+        """Remove a session that is still waiting for memory from its queue."""
         queue = self._queue(size)
         queue.leave(waiter)
         self._grant(queue)
 
     def release(self, size: int, address: str) -> None:
-        """Return the grant of a frame that is answered or whose connection is closed."""
+        """Free the memory reserved for a frame, once it is answered or its connection is closed."""
         queue = self._queue(size)
         queue.release(address, size)
         if queue.waiting:
@@ -179,13 +206,13 @@ class RequestBudget:
             self.read_bytes = CONTENDED_READ_BYTES
 
     def answered(self, size: int) -> None:
-        """The end of `hold`."""
+        """Stop counting the bytes that `hold` has counted, because their request is answered."""
         self.unanswered_bytes -= size
         if self.is_contended:
             self._relax()
 
     def statistics(self) -> RequestBudgetStatistics:
-        """The current state."""
+        """Return the bytes in use and the number of waiting connections, for metrics."""
         return RequestBudgetStatistics(
             sum(queue.used for queue in self._queues),
             self.unanswered_bytes,

@@ -1,4 +1,4 @@
-"""Keeps the order of responses on a connection."""
+"""Reserves a request's place in its connection's order of responses, and encodes the response."""
 
 from __future__ import annotations
 
@@ -15,13 +15,16 @@ from partitions.server.request_budget import RequestBudget
 from raftlog.types import Buffer
 
 SIZE_BYTES = 4
-"""The prefix of every frame: its length, int32."""
+"""Every frame starts with its length as an int32, which takes this many bytes."""
 _PREFIX = struct.Struct(">ii").pack
 
 
 class Slot:
-    """One response. `buffers` is None until the response is ready; until then the request counts
-    against the budget."""
+    """Holds one request's place in its connection's queue of responses.
+
+    `buffers` is None until the response is ready. Until then, the request counts against the
+    request budget.
+    """
 
     __slots__ = (
         "api",
@@ -45,14 +48,15 @@ class Slot:
         self.buffers: list[Buffer] | None = None
         self.pending: Pending[Any] | None = None
         self.granted = 0
-        """Bytes of the request, if memory was granted before it was complete."""
+        """This is the request's size if memory was reserved for it while it was incomplete, and
+        else 0."""
         self.held = 0
-        """Bytes of the request, if it was complete when read."""
+        """This is the request's size if it was complete when it was read, and else 0."""
         self.limits: ClientLimits | None = None
-        """The client's quotas, if it has any."""
+        """These are the client's quotas, or None if none applies to this request."""
 
     def release(self, request_budget: RequestBudget, address: str) -> None:
-        """Return the request's bytes to the budget: it is answered or cancelled."""
+        """Return the request's bytes to the request budget, once it is answered or cancelled."""
         if self.held:
             request_budget.answered(self.held)
         elif self.granted:
@@ -61,7 +65,7 @@ class Slot:
 
 
 def encoded(slot: Slot, body: Any, counters: ApiCounters) -> list[Buffer]:
-    """Encode the response; errors of an invalid body are raised."""
+    """Encode a response frame, and count its error codes. An invalid body raises an exception."""
     if type(body) is EncodedBody:
         counters.note_codes(body.errors)
         return [_PREFIX(SIZE_BYTES + len(body.tail), slot.correlation_id), body.tail]
@@ -75,8 +79,7 @@ def encoded(slot: Slot, body: Any, counters: ApiCounters) -> list[Buffer]:
 
 
 def with_throttle_time(body: Any, throttle_ms: int) -> Any:
-    """The response with the time for which the client has to wait, if the API has a field for
-    it."""
+    """Return the response with its throttle time set, if its API has such a field."""
     if type(body) is EncodedBody:
         return body.throttled(throttle_ms)
     if hasattr(body, "throttle_time"):

@@ -1,36 +1,36 @@
-"""One client connection without its socket: frames in, responses out, in request order.
+"""Runs one client connection without its socket: frames in, responses out, in request order.
 
 The host owns the receive buffer. It passes the received bytes to `consume`, which handles every
 complete frame in them and returns how many bytes it used and how many the next frame needs. Then
-the host writes the result of `take_output` and reports it with `sent`. Rules:
+the host writes the result of `take_output` and reports it with `sent`. A *grant* is memory that
+`request_budget` has reserved for an incomplete frame. Rules:
 
 - Requests take effect in order: each is handled when all earlier ones are answered, so a read sees
   every earlier write of its connection. Only writes whose effects are ordered anyway may overlap
   with others of their API (`ServedApi.overlaps`). So a long poll or a join delays later requests,
-  as in Kafka; a delayed frame needs no grant (`request_budget`).
-- Responses are sent in the order of their requests, even if answers become ready in another order.
+  as in Kafka. A delayed frame needs no grant.
+- Responses are sent in the order of their requests, even if they become ready in another order.
 - If a client closes the connection while requests are delayed, the session no longer waits for
-  answers (`hung_up`). The received requests still take effect.
+  responses (`hung_up`). The received requests still take effect.
 - Everything is bounded: the size of a frame, requests in flight, bytes not yet sent, and over all
-  connections the bytes of requests (`request_budget`) and of responses. At a bound `wants_read` is
-  false and `consume` stops between two frames. When the budget of responses is used up (or an
-  address is over its half), only sessions without unsent responses are served; at a quarter above
-  it, none.
-- A client that is over its quota is answered first, with the time that it has to wait. Its
-  connection is not read for this time (`partitions.security.quotas`).
+  connections the bytes of requests and of responses. At a bound, `wants_read` is false and
+  `consume` stops between two frames. When the budget of responses is used up (or an address is over
+  its half), only sessions without unsent responses are served. At a quarter above it, none are.
+- A client that is over its quota gets its response first, with the throttle time. Its connection is
+  then not read for that time (`partitions.security.quotas`).
 - While the disk is behind (`raftlog.engine.pacing.write_back`), a Produce request is delayed before
-  it has a grant. TCP then slows the producer; other connections are served.
-- An invalid frame closes the connection with one log line; so does an unsupported API or version,
-  except for ApiVersions, whose response tells clients the supported versions. A request that is
-  too large to be served gets an error code, if its response can have one.
-- On listeners with SASL, a client must authenticate first (`partitions.security.sasl`): until then,
-  and when its session has ended, other requests close the connection. After version 0 of
+  it has a grant. TCP then slows the producer, and other connections are still served.
+- An invalid frame closes the connection with one log line. So does an unsupported API or version,
+  except for ApiVersions, whose response tells clients the supported versions. A request that is too
+  large to be served gets an error code, if its response can have one.
+- On listeners with SASL, a client must authenticate first (`partitions.security.sasl`). Until then,
+  and when its SASL session has expired, other requests close the connection. After version 0 of
   SaslHandshake, the frames of the authentication have no header.
 - An unexpected exception goes to the broker's boundary (`raftlog.boundary`), and closes the
   connection, since the request may have taken effect. A handler that only reads gives an error
   response instead.
-- `consume` is never re-entered. `on_output` runs when an answer arrives outside of it: there is
-  output, and `consume` may be able to handle frames left in the buffer.
+- `consume` is never re-entered. `on_output` runs when a response becomes ready outside of it: there
+  is output, and `consume` may be able to handle frames left in the buffer.
 """
 
 from __future__ import annotations
@@ -78,21 +78,22 @@ _FETCHES = (wire.ApiKey.FETCH, wire.ApiKey.SHARE_FETCH)
 _API_VERSIONS = int(wire.ApiKey.API_VERSIONS)
 _AUTHENTICATE = int(wire.ApiKey.SASL_AUTHENTICATE)
 AUTHENTICATION_APIS = frozenset({_API_VERSIONS, int(wire.ApiKey.SASL_HANDSHAKE), _AUTHENTICATE})
-"""The requests of clients that are not authenticated."""
+"""A client may only use these APIs before it has authenticated."""
 
 _SIZE = struct.Struct(">i").unpack_from
 _KEY = struct.Struct(">h").unpack_from
 
 
 class Log(Protocol):
-    """The methods of a logger that sessions use; `peer` is the client."""
+    """A session needs this interface of a logger."""
 
     def warning(self, event: str, *, peer: str, **values: Any) -> Any:
-        """A problem outside of this broker."""
+        """Log a problem that a client has caused. `peer` is the client's host and port."""
 
 
 class SessionStatistics(NamedTuple):
-    """Counters since the connection was opened, and its current state."""
+    """Reports a connection's totals since it was opened, and its pending requests and unsent
+    bytes."""
 
     requests: int
     in_flight: int
@@ -100,11 +101,15 @@ class SessionStatistics(NamedTuple):
     sent_bytes: int
     unsent_bytes: int
     granted_bytes: int = 0
-    """Size of the incomplete frame that has been granted memory; 0 if there is none."""
+    """This is the size of the incomplete frame for which memory is reserved, or 0 if there is
+    none."""
 
 
 class KafkaSession:
-    """One client connection; runs on the loop thread."""
+    """Turns one client's received bytes into requests, and returns their responses in order.
+
+    It does no I/O, and runs on the event loop's thread.
+    """
 
     __slots__ = (
         "_abandoned",
@@ -156,37 +161,44 @@ class KafkaSession:
         on_output: Callable[[], None],
         counters: RequestCounters | None = None,
     ) -> None:
-        """`peer`: `host:port`; `listener`: its name; the broker's sessions share `request_budget`
-        and `counters`."""
+        """`peer` is the client's `host:port`, and `listener` the name of the listener that it uses.
+
+        All sessions of a broker share `request_budget` and `counters`.
+        """
         self._counters = counters or RequestCounters()
         self._services = services
         self._responses = services.response_budget
         self._limits = self._all_limits = limits
         self._request_budget = request_budget
         self._requested = 0
+        """This is the size of the incomplete frame while it waits for memory, and otherwise 0."""
         self._granted = 0
+        """This is the size of the incomplete frame once memory is reserved for it, and otherwise
+        0."""
         self._buffered = 0
-        """Bytes that the host has buffered while requests are delayed."""
+        """This counts the bytes that the host has buffered while requests are delayed."""
         self._log = log
         self._on_output = on_output
         self._apis = BY_KEY
         self._bare = False
-        """The next frame is a bare token of an authentication."""
+        """If this is set, the next frame is a raw SASL token without a request header."""
         self._slots: deque[Slot] = deque()
         self._output: list[Buffer] = []
         self._unwatch: Callable[[], None] | None = None
-        """Set while the budget of responses is exhausted for all."""
+        """While the response budget is exhausted, this cancels the wait for it. Otherwise it is
+        None."""
         self._backlog = services.disk_backlog
         self._unwatch_disk: Callable[[], object] | None = None
-        """Set while a Produce request waits for the disk."""
+        """While a Produce request waits for the disk, this cancels that wait. Otherwise it is
+        None."""
         self._consuming = False
         self._delayed = False
-        """The next request is delayed until earlier ones are answered."""
+        """If this is set, the next request has to wait until the earlier ones are answered."""
         self._throttled: Timeout | None = None
-        """Set while the client has to wait because it is over its quota."""
+        """While the client is throttled by its quota, this is the timer that ends the pause."""
         self._throttled_until_us = 0
         self._abandoned = False
-        """The client has closed the connection: answers are dropped."""
+        """If this is set, the client has closed the connection, and responses are dropped."""
         self._requests = self._received_bytes = self._sent_bytes = 0
         self.connection_id = connection_id
         self.peer = peer
@@ -194,9 +206,10 @@ class KafkaSession:
         self.listener = listener
         self.principal: Principal = ANONYMOUS
         self.unsent_bytes = 0
-        """Bytes of responses not yet reported as sent."""
+        """This counts the bytes of responses that the host has not yet reported as sent."""
         self.close_reason: str | None = None
-        """Set when the connection must be closed, after sending the rest of `take_output`."""
+        """Once this is set, the host must send the rest of `take_output` and close the
+        connection."""
         self._sasl_rules = services.authentications.begin(self)
         if self._sasl_rules is not None:
             self._limits = unauthenticated_limits(limits, self._sasl_rules.request_bytes_max)
@@ -204,15 +217,19 @@ class KafkaSession:
 
     @property
     def is_delayed(self) -> bool:
-        """Does the next request wait, until earlier ones are answered, or for the disk or the
-        client's quota? One that has been granted memory does not wait for the latter."""
+        """Return whether the next request waits for earlier responses, the disk or the client's
+        quota.
+
+        A request for which memory is already reserved does not wait for the quota.
+        """
         if self._unwatch_disk is not None or (self._throttled is not None and not self._granted):
             return True
         return self._delayed and bool(self._slots)
 
     @property
     def wants_read(self) -> bool:
-        """May another request be received? False: leave bytes in the socket."""
+        """Return whether the session accepts another request. If not, leave the bytes in the
+        socket."""
         return (
             self.close_reason is None
             and not self._requested
@@ -230,12 +247,12 @@ class KafkaSession:
         )
 
     def consume(self, data: memoryview) -> tuple[int, int]:
-        """Handle the complete frames at the start of `data`; returns (bytes used, bytes needed).
+        """Handle the complete frames at the start of `data`, and return (bytes used, bytes needed).
 
-        `data` must be writable: batches are stamped in place. "Needed" counts from the first unused
-        byte: a size prefix, also a header while requests are pending, or a complete frame; 0 while
-        no request may be handled. No view of `data` is kept. Afterwards `wants_read` is false if
-        there is no grant for the incomplete frame.
+        `data` must be writable, because batches are stamped in place. No view of it is kept.
+        "Needed" counts from the first unused byte. It covers a size prefix, also a header while
+        requests are pending, or a complete frame, and is 0 while no request may be handled.
+        Afterwards `wants_read` is false if no memory could be reserved for the incomplete frame.
         """
         used, end, needed = 0, len(data), 0
         if self._buffered:
@@ -266,12 +283,14 @@ class KafkaSession:
         return used, needed
 
     def _next(self, data: memoryview, at: int) -> tuple[int, int]:
-        """The end of the frame at `at` if it is complete and may be handled, else 0; bytes
-        needed."""
+        """Return (end of the frame at `at`, 0) if it can be handled now, and else (0, bytes
+        needed)."""
         have = len(data) - at
         if self._bare and self._slots and have:
             self._delayed = True  # the pending answer decides whether a token or a request follows
             return 0, 0
+        # Whether a request must wait depends on its API key, so the header is needed too. That is
+        # decided before memory is reserved, so that a waiting request holds no grant.
         is_behind = self._backlog.is_behind and not (
             self._granted or self._bare or self._abandoned or self._backlog.is_stuck
         )
@@ -296,8 +315,10 @@ class KafkaSession:
         return at + needed, 0
 
     def _may_overlap(self, data: memoryview, at: int) -> bool:
-        """May the request at `at` be handled while others are pending? All pending ones are of one
-        API, or there is only one."""
+        """Return whether the request at `at` may be handled while earlier ones are pending.
+
+        Checking the last pending request is enough, because all pending ones are of one API.
+        """
         (key,) = _KEY(data, at + SIZE_BYTES)
         api = self._slots[-1].api
         return api.overlaps and api.key == key
@@ -326,12 +347,13 @@ class KafkaSession:
             self._requested = size
 
     def granted(self) -> None:
-        """The budget has granted the incomplete frame: the host may continue to read."""
+        """Let the host read on, because the request budget has reserved memory for the incomplete
+        frame."""
         self._granted, self._requested = self._requested, 0
         self._wake()
 
     def _release_grant(self) -> None:
-        """Return the grant of the frame that was received but not handled."""
+        """Give back all request memory that no pending request owns, and stop waiting for more."""
         granted, requested = self._granted, self._requested
         self._granted = self._requested = 0
         if granted:
@@ -342,23 +364,28 @@ class KafkaSession:
             self._release_buffered()
 
     def require_authentication(self) -> None:
-        """Accept nothing but the requests of an authentication, until `authenticated`."""
+        """Accept only ApiVersions and the SASL requests, until `authenticated` is called."""
         self._apis = {key: BY_KEY[key] for key in AUTHENTICATION_APIS}
 
     def expect_bare_tokens(self) -> None:
-        """Frames are messages of the mechanism, without a request header, until `authenticated`."""
+        """Treat frames as raw SASL tokens without a request header, until `authenticated` is
+        called."""
         assert self._sasl_rules is not None
         self._bare = True
         self._limits = unauthenticated_limits(self._all_limits, self._sasl_rules.request_bytes_max)
 
     def authenticated(self, principal: Principal) -> None:
-        """The client is `principal`, and may use all requests."""
+        """Record that the client has authenticated as `principal`, and accept all APIs from now
+        on."""
         self.principal = principal
         self._bare = False
         self._apis, self._limits = BY_KEY, self._all_limits
 
     def end(self, reason: str, *, quietly: bool = False) -> None:
-        """Close the connection after its responses. `quietly`: the reason is in the log already."""
+        """Cancel pending requests, and close the connection once the finished responses are sent.
+
+        With `quietly`, the reason is not logged, because the caller has done that.
+        """
         if quietly and self.close_reason is None:
             self.close_reason = reason
             self._drop_pending()
@@ -366,19 +393,21 @@ class KafkaSession:
         self._wake()
 
     def take_output(self) -> list[Buffer]:
-        """The responses to write now, in order; report with `sent` when they are written."""
+        """Return the responses to write now, in order. Call `sent` when they are written."""
         output, self._output = self._output, []
         return output
 
     def sent(self, size: int) -> None:
-        """`size` bytes from `take_output` have been written to the socket."""
+        """Record that `size` bytes from `take_output` were written to the socket, and free their
+        budget."""
         size = min(size, self.unsent_bytes)  # 0 after `close`
         self.unsent_bytes -= size
         self._sent_bytes += size
         self._responses.release(size, self.address)
 
     def close(self, reason: str = "the connection was closed") -> None:
-        """The connection is closed: cancel all pending requests. May be called twice."""
+        """Cancel all pending requests, because the connection is closed. Calling this twice is
+        safe."""
         if self.close_reason is None:
             self.close_reason = reason
         self._drop_pending()
@@ -390,14 +419,17 @@ class KafkaSession:
         self._responses.release(unsent, self.address)
 
     def hung_up(self) -> None:
-        """The client has closed the connection, but not all received requests are handled: continue
-        with `consume`."""
+        """Stop waiting for responses, because the client has disconnected while requests were
+        delayed.
+
+        The host should keep calling `consume`, so that the requests already received take effect.
+        """
         self._abandoned = True
         self._end_throttle()
         self._cancel_open()
 
     def statistics(self) -> SessionStatistics:
-        """The current statistics."""
+        """Return the connection's counts of requests and bytes."""
         return SessionStatistics(
             requests=self._requests,
             in_flight=len(self._slots),
@@ -433,8 +465,11 @@ class KafkaSession:
     def _past_limit(
         self, api: ServedApi[Any], frame: memoryview, reason: str, decodes: bool = True
     ) -> None:
-        """Refuse a request with an error code: after a closed connection, the client would send it
-        again. If the response only has errors for items, the request has to be decoded for that."""
+        """Refuse an oversized request with an error code if possible, or else close the connection.
+
+        After a closed connection, the client would only send the request again. If the response has
+        error codes only for its items, the request has to be decoded first.
+        """
         key, version, correlation_id = wire.peek_header(frame)
         body = wire.stand_in(key, version)
         if body is None and decodes:
@@ -489,7 +524,11 @@ class KafkaSession:
         body: wire.Message | BareToken,
         refusal: KafkaError | None,
     ) -> Any:
-        """The handler's answer, or an error response if it failed."""
+        """Call the request's handler, and return its response, or an error response if it has
+        failed.
+
+        Return None if nothing is to be sent, for example because the connection is being closed.
+        """
         try:
             try:
                 if refusal is not None:
@@ -500,6 +539,8 @@ class KafkaSession:
             except CloseConnection:
                 raise
             except Exception as error:
+                # A write may have taken effect, and an error code would claim that it has not.
+                # Closing the connection leaves the outcome unknown to the client.
                 if api.key not in READS:
                     self._on_fault(api.key, error)
                     return None
@@ -511,7 +552,8 @@ class KafkaSession:
             return None
 
     def _accept(self, slot: Slot, answer: Any, size: int) -> None:
-        """Send the answer to a request of `size` bytes, or reserve its position in the order."""
+        """Queue the response to a request of `size` bytes, or reserve its place if it is still
+        pending."""
         if self._abandoned or self.close_reason is not None:
             if isinstance(answer, Pending) and answer.done:  # it may have failed
                 answer.then(lambda body: self._resolved(slot, body))
@@ -537,7 +579,7 @@ class KafkaSession:
             self._output += buffers
 
     def _count(self, slot: Slot, client_id: str | None, size: int) -> None:
-        """Count the request for the client's quotas."""
+        """Charge a request to the client's quotas."""
         key, since_us = slot.api.key, slot.received_us
         limits = self._services.quotas.of_request(key, self.principal.name, client_id, since_us)
         if limits is not None and limits.handled(
@@ -546,8 +588,8 @@ class KafkaSession:
             slot.limits = limits
 
     def _throttle(self, slot: Slot, body: Any) -> Any:
-        """If the client is over its quota, do not read its connection for some time. Returns the
-        response, which tells the client."""
+        """Pause reading if the client is over its quota, and return the response with the throttle
+        time."""
         assert slot.limits is not None
         now_us = self._services.reactor.now_us()
         if slot.api.key in _FETCHES:
@@ -593,9 +635,9 @@ class KafkaSession:
             self._wake()
 
     def _encode(self, slot: Slot, body: Any) -> list[Buffer] | None:
-        """Encode the response, update the counters, and charge the budget.
+        """Encode a response, update the counters, and charge the response budget.
 
-        None if it cannot be encoded, which is a bug; the connection is closed.
+        If encoding fails, which is a bug, close the connection and return None.
         """
         api = slot.api
         counters = self._counters.of(api.key)
@@ -630,7 +672,7 @@ class KafkaSession:
         self._fail(unserved(key, version))
 
     def _fail(self, reason: str) -> None:
-        """Protocol violation: write one log line, and let the host close the connection."""
+        """Log a protocol violation once, and let the host close the connection."""
         if self.close_reason is not None:
             return
         self.close_reason = reason
@@ -655,7 +697,7 @@ class KafkaSession:
         self.broken(_place(key), error)
 
     def broken(self, place: str, error: Exception) -> None:
-        """Take an unexpected exception to the boundary, and close the connection."""
+        """Report an unexpected exception to the broker's `Boundary`, and close the connection."""
         boundary_of(self._services.reactor).contain(place, error)
         self.end(f"{place}: an unexpected {type(error).__name__} in the broker")
 
@@ -665,11 +707,10 @@ def _place(key: int) -> str:
 
 
 def _cancel(answer: Any) -> None:
-    """Cancel a pending answer."""
     if isinstance(answer, CancellablePending):
         answer.cancel()
 
 
 def _records_bytes(body: Any) -> int:
-    """The bytes of records in the response to a Fetch or ShareFetch."""
+    """Return the size of the records in a Fetch or ShareFetch response."""
     return sum(len(part.records) for topic in body.responses for part in topic.partitions)

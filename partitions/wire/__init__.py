@@ -1,28 +1,30 @@
-"""The Kafka wire protocol: bytes to messages and back. Sans-I/O.
+"""Encodes and decodes the Kafka wire protocol, without I/O.
 
-The schemas of every API and version are data files (`schemas/`, generated from
-kio's classes). `messages` makes one class per struct for all versions; `decoding` and
-`encoding` compile, the first time an API and version is met, one flat function each way;
-`frames` decodes requests and encodes responses; `client` does the same for a client.
+- `schemas/` has a data file for every API, generated from kio's classes, and `schema` loads them.
+- `messages` makes one class per struct, for all versions. `stubs/` declares them for type checkers.
+- `decoding` and `encoding` compile one flat function each way, when an API and version is first
+  used. `source` and `varints` help them.
+- `frames` decodes requests and encodes responses, and `client` does the reverse for a client.
+- `apikeys` lists the APIs, `errorcodes` finds the error codes in a response, and `errors` has the
+  exceptions.
 
-Rules: input is hostile. Any error in a frame raises MalformedFrame and nothing else; every length
-is checked against the bytes that remain before anything is allocated for it, and a request may hold
-`REQUEST_ELEMENTS_MAX` array elements in all; otherwise what Kafka accepts is accepted.
-Output comes from our own handlers, so an invalid value is a bug and raises struct.error, TypeError
+Input is treated as hostile. Any error in a frame raises MalformedFrame and nothing else. Every
+length is checked against the bytes that remain before anything is allocated for it, and a request
+may hold `REQUEST_ELEMENTS_MAX` array elements in all. Otherwise, what Kafka accepts is accepted.
+Output comes from our own handlers, so an invalid value is a bug, and raises struct.error, TypeError
 or ValueError.
 
-Values: field names are snake_case without the unit (`throttle_time`, `max_wait`: int32
-milliseconds), times are int milliseconds, error codes int, uuids 16 raw bytes (zero for
-none), `records` a memoryview into the frame: copy what must outlive the request. Arrays
-default to `()`. Absent tagged structs are None.
+Field names are snake_case without the unit: `throttle_time` and `max_wait` are in milliseconds.
+Times are int milliseconds, error codes are ints, and uuids are 16 raw bytes (zero for none).
+`records` is a memoryview into the frame, so copy what must outlive the request. Arrays default to
+`()`. Absent tagged structs are None.
 
-Types: every struct is `wire.<schema>.<Struct>`, such as `wire.metadata.MetadataRequest`, in
+Every struct is `wire.<schema>.<Struct>`, such as `wire.metadata.MetadataRequest`, both in
 annotations and as its constructor. A schema's classes are built when it is first named at run time.
-Type checkers read their fields in `stubs/`, which are generated too. A request knows its `API_KEY`
-and the class of its `RESPONSE`.
+A request knows its `API_KEY` and the class of its `RESPONSE`. Struct names that are ambiguous
+within an API are prefixed: `RequestPartitionData`, `ResponsePartitionData`.
 
-Struct names that are ambiguous within an API are prefixed: `RequestPartitionData`,
-`ResponsePartitionData`. Start reading at `frames.decode_request`.
+Start reading at `frames.decode_request`.
 """
 
 from __future__ import annotations

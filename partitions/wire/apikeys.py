@@ -1,4 +1,4 @@
-"""The API keys that have a schema: those of Kafka, and our own."""
+"""Lists the API keys that have a schema: those of Kafka, and quorate's own."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ OWN_SOFTWARE: Final = "quorate-admin"
 
 
 class ApiKey(IntEnum):
-    """An API's number in request headers."""
+    """Identifies an API by its number in request headers."""
 
     PRODUCE = 0
     FETCH = 1
@@ -131,5 +131,5 @@ class ApiKey(IntEnum):
 
     @property
     def is_own(self) -> bool:
-        """Is it a request of quorate, which Kafka does not have?"""
+        """Return whether this API is quorate's own, which Kafka does not have."""
         return self >= OWN_KEYS_FROM

@@ -1,7 +1,7 @@
-"""The client's side of a connection: encodes requests and decodes responses. Sans-I/O.
+"""Encodes a client's requests and decodes the responses, for one connection and without I/O.
 
 The owner of the socket sends the result of `ask` and passes received bytes to `receive`. Several
-requests may be in flight: a broker responds in order.
+requests may be in flight, because a broker responds in order.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from partitions.wire.messages import Request, Response
 from raftlog.types import Buffer
 
 FRAME_BYTES_MAX: Final = 32 * 1024 * 1024
-"""Enough for Metadata of half a million partitions."""
+"""This default limit on a response's size is enough for the Metadata of half a million
+partitions."""
 _SIZE: Final = struct.Struct(">i")
 _ID_MAX: Final = 0x7FFF_FFFF
 
@@ -31,15 +32,17 @@ class Frames:
     def __init__(self, bytes_max: int = FRAME_BYTES_MAX) -> None:
         self._bytes_max = bytes_max
         self._prefix = b""
-        """The beginning of a size prefix whose end has not arrived."""
+        """This holds the first bytes of a size prefix whose rest has not arrived."""
         self._frame = BytesIO()
         """An incomplete frame is collected in a buffer of its size, which becomes the result
         without another copy."""
         self._missing = 0
 
     def cut(self, data: Buffer) -> list[bytes]:
-        """The frames that are complete with `data`, without size prefixes. Raises
-        MalformedFrame."""
+        """Take received bytes, and return the frames that they complete, without size prefixes.
+
+        An invalid frame size raises MalformedFrame.
+        """
         view, frames, at = memoryview(self._prefix + data if self._prefix else data), [], 0
         if self._missing:
             at = self._frame.write(view[: self._missing])
@@ -65,7 +68,10 @@ class Frames:
 
 
 class WireClient:
-    """The client of one connection, which must be closed after a MalformedFrame."""
+    """Encodes the requests of one connection, and matches the responses to them.
+
+    After a MalformedFrame, the connection must be closed.
+    """
 
     __slots__ = ("_client_id", "_open", "frames", "last_id")
 
@@ -73,12 +79,13 @@ class WireClient:
         self._client_id = client_id
         self._open: deque[tuple[int, type[Response], int]] = deque()
         self.frames = Frames(answer_bytes_max)
-        """Splits received bytes into frames, for callers that handle responses one by one."""
+        """This splits received bytes into frames, for callers that decode responses one by one."""
         self.last_id = 0
-        """The latest request's correlation id."""
+        """This is the correlation id of the latest request."""
 
     def ask(self, key: int, version: int, body: Request[Response]) -> bytes:
-        """Encode a request; the frames must be sent in order."""
+        """Encode a request as a frame. The caller must send the frames in the order of these
+        calls."""
         self.last_id = self.last_id % _ID_MAX + 1
         frame = b"".join(encode_request(key, version, self.last_id, self._client_id, body))
         if key != ApiKey.PRODUCE or getattr(body, "acks", True):  # acks=0 has no response
@@ -86,7 +93,8 @@ class WireClient:
         return frame
 
     def answer(self, frame: Buffer) -> tuple[int, Response]:
-        """Correlation id and body of the next response. Raises MalformedFrame."""
+        """Decode the next response frame into its correlation id and body, or raise
+        MalformedFrame."""
         if not self._open:
             raise MalformedFrame("a response without a request")
         wanted, kind, version = self._open.popleft()
@@ -96,5 +104,9 @@ class WireClient:
         return answered, body
 
     def receive(self, data: Buffer) -> list[tuple[int, Response]]:
-        """The responses that are complete with `data`. Raises MalformedFrame."""
+        """Take received bytes, and return (correlation id, body) for each response that they
+        complete.
+
+        Invalid bytes raise MalformedFrame.
+        """
         return [self.answer(frame) for frame in self.frames.cut(data)]

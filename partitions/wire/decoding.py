@@ -7,12 +7,17 @@ element costs at least one byte. Invalid bytes raise MalformedFrame, or struct.e
 UnicodeDecodeError, which `partitions.wire.frames` converts. An element may still need seventy times
 the memory of its bytes, so a request also has a budget of elements.
 
-Clients are only ever tested against Kafka, so its parser decides what is valid. It ignores bytes
-after a message and the stated size of a known tagged field, takes every negative length for null,
-and replaces bytes that are not UTF-8.
+Clients are only ever tested against Kafka, so Kafka's parser decides what is valid. It ignores
+bytes after a message and the stated size of a known tagged field, takes every negative length for
+null, and replaces bytes that are not UTF-8.
 
-Names in compiled code: b frame, p position, end its length, mv a memoryview of it, left the
-budget of array elements.
+The compiled code uses these names:
+
+    b     the frame
+    p     the position in it
+    end   its length
+    mv    a memoryview of it
+    left  the remaining budget of array elements
 """
 
 from __future__ import annotations
@@ -29,10 +34,11 @@ from partitions.wire.varints import read_compact_length, read_uvarint, skip_tags
 from raftlog.types import Buffer
 
 REQUEST_ELEMENTS_MAX = 100_000
-"""Elements of all arrays of a request, and its tagged fields: at worst some 20 MB of objects and a
-tenth of a second."""
+"""A request may have this many array elements and tagged fields in total. Decoding them takes at
+worst some 20 MB of objects and a tenth of a second."""
 UNAUTHENTICATED_ELEMENTS_MAX = 1_000
-"""The same for the requests that are read before authentication. They have no arrays."""
+"""This lower limit on elements applies to ApiVersions and the SASL requests, which are read before
+authentication. They have no arrays."""
 _AUTHENTICATION_SCHEMAS = ("api_versions", "sasl_authenticate", "sasl_handshake")
 STRING_BYTES_MAX = 2**15 - 1
 
@@ -49,7 +55,10 @@ def _too_many(most: int) -> None:
 
 
 def _repaired(data: Buffer) -> str:
-    """A replacement has three bytes, and the string may have to be sent back or stored."""
+    """Decode invalid UTF-8 with replacement characters, unless the result is too long for a string.
+
+    A replacement takes three bytes, and the string may have to be sent back or stored.
+    """
     text = str(data, "utf-8", "replace")
     if len(text.encode()) > STRING_BYTES_MAX:
         raise MalformedFrame("a string is not UTF-8, and too long to be repaired")
@@ -70,10 +79,10 @@ _SCOPE = {
 def compile_decoder(
     schema: WireSchema, classes: SimpleNamespace, version: int, struct_name: str, prefix: str
 ) -> Callable[..., Any]:
-    """A function (frame) -> (prefix value, body).
+    """Compile a function that decodes a frame into (client id or None, body).
 
-    `prefix` says what precedes the body: `request` (the header after its first eight bytes;
-    the value is the client id), `response` (the header after the correlation id), or `data`.
+    `prefix` says what precedes the body: a `request` header, which has the client id, a `response`
+    header, or nothing for `data`.
     """
     return _Decoder(schema, classes, version).compile(struct_name, prefix)
 
@@ -84,7 +93,7 @@ class _Decoder:
         self._classes = classes
         self._version = version
         self._budget = 0
-        """The limit of elements; 0 for none."""
+        """The decoder allows this many elements in total, or any number if this is 0."""
         self._flexible = version >= schema.flexible
         self._source = FunctionSource(_SCOPE)
         self._run: list[tuple[str, str]] = []
@@ -110,10 +119,11 @@ class _Decoder:
         return any(f.type == "records" for fs in self._schema.structs.values() for f in fs)
 
     def _header(self, prefix: str) -> None:
-        """Request header v1 or v2, or response header v0 or v1.
+        """Emit code that reads the rest of request header v1 or v2, or of response header v0 or v1.
 
-        Header v2 keeps the old string form for the client id. ApiVersions' response header is
-        always v0, so that a client that guessed too high a version can read the answer (KIP-511).
+        Header v2 keeps the old string form for the client id. The response header of ApiVersions
+        (key 18) is always v0, so that a client that guessed too high a version can read it
+        (KIP-511).
         """
         if prefix == "request":
             self._blob("client_id", "client_id", "string", flexible=False, nullable=True)
@@ -141,7 +151,8 @@ class _Decoder:
                 self._no_tags()
 
     def _absent(self, target: str, name: str) -> None:
-        """Defaults of fields this version lacks, and of tagged fields until they are seen."""
+        """Emit code that sets the defaults of tagged fields, and of fields that this version
+        lacks."""
         groups: dict[str, list[str]] = {}
         for f in self._schema.structs[name]:
             if f.tag is not None or not f.first <= self._version <= f.last:
@@ -169,7 +180,10 @@ class _Decoder:
         self._source.add(f"{target} = {local}")
 
     def _nullable_struct(self, target: str, field: WireField) -> None:
-        """A marker byte, negative for null (KIP-893); in a tag it is 0."""
+        """Emit code that reads a nullable struct after its marker byte (KIP-893).
+
+        The marker is negative for null, but in a tagged field null is written as 0.
+        """
         marker = self._source.fresh("m")
         self._run.append((marker, "b"))
         self._flush()
@@ -191,7 +205,8 @@ class _Decoder:
         self._run = []
 
     def _length(self, code: str, flexible: bool) -> str:
-        """Read a length together with the pending run; a negative one stands for null."""
+        """Emit code that reads a length along with the pending fixed-size fields. Negative means
+        null."""
         n = self._source.fresh("n")
         self._run.append((n, "B" if flexible else code))
         self._flush()
@@ -286,8 +301,11 @@ class _Decoder:
         )
 
     def _tags(self, target: str, fields: list[WireField]) -> None:
-        """Tagged fields. The next one follows the value of a known one, whatever its stated size
-        is, so no byte is read twice."""
+        """Emit code that reads a struct's tagged fields.
+
+        After a known field, reading continues where its value ends, whatever its stated size is. So
+        no byte is read twice.
+        """
         src = self._source
         n, tag, size, stop = (src.fresh(prefix) for prefix in "ntls")
         self._run.append((n, "B"))

@@ -5,7 +5,7 @@ A compiled encoder packs runs of fixed-size fields, with the length that follows
 gathering write. A value that the version cannot hold is a bug of the caller and raises
 struct.error, TypeError, ValueError or AttributeError.
 
-Names in compiled code: out the bytearray being filled, chunks the buffers before it.
+In the compiled code, `out` is the bytearray being filled, and `chunks` has the buffers before it.
 """
 
 from __future__ import annotations
@@ -19,15 +19,16 @@ from partitions.wire.source import FunctionSource
 from partitions.wire.varints import write_uvarint
 
 _COPIED_RECORDS_BYTES = 4096
-"""Up to this size one copy is cheaper than two more buffers in a gathering write."""
+"""Record data up to this size is copied, which is cheaper than two more buffers in a gathering
+write."""
 
 _SMALL_ARRAY = 16
 """Integer arrays below this many elements use a precompiled `struct`."""
 
 EXPLANATION_CHARACTERS_MAX = 8191
 _EXPLANATIONS = ("error_message", "status_detail")
-"""These fields may quote a request, and are cut. A string has at most 32,767 bytes: older versions
-have no space for more, and Java's client refuses more in any version."""
+"""These fields may quote a request, so they are truncated. A string has at most 32,767 bytes: older
+versions have no space for more, and Java's client refuses more in any version."""
 
 _SCOPE = {"wuv": write_uvarint, "pack": struct.pack, "pack_size": struct.Struct(">i").pack_into}
 
@@ -35,11 +36,11 @@ _SCOPE = {"wuv": write_uvarint, "pack": struct.pack, "pack_size": struct.Struct(
 def compile_encoder(
     schema: WireSchema, version: int, struct_name: str, prefix: str
 ) -> Callable[..., Any]:
-    """A function that encodes a body and what precedes it.
+    """Compile a function that encodes a body and its header. Its signature depends on `prefix`:
 
-    prefix `request`: (correlation id, client id, body) -> buffers with size prefix;
-    prefix `response`: (correlation id, body) -> buffers with size prefix;
-    prefix `data`: (body) -> bytes without a size prefix.
+    request   (correlation id, client id, body) -> buffers with a size prefix
+    response  (correlation id, body) -> buffers with a size prefix
+    data      (body) -> bytes without a size prefix
     """
     return _Encoder(schema, version).compile(struct_name, prefix)
 
@@ -69,7 +70,11 @@ class _Encoder:
         return src.compile("encode", f"encode {self._schema.name} {prefix} v{self._version}")
 
     def _header(self, prefix: str) -> None:
-        """Size, then request header v1 or v2, or response header v0 or v1 (see decoding)."""
+        """Emit code that writes a placeholder for the size, and then the request or response
+        header.
+
+        The response header of ApiVersions (key 18) never has tagged fields (KIP-511).
+        """
         if prefix == "data":
             return
         self._run.append(("0", "i"))
@@ -122,7 +127,10 @@ class _Encoder:
         self._struct(local, name)
 
     def _nullable_struct(self, value: str, field: WireField) -> None:
-        """A marker byte: 1 before the struct; -1 for null (KIP-893), or 0 in a tag."""
+        """Emit code that writes a nullable struct after its marker byte (KIP-893).
+
+        The marker is 1 before a struct. For null it is -1, or 0 in a tagged field.
+        """
         local = self._source.fresh("o")
         self._source.add(f"{local} = {value}")
         self._run.append((f"{-1 if field.tag is None else 0} if {local} is None else 1", "b"))
@@ -141,7 +149,10 @@ class _Encoder:
         self._run = []
 
     def _length(self, n: str, code: str, flexible: bool) -> None:
-        """Write length `n` together with the pending run; flexible lengths are one higher."""
+        """Emit code that writes length `n` along with the pending fixed-size fields.
+
+        In flexible versions, `n` must already be one higher than the real length.
+        """
         if flexible:
             self._run.append((f"{n} if {n} < 128 else {n} & 127 | 128", "B"))
             self._flush()
@@ -153,7 +164,11 @@ class _Encoder:
     def _measured(
         self, value: str, transform: str, nullable: bool, flexible: bool
     ) -> tuple[str, str]:
-        """Locals for the value, null replaced by nothing, and for its length as written."""
+        """Emit code that stores a value and its encoded length in two locals, and return their
+        names.
+
+        A null value is replaced by empty bytes.
+        """
         src = self._source
         v, n = src.fresh("v"), src.fresh("n")
         plus = " + 1" if flexible else ""
@@ -172,7 +187,8 @@ class _Encoder:
         self._source.add(f"out += {v}")
 
     def _records(self, value: str, nullable: bool) -> None:
-        """Record data: one buffer, or a list of buffers that follow each other."""
+        """Emit code that writes record data, given as one buffer or as a list of consecutive
+        buffers."""
         src = self._source
         v, n = src.fresh("v"), src.fresh("n")
         src.add(f"{v} = {value}")
@@ -211,7 +227,8 @@ class _Encoder:
             self._flush()
 
     def _integers(self, v: str, n: str, code: str) -> None:
-        """Length and elements of a short array in one pack."""
+        """Emit code that writes an array of numbers. A short one takes a single pack, with its
+        length."""
         src = self._source
         self._flush()
         length = "B" if self._flexible else "i"
@@ -231,7 +248,8 @@ class _Encoder:
             src.add(f"out += pack(f'>{{len({v})}}{code}', *{v})")
 
     def _tags(self, value: str, fields: list[WireField]) -> None:
-        """Tagged fields that differ from their default, in ascending order."""
+        """Emit code that writes the tagged fields that differ from their defaults, in order of
+        their tags."""
         src = self._source
         self._flush()
         tests = [self._is_default(f"{value}.{field.name}", field) for field in fields]
@@ -243,7 +261,7 @@ class _Encoder:
                 self._tagged(f"{value}.{field.name}", field)
 
     def _tagged(self, value: str, field: WireField) -> None:
-        """Its tag, its size and its value."""
+        """Emit code that writes one tagged field: its tag, its size and its value."""
         src = self._source
         assert field.tag is not None and field.tag < 128, "a tag of more than one byte"
         if field.type in FIXED:
@@ -259,7 +277,8 @@ class _Encoder:
         src.add(f"{kept}.append({field.tag}); wuv({kept}, len(out)); {kept} += out; out = {kept}")
 
     def _is_default(self, value: str, field: WireField) -> str:
-        """An expression that is true when the tagged field need not be written."""
+        """Return an expression that is true when a tagged field has its default, and can be
+        omitted."""
         if field.is_array and field.default is not None:
             return f"({value} is not None and not {value})"
         if field.is_array or field.type in FIXED or field.type in LENGTH_CODE:

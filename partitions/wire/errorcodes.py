@@ -13,13 +13,15 @@ from typing import Any
 from partitions.wire.schema import WireSchema, load_index, load_schema
 
 _FIELDS = ("error_code", "partition_error_code")
-"""Not `acknowledge_error_code` and `topic_config_error_code`: beside those, the rest succeeds."""
+"""These fields hold error codes. `acknowledge_error_code` and `topic_config_error_code` are left
+out, because the rest of the request succeeds despite them."""
 Find = Callable[[Any], list[int]]
 
 
 @cache
 def error_finder(api_key: int) -> Find:
-    """A function that returns every code other than 0 in a response of the API, in field order."""
+    """Return a function that lists every nonzero error code in a response of this API, in field
+    order."""
     schema = load_schema(load_index()[api_key].name)
     lines = ["def find(body):", "    found = []"]
     lines += _lines(schema, schema.response, "body", 1)
@@ -30,7 +32,8 @@ def error_finder(api_key: int) -> Find:
 
 
 def _lines(schema: WireSchema, struct: str, name: str, depth: int) -> Iterator[str]:
-    """The statements for a `struct` in variable `name`, and for the structs in it."""
+    """Yield source lines that collect the error codes of the struct in variable `name`,
+    recursively."""
     indent = "    " * depth
     for field in schema.structs[struct]:
         location = f"{name}.{field.name}"

@@ -1,14 +1,15 @@
-"""Errors of received frames. Both are caused by the peer, never by this broker."""
+"""Defines the errors in received frames. They are caused by the peer, never by this broker."""
 
 from __future__ import annotations
 
 
 class MalformedFrame(Exception):
-    """The bytes are not a message of the API and version they claim; close the connection."""
+    """A frame is not a valid message of the API and version that it claims. Close the
+    connection."""
 
 
 class TooManyElements(MalformedFrame):
-    """A request may be valid, but is too large to be decoded."""
+    """A request may be valid, but has more array elements than the decoder allows."""
 
 
 class UnsupportedApi(Exception):

@@ -1,7 +1,7 @@
-"""Frames to messages and back: the functions the rest of the broker and its tests call.
+"""Converts frames to messages and back. The rest of the broker and its tests call these functions.
 
-Codecs are compiled the first time an API and version is used (one to a few milliseconds) and
-cached; unused versions cost nothing.
+Codecs are compiled the first time an API and version is used, which takes one to a few
+milliseconds, and are then cached. Unused versions cost nothing.
 """
 
 from __future__ import annotations
@@ -35,7 +35,8 @@ _response_decoders: dict[tuple[type[Response], int], _Codec] = {}
 
 
 class RequestHeader(NamedTuple):
-    """Request header v1 and v2 (its tagged fields carry nothing today)."""
+    """Holds a request header of version 1 or 2, without its tagged fields, which are unused
+    today."""
 
     api_key: int
     api_version: int
@@ -44,20 +45,22 @@ class RequestHeader(NamedTuple):
 
 
 def version_range(api_key: int) -> tuple[int, int]:
-    """First and last version with a schema. Raises KeyError for an unknown key."""
+    """Return an API's first and last version that have a schema. An unknown key raises KeyError."""
     api = _INDEX[api_key]
     return api.first, api.last
 
 
 def supports(api_key: int, version: int) -> bool:
-    """Is there a schema for this API and version?"""
+    """Return whether there is a schema for this API and version."""
     api = _INDEX.get(api_key)
     return api is not None and api.first <= version <= api.last
 
 
 def stand_in(api_key: int, version: int) -> Request[Response] | None:
-    """An empty request in the place of one that cannot be decoded, to refuse it. None if the
-    response has no error code of its own, but only one for each item."""
+    """Return an empty request that stands in for an undecodable one, so that it can be refused.
+
+    Return None if the response has no top-level error code, but only one for each item.
+    """
     schema = _schema(api_key)
     if all(field.name != "error_code" for field in schema.fields(schema.response, version)):
         return None
@@ -66,7 +69,7 @@ def stand_in(api_key: int, version: int) -> Request[Response] | None:
 
 
 def peek_header(frame: Buffer) -> tuple[int, int, int]:
-    """(API key, version, correlation id) of a request frame; raises MalformedFrame."""
+    """Return a request frame's API key, version and correlation id, or raise MalformedFrame."""
     if len(frame) < HEADER_BYTES_MIN:
         raise MalformedFrame(f"a request of {len(frame)} bytes has no header")
     key, version, correlation_id = _HEAD(frame)
@@ -122,7 +125,7 @@ def encode_request(
 
 
 def decode_response(kind: type[_R], version: int, frame: Buffer) -> tuple[int, _R]:
-    """Decode a response frame without its size prefix: (correlation id, body)."""
+    """Decode a response frame, given without its size prefix, into its correlation id and body."""
     if len(frame) < 4:
         raise MalformedFrame(f"a response of {len(frame)} bytes has no correlation id")
     decode = _response_decoders.get((kind, version))
@@ -135,13 +138,17 @@ def decode_response(kind: type[_R], version: int, frame: Buffer) -> tuple[int, _
 
 
 def encode_data(message: Message, version: int) -> bytes:
-    """Encode a struct of a data schema; the caller writes the version number before it, if any."""
+    """Encode a struct that is embedded in bytes or stored in a log, such as a consumer's
+    assignment.
+
+    The caller writes the version number before it, if the format has one.
+    """
     data: bytes = _data_encoder(type(message), version)(message)
     return data
 
 
 def decode_data(kind: type[_M], version: int, buffer: Buffer) -> _M:
-    """Decode a struct of a data schema at the start of `buffer`; raises MalformedFrame."""
+    """Decode an embedded or stored struct from the start of `buffer`, or raise MalformedFrame."""
     message: _M = _decoded(data_decoder(kind, version), buffer, kind.SCHEMA.name, version)[1]
     return message
 
@@ -152,11 +159,12 @@ _data_encoder: Callable[..., _Codec] = cache(
 data_decoder: Callable[..., _Codec] = cache(
     lambda kind, version: _decoder(kind.SCHEMA, kind.__name__, version, "data")
 )
-"""The compiled decoder of a class and version, for long loops: see `compile_decoder`."""
+"""This returns the compiled decoder for a class and a version, which long loops can call directly.
+See `compile_decoder`."""
 
 
 def _decoded(decode: _Codec, frame: Buffer, schema: int | str, version: int) -> Any:
-    """Run a compiled decoder; errors from invalid bytes become MalformedFrame."""
+    """Run a compiled decoder, and turn any error from invalid bytes into MalformedFrame."""
     kind: type[MalformedFrame] = MalformedFrame
     try:
         return decode(frame)

@@ -1,8 +1,8 @@
-"""One class per struct, for all versions of its API.
+"""Builds one class per struct of the wire protocol, for all versions of its API.
 
-Fields that a version lacks have their default after decoding and are omitted when encoding.
-Absent tagged structs are None: a default object would be shared and could be changed by
-accident. The classes are built when their schema is first used; a type checker reads `stubs/`.
+Fields that a version lacks have their default after decoding, and are omitted when encoding. Absent
+tagged structs are None, because a default object would be shared and could be changed by accident.
+The classes are built when their schema is first used. A type checker reads `stubs/`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from raftlog.types import Buffer
 
 @dataclass_transform(kw_only_default=True)
 class Message:
-    """Base of all structs: keyword construction, comparison field by field, a short repr."""
+    """All wire structs derive from this class. They take keyword arguments, and compare field by
+    field."""
 
     __slots__: tuple[str, ...] = ()
     SCHEMA: ClassVar[WireSchema]
@@ -41,7 +42,7 @@ class Message:
 
 
 class Response(Message):
-    """The outermost struct of a response."""
+    """The outermost struct of every response derives from this class."""
 
     __slots__ = ()
     API_KEY: ClassVar[ApiKey]
@@ -51,7 +52,7 @@ _R_co = TypeVar("_R_co", bound=Response, covariant=True)
 
 
 class Request(Message, Generic[_R_co]):
-    """The outermost struct of a request, generic in the type of its response."""
+    """The outermost struct of every request derives from this class, typed by its response."""
 
     __slots__ = ()
     API_KEY: ClassVar[ApiKey]
@@ -59,8 +60,10 @@ class Request(Message, Generic[_R_co]):
 
 
 class Records(Protocol):
-    """For the stubs: a field of record data. It is decoded as a view of the frame, and encoded
-    from one buffer or from several that follow each other."""
+    """Declares the type of a field with record data, for the type stubs.
+
+    The field is decoded as a view of the frame, and encoded from one buffer or a list of buffers.
+    """
 
     def __get__(self, message: Message, owner: object) -> memoryview | None: ...
 
@@ -68,7 +71,8 @@ class Records(Protocol):
 
 
 def _plain(value: object) -> object:
-    """A tuple of messages equals a list of them: the default of arrays is ()."""
+    """Convert a tuple to a list for comparison, because arrays default to () but decode as
+    lists."""
     return list(value) if isinstance(value, tuple) else value
 
 
@@ -77,7 +81,7 @@ _classes: dict[str, SimpleNamespace] = {}
 
 @cache
 def message_classes(schema_name: str) -> SimpleNamespace:
-    """The classes of one schema, by struct name."""
+    """Return the message classes of one schema, as attributes named after their structs."""
     schema = load_schema(schema_name)
     classes = {}
     if schema.response:
@@ -93,7 +97,7 @@ def message_classes(schema_name: str) -> SimpleNamespace:
 
 
 def _message_class(schema: WireSchema, name: str, base: type, **constants: object) -> type:
-    """A slotted class whose `__init__` is compiled: one assignment per field, no loop."""
+    """Build a slotted class for a struct, with a compiled `__init__` that has no loop."""
     fields = schema.structs[name]
     names = [field.name for field in fields]
     defaults = {f"_{field.name}": field.default for field in fields}

@@ -1,10 +1,12 @@
-"""The schemas as values, read from the data files beside this module.
+"""Loads the schemas of the wire protocol from the JSON files in `schemas/`.
 
-There is one file per API (and per data schema that is embedded in others' bytes fields). It has
-every struct merged over all versions; each field has its range of versions. The files are written
-by `docs.generators.wire_schemas`, those in `schemas/coordinators` and `schemas/quorate` (our own
-requests) by hand. They are trusted, unlike the bytes they describe. A field without `versions` is
-in all of them.
+There is one file per API, and one per *data schema*, a struct that is embedded in a bytes field or
+stored in a log. A file has every struct merged over all versions, and each field has its range of
+versions. A field without `versions` is in all of them.
+
+`docs.generators.wire_schemas` writes the files, except those in `schemas/coordinators` and
+`schemas/quorate` (our own requests), which are written by hand. The files are trusted, unlike the
+bytes that they describe.
 """
 
 from __future__ import annotations
@@ -28,10 +30,11 @@ FIXED = {
     "float64": "d",
     "uuid": "16s",
 }
-"""Types of fixed size and their `struct` codes (big-endian)."""
+"""This maps the wire types of fixed size to their `struct` codes, which are used big-endian."""
 
 LENGTH_CODE = {"string": "h", "bytes": "i", "records": "i"}
-"""Types with a length before them and that length's `struct` code in inflexible versions."""
+"""This maps the length-prefixed wire types to the `struct` code of that length in non-flexible
+versions."""
 
 _IMPLICIT: dict[str, object] = {
     "bool": False,
@@ -44,62 +47,68 @@ _IMPLICIT: dict[str, object] = {
 
 
 class WireField(NamedTuple):
-    """One field of a struct, over all versions."""
+    """Describes one field of a wire struct, which exists in the versions `first` to `last`."""
 
     name: str
     type: str
-    """A primitive's name, a struct's name, or either with `[]` before it."""
+    """This is the name of a primitive type or of a struct, with `[]` before it for an array."""
     first: int
     last: int
     nullable: tuple[int, int] | None
-    """First and last version in which null is a legal value."""
+    """These are the first and the last version in which the field may be null, or None if it never
+    may."""
     tag: int | None
-    """Tag number (KIP-482); None: an ordinary field."""
+    """This is the tag number of a tagged field (KIP-482), and None for an ordinary field."""
     default: object
     about: str = ""
-    """Its meaning, for the manual of our own requests."""
+    """For quorate's own requests, this is the field's description in the manual."""
 
     @property
     def is_array(self) -> bool:
-        """True when `type` begins with `[]`."""
+        """Return whether the field is an array, which `type` marks with a leading `[]`."""
         return self.type.startswith("[]")
 
     @property
     def element(self) -> str:
-        """The type without `[]`."""
+        """Return the type of the array's elements, or the field's own type if it is not an
+        array."""
         return self.type.removeprefix("[]")
 
     def nullable_in(self, version: int) -> bool:
-        """May the value be null in `version`?"""
+        """Return whether the field may be null in this version."""
         return self.nullable is not None and self.nullable[0] <= version <= self.nullable[1]
 
 
 class WireSchema(NamedTuple):
-    """An API's request and response (or one data schema, whose `key` is -1)."""
+    """Describes an API's request and response, or one embedded or stored struct, whose `key` is
+    -1."""
 
     key: int
     name: str
     first: int
     last: int
     flexible: int
-    """First flexible version (KIP-482); above `last` when there is none."""
+    """This is the first flexible version (KIP-482). It is above `last` if there is none."""
     request: str
-    """Name of the request's struct; of the only struct for a data schema."""
+    """This names the request's struct, or the main struct of a schema that is not an API."""
     response: str
     structs: dict[str, tuple[WireField, ...]]
     stored: bool = False
-    """Records of our own logs, decoded from `bytes`. Arrays have no budget, a null string is empty
-    unless it is nullable, and what follows the last known field is ignored."""
+    """If this is set, the schema describes records of our own logs, which are decoded from `bytes`.
+    Then arrays have no limit, a null string is empty unless it is nullable, and whatever follows
+    the last known field is ignored."""
     about: str = ""
-    """What one of our own requests does, for the manual."""
+    """For quorate's own requests, this is the API's description in the manual."""
 
     def fields(self, struct: str, version: int) -> list[WireField]:
-        """The struct's fields in `version`: ordinary ones in wire order, then by tag."""
+        """Return a struct's fields in `version`: the ordinary ones in wire order, then the others
+        by tag."""
         present = [f for f in self.structs[struct] if f.first <= version <= f.last]
         return sorted(present, key=lambda f: -1 if f.tag is None else f.tag)
 
     def least_bytes(self, kind: str, version: int) -> int:
-        """The fewest bytes a value of type `kind` can take; at least one."""
+        """Return the smallest encoded size of a value of type `kind`, which is at least one
+        byte."""
         flexible = version >= self.flexible
         if kind in FIXED:
             return struct.calcsize(">" + FIXED[kind])
@@ -116,7 +125,7 @@ class WireSchema(NamedTuple):
 
 
 class ApiRange(NamedTuple):
-    """An API's entry in the index, available without reading its schema."""
+    """Holds an API's name and versions from the index, so that its schema need not be loaded."""
 
     name: str
     first: int
@@ -125,7 +134,8 @@ class ApiRange(NamedTuple):
 
 
 def implicit_default(kind: str) -> object:
-    """The default of a field without an explicit one (Kafka's message format, "default values")."""
+    """Return the default that Kafka's message format gives a field of this type without an explicit
+    one."""
     if kind.startswith("[]"):
         return ()
     if kind in _IMPLICIT:
@@ -142,7 +152,7 @@ def _read(name: str) -> dict[str, object]:
 
 
 def load_index() -> dict[int, ApiRange]:
-    """Every API by key, ascending."""
+    """Return the name and the versions of every API, by key in ascending order."""
     rows = _read("index")["apis"]
     assert isinstance(rows, list)
     index = {key: ApiRange(name, *versions) for name, key, *versions in rows}
@@ -160,7 +170,7 @@ def _find(name: str) -> dict[str, object]:
 
 @cache
 def load_schema(name: str) -> WireSchema:
-    """Read one schema by its snake_case name, for example `list_offsets`. Cached."""
+    """Load a schema by its snake_case name, for example `list_offsets`. The result is cached."""
     raw = _find(name)
     structs = raw.pop("structs")
     assert isinstance(structs, dict)

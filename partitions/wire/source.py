@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 class FunctionSource:
-    """Collects the text of one function; `scope` becomes its globals."""
+    """Collects the source text of one generated function, whose globals are `scope`."""
 
     def __init__(self, scope: dict[str, Any]) -> None:
         self._lines: list[str] = []
@@ -21,7 +21,7 @@ class FunctionSource:
         self.scope = dict(scope)
 
     def add(self, line: str) -> None:
-        """Append a line at the current depth."""
+        """Append a line of source at the current indentation."""
         self._lines.append("  " * self._depth + line)
 
     @contextmanager
@@ -33,12 +33,13 @@ class FunctionSource:
         self._depth -= 1
 
     def fresh(self, prefix: str) -> str:
-        """A name not used before."""
+        """Return a new, unique variable name that starts with `prefix`."""
         self._names += 1
         return f"{prefix}{self._names}"
 
     def constant(self, key: object, prefix: str, make: Callable[[], object]) -> str:
-        """The global name of a value, created once per `key`."""
+        """Return the name of a global of the generated function. `make` creates its value once per
+        `key`."""
         name = self._shared.get(key)
         if name is None:
             name = self._shared[key] = self.fresh(prefix)

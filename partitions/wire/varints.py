@@ -1,4 +1,4 @@
-"""Unsigned varints and tagged fields: the run-time helpers of compiled codecs (KIP-482)."""
+"""Reads and writes unsigned varints and skips tagged fields (KIP-482), for the compiled codecs."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ _LAST_SHIFT = 28
 
 
 def read_uvarint(buffer: Buffer, position: int) -> tuple[int, int]:
-    """Decode at `position`: (value, position after it). At most five bytes.
+    """Read an unsigned varint at `position`, and return its value and the position after it.
 
-    Raises MalformedFrame for a longer one, IndexError at the buffer's end.
+    Raise MalformedFrame if it is longer than five bytes, and IndexError at the buffer's end.
     """
     value = shift = 0
     while True:
@@ -26,13 +26,16 @@ def read_uvarint(buffer: Buffer, position: int) -> tuple[int, int]:
 
 
 def read_compact_length(buffer: Buffer, position: int) -> tuple[int, int]:
-    """A length plus one, and the position after it. The length overflows as Java's int does."""
+    """Read a compact length, which is stored plus one, and return that and the position after it.
+
+    The length overflows as Java's int does.
+    """
     value, position = read_uvarint(buffer, position)
     return (value - 1 + 2**31) % 2**32 - 2**31 + 1, position
 
 
 def write_uvarint(out: bytearray, value: int) -> None:
-    """Append `value` (not negative) to `out`."""
+    """Append a non-negative number to `out` as an unsigned varint."""
     while value >= 0x80:
         out.append(value & 0x7F | 0x80)
         value >>= 7
@@ -40,7 +43,7 @@ def write_uvarint(out: bytearray, value: int) -> None:
 
 
 def skip_tags(buffer: Buffer, position: int) -> int:
-    """Skip a section of unknown tagged fields; returns the position after it."""
+    """Skip a section of unknown tagged fields, and return the position after it."""
     end = len(buffer)
     count, position = read_uvarint(buffer, position)
     for _ in range(count):

@@ -1,6 +1,11 @@
-"""Groups of all kinds: what operators ask and change, and a member of a share group.
+"""Administers groups of all kinds, and consumes as a member of a share group.
 
-`descriptions` lists, describes and deletes groups. `progress` has their offsets and lag, and
-`resets` moves and deletes offsets. A share group has other requests for its offsets than the other
-kinds, so these functions take the kind, which a description has. `share_consumer` is the member.
+- `descriptions` lists, describes and deletes groups.
+- `progress` reads their offsets and their lag.
+- `resets` moves and deletes their offsets.
+- `share_partitions` describes a share group's state in one partition.
+- `share_consumer` is a member of a share group.
+
+Share groups use other requests for their offsets than the other kinds do. So the functions for
+offsets take the group's kind, which its description has.
 """

@@ -17,7 +17,8 @@ _OTHER_KIND: Final = (ErrorCode.GROUP_ID_NOT_FOUND, ErrorCode.UNSUPPORTED_VERSIO
 
 
 class GroupProtocol(StrEnum):
-    """The protocol of a group's members, in the order in which `describe` tries them."""
+    """Lists the kinds of groups by their members' protocol, in the order that `describe` tries
+    them."""
 
     CONSUMER = "Consumer"
     CLASSIC = "Classic"
@@ -26,18 +27,18 @@ class GroupProtocol(StrEnum):
 
 
 class ListedGroupSummary(NamedTuple):
-    """A group as its coordinator lists it."""
+    """Holds one group of a ListGroups response."""
 
     group: str
     state: str
     type: str
-    """A `GroupProtocol`, or one of a later release."""
+    """This is the value of a `GroupProtocol`, or a type that only a later release knows."""
     simple: bool
-    """It has offsets, and never had members."""
+    """A simple group only stores committed offsets, and has never had members."""
 
 
 class DescribedMember(NamedTuple):
-    """A member, and the partitions that it reads."""
+    """Describes a member of a group, and the partitions that are assigned to it."""
 
     id: str
     instance_id: str | None
@@ -45,12 +46,12 @@ class DescribedMember(NamedTuple):
     host: str
     assignment: list[TopicPartition]
     topics: Sequence[str] = ()
-    """It has subscribed to these by name, and to others by the regular expression `pattern`."""
+    """The member has subscribed to these topics by name, and to others by the regex `pattern`."""
     pattern: str = ""
 
 
 class DescribedGroup(NamedTuple):
-    """A group as its coordinator describes it."""
+    """Describes a group of any kind, as its coordinator reports it."""
 
     name: str
     kind: GroupProtocol
@@ -58,26 +59,28 @@ class DescribedGroup(NamedTuple):
     assignor: str
     members: list[DescribedMember]
     streams: wire.streams_group_describe.DescribedGroup | None = None
-    """The topology and the tasks of a streams group."""
+    """This has the topology and the tasks of a streams group, and is None for other kinds."""
     coordinator: int = -1
     simple: bool = False
-    """It has offsets, and never had members."""
+    """A simple group only stores committed offsets, and has never had members."""
 
     @property
     def subtopologies(self) -> list[wire.streams_group_describe.Subtopology]:
-        """Only streams groups have any."""
+        """Return the subtopologies of a streams group, or an empty list for other kinds."""
         topology = None if self.streams is None else self.streams.topology
         return [] if topology is None else list(topology.subtopologies or ())
 
     @property
     def source_topics(self) -> set[str]:
-        """The topics that a streams application reads, without its own ones."""
+        """Return the input topics of a streams application, without its internal topics."""
         return {topic for part in self.subtopologies for topic in part.source_topics}
 
 
 async def list_groups(client: Client) -> tuple[list[ListedGroupSummary], dict[int, ClientError]]:
-    """All groups that the client may see, by name, and the brokers whose groups are missing. Each
-    broker is asked once."""
+    """Return all groups that the client may see, sorted by name, and the errors by broker id.
+
+    Each broker is asked once. The groups of a broker that fails are missing from the list.
+    """
 
     async def ask(broker: Address) -> list[ListedGroupSummary]:
         request = wire.list_groups.ListGroupsRequest()
@@ -105,7 +108,7 @@ def _listed(group: wire.list_groups.ListedGroup) -> ListedGroupSummary:
 async def describe(
     client: Client, name: str, kinds: Iterable[GroupProtocol] = GroupProtocol
 ) -> DescribedGroup | None:
-    """None if there is no such group of one of these kinds. Each kind has its own request."""
+    """Describe a group by trying the request of each kind in turn. Return None if none finds it."""
     for kind in kinds:
         if not name and kind is not GroupProtocol.CLASSIC:  # only that may have an empty name
             continue
@@ -125,7 +128,7 @@ async def describe(
 async def describe_listed(
     client: Client, listed: Iterable[ListedGroupSummary]
 ) -> dict[str, DescribedGroup | ClientError]:
-    """Describe these groups as far as their lag needs it. Those without members cost no request."""
+    """Describe the listed groups well enough to compute their lag. Empty groups need no request."""
     kinds = {kind.value: kind for kind in GroupProtocol}
 
     async def one(each: ListedGroupSummary) -> DescribedGroup:
@@ -202,8 +205,11 @@ async def _classic(client: Client, name: str) -> DescribedGroup:
 
 
 def _decoded(assignment: bytes) -> list[TopicPartition]:
-    """The group's leader has written it, so it may be anything. It begins with its version, and
-    all versions with the same fields."""
+    """Decode a classic member's assignment, or return no partitions if it is malformed.
+
+    The group's leader wrote these bytes, so they may be anything. They begin with a version, and
+    all versions continue with the same fields.
+    """
     try:
         layout = wire.consumer_protocol_assignment.ConsumerProtocolAssignment
         topics = wire.decode_data(layout, 0, assignment[2:]).assigned_partitions
@@ -213,7 +219,10 @@ def _decoded(assignment: bytes) -> list[TopicPartition]:
 
 
 def _subscribed(metadata: bytes) -> Sequence[str]:
-    """This may be anything too, and is empty during a rebalance."""
+    """Decode the topics that a classic member subscribes to, or return none if that fails.
+
+    The member wrote these bytes, so they may be anything. They are empty during a rebalance.
+    """
     try:
         layout = wire.consumer_protocol_subscription.ConsumerProtocolSubscription
         return wire.decode_data(layout, 0, metadata[2:]).topics
@@ -240,7 +249,7 @@ async def _streams(client: Client, name: str) -> DescribedGroup:
 
 
 def sources_of(part: wire.streams_group_describe.Subtopology) -> list[str]:
-    """The topics that the tasks of a subtopology read, with repartition topics."""
+    """Return the topics that the tasks of a subtopology read, including repartition topics."""
     return [*part.source_topics, *[topic.name for topic in part.repartition_source_topics]]
 
 
@@ -253,7 +262,8 @@ _DESCRIBE: Final = {
 
 
 async def delete(client: Client, names: Iterable[str]) -> dict[str, ClientError | None]:
-    """Delete groups without members, with their offsets. Each gets its error, or None."""
+    """Delete empty groups with their offsets, and return each group's error, or None for
+    success."""
     maybe_deleted: set[str] = set()
 
     async def ask(coordinator: Address, own: list[str]) -> dict[str, ClientError | None]:
@@ -268,6 +278,7 @@ async def delete(client: Client, names: Iterable[str]) -> dict[str, ClientError 
             code, name = each.error_code, each.group_id
             if code in UNDECIDED:
                 maybe_deleted.add(name)
+            # After an attempt with an unknown outcome, "not found" means that it has succeeded.
             if not code or (code == ErrorCode.GROUP_ID_NOT_FOUND and name in maybe_deleted):
                 found[name] = None
             else:

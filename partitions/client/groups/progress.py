@@ -1,4 +1,4 @@
-"""How far a group is in its partitions."""
+"""Reads the committed offsets of groups, and computes their lag."""
 
 from __future__ import annotations
 
@@ -22,12 +22,16 @@ from partitions.lag import lag, uncommitted
 
 
 class GroupPosition(NamedTuple):
-    """Where a group continues. For a share group, that is the first record that is not done."""
+    """Holds the offset at which a group resumes in a partition.
+
+    For a share group, that is the start offset: the first record that is not finished.
+    """
 
     offset: int
     metadata: str | None = None
     lag: int | None = None
-    """Offsets that a share group has not done, if its coordinator knows that."""
+    """For a share group, this counts the unfinished offsets, if its coordinator knows their
+    number."""
 
     def lag_until(self, end: int) -> int:
         """Return the lag in a partition with this high watermark."""
@@ -35,7 +39,11 @@ class GroupPosition(NamedTuple):
 
 
 class PartitionProgress(NamedTuple):
-    """`offset` is None without a commit, and the others if they are unknown or do not count."""
+    """Holds a group's committed offset, the high watermark (`end`) and the lag in one partition.
+
+    `offset` is None without a commit. The other fields are None if they are unknown or do not
+    apply.
+    """
 
     offset: int | None
     end: int | None
@@ -44,23 +52,24 @@ class PartitionProgress(NamedTuple):
 
 
 class GroupProgress(NamedTuple):
-    """The offsets and the lag of a group."""
+    """Holds a group's committed offsets and lag in all its partitions."""
 
     partitions: dict[TopicPartition, PartitionProgress]
-    """In order."""
+    """The partitions are sorted by topic and number."""
     failures: dict[TopicPartition, ClientError]
-    """Why ends are unknown. It is no failure if a partition does not exist any more."""
+    """These errors tell why a partition's offsets are unknown. A deleted partition is not a
+    failure."""
     hidden: int = 0
-    """So many partitions are left out, because the user may not describe their topics."""
+    """This many partitions are left out, because the user may not describe their topics."""
 
     @property
     def lag(self) -> int | None:
-        """The sum over all partitions; None if it would miss some."""
+        """Return the total lag, or None if a partition has failed or none has a known lag."""
         lags = [each.lag for each in self.partitions.values() if each.lag is not None]
         return sum(lags) if lags and not self.failures else None
 
     def by_topic(self) -> dict[str, GroupProgress]:
-        """Split it into the progress in each topic."""
+        """Split the group's offsets and lag by topic."""
         found: dict[str, GroupProgress] = {}
         for partition, each in self.partitions.items():
             own = found.setdefault(partition.topic, GroupProgress({}, {}))
@@ -73,7 +82,7 @@ class GroupProgress(NamedTuple):
 async def positions(
     client: Client, group: str, kind: GroupProtocol = GroupProtocol.CLASSIC
 ) -> dict[TopicPartition, GroupPosition]:
-    """Of every partition that the group has read. A group that does not exist has none."""
+    """Return a group's position in each partition where it has one. An unknown group has none."""
     if kind is not GroupProtocol.SHARE:
         return _positions(await offsets.committed(client, group))
     schema = wire.describe_share_group_offsets
@@ -103,8 +112,11 @@ def _positions(
 async def progress(
     client: Client, group: DescribedGroup, also: Iterable[TopicPartition] = ()
 ) -> GroupProgress:
-    """In the partitions that count for its lag (`partitions.lag`), those of its members, and `also`
-    in these."""
+    """Return a group's offsets and lag.
+
+    The result covers the partitions that count for the lag (see `partitions.lag`), those assigned
+    to members, and those in `also`.
+    """
     known = await positions(client, group.name, group.kind)
     return (await _compare(client, [(group, known)], also))[group.name]
 
@@ -114,8 +126,10 @@ async def progress_of_all(
     groups: Mapping[str, GroupProtocol],
     described: Mapping[str, DescribedGroup | ClientError] | None = None,
 ) -> dict[str, GroupProgress | ClientError]:
-    """The same for many groups; each leader is asked once for all of them. The groups are described
-    first, unless the caller has done that."""
+    """Return the offsets and the lag of many groups, with shared requests to each leader.
+
+    The groups are described first, unless the caller passes their descriptions.
+    """
     if described is None:
         listed = [ListedGroupSummary(name, "", kind.value, False) for name, kind in groups.items()]
         described = await describe_listed(client, listed)
@@ -145,7 +159,8 @@ async def _compare(
     groups: Sequence[tuple[DescribedGroup, Mapping[TopicPartition, GroupPosition]]],
     also: Iterable[TopicPartition] = (),
 ) -> dict[str, GroupProgress]:
-    """Ask for the ends of the groups' partitions, and for the starts of those without a commit."""
+    """Compute each group's lag from its partitions' end offsets, and start offsets where it has no
+    commit."""
     unread, more = await _uncommitted(client, groups), set(also)
     wanted = {
         group.name: sorted({*known, *_assigned(group), *unread[group.name], *more})
@@ -172,8 +187,10 @@ async def _compare(
 async def _uncommitted(
     client: Client, groups: Sequence[tuple[DescribedGroup, Mapping[TopicPartition, GroupPosition]]]
 ) -> dict[str, set[TopicPartition]]:
-    """Find the partitions without a commit that count for each group's lag. A share group has none:
-    it gets its start with its first fetch, often at the end."""
+    """Find the partitions that count for each group's lag although it has no commit there.
+
+    A share group has none: it gets its start offset with its first fetch, often at the log's end.
+    """
     found: dict[str, set[TopicPartition]] = {group.name: set() for group, _ in groups}
     counted = [
         (g, known) for g, known in groups if g.kind is not GroupProtocol.SHARE and not g.simple

@@ -1,5 +1,8 @@
-"""Moves and deletes the offsets of groups. A member's next commit would overwrite them, so brokers
-refuse it for the partitions of a group with members."""
+"""Resets and deletes the committed offsets of groups.
+
+Brokers refuse this for the partitions of a group with members, because a member's next commit would
+overwrite the change.
+"""
 
 from __future__ import annotations
 
@@ -15,26 +18,30 @@ from partitions.client.routing import CoordinatorDestination, TopicPartition, by
 
 
 class Goal(NamedTuple):
-    """Where an offset is moved to."""
+    """Describes the target of an offset reset, such as the earliest offset or a time."""
 
     kind: Literal["earliest", "latest", "current", "offset", "shift", "time"]
     number: int = 0
-    """The offset, the shift, or the time in ms since 1970."""
+    """Depending on `kind`, this is the offset, the shift, or the time in ms since 1970."""
 
 
 class Move(NamedTuple):
-    """The old and the new offset of one partition."""
+    """Holds a group's old and new offset in one partition. `old` is None without a commit."""
 
     old: int | None
     new: int
     remark: str | None = None
-    """Why the new offset differs from the goal."""
+    """If the new offset differs from the requested one, this says why."""
 
 
 async def plan(
     client: Client, goals: Mapping[TopicPartition, Goal], current: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, Move | ClientError | None]:
-    """See `move`. The error is that of the partition's leader."""
+    """Compute the offset reset for each partition, without applying it.
+
+    A value is None if there is no committed offset to shift, and an error if the partition's
+    offsets could not be listed.
+    """
     times = {partition: goal.number for partition, goal in goals.items() if goal.kind == "time"}
     found: dict[TopicPartition, Move | ClientError | None] = {}
     offsets: dict[TopicPartition, list[int]] = {partition: [] for partition in goals}
@@ -49,8 +56,12 @@ async def plan(
 
 
 def move(goal: Goal, old: int | None, begin: int, end: int, at_time: int = -1) -> Move | None:
-    """The move within a partition's offsets; None if there is no offset to shift. `at_time` is the
-    offset at the goal's time, or -1 without a later record."""
+    """Compute one partition's offset reset, or return None if there is no committed offset to
+    shift.
+
+    An explicit or shifted offset is clamped to `begin` and `end`. `at_time` is the offset at the
+    goal's time, or -1 if no record is that late.
+    """
     match goal.kind:
         case "earliest":
             return Move(old, begin)
@@ -79,7 +90,7 @@ def _within(old: int | None, new: int, begin: int, end: int) -> Move:
 async def set_offsets(
     client: Client, group: str, kind: GroupProtocol, offsets: Mapping[TopicPartition, int]
 ) -> dict[TopicPartition, int]:
-    """The group continues at these offsets. Returns the error code of each partition, or 0."""
+    """Set the offsets at which a group resumes, and return each partition's error code, or 0."""
     to = CoordinatorDestination(group)
     if kind is not GroupProtocol.SHARE:
         commit = commit_request(group, offsets)
@@ -118,7 +129,10 @@ async def set_offsets(
 async def delete_offsets(
     client: Client, group: str, partitions: Iterable[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """Not for share groups. Returns the error code of each partition, or 0."""
+    """Delete a group's committed offsets, and return each partition's error code, or 0.
+
+    Share groups need `forget_topics` instead.
+    """
     schema = wire.offset_delete
     topics = [
         schema.OffsetDeleteRequestTopic(

@@ -1,8 +1,8 @@
-"""A member of a share group, which locks single records and can renew its locks.
+"""A member of a share group that acquires single records and can renew their locks.
 
-librdkafka's ShareConsumer (2.16) can do neither. A `ClientShareSession` is the part with one
-leader, and repeats no request. A `ShareConsumer` has a session with each leader of its partitions,
-and goes on when brokers fail.
+librdkafka's ShareConsumer (2.16) can do neither. A `ClientShareSession` talks to one leader, and
+retries no request. A `ShareConsumer` has a session with each leader of its partitions, and carries
+on when brokers fail.
 """
 
 from __future__ import annotations
@@ -25,21 +25,22 @@ R = TypeVar(
 )
 
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
-"""Kafka's numbers for what becomes of a record that was delivered."""
+"""These are Kafka's acknowledge types for a delivered record."""
 UNUSED: Final = 113
-"""As RELEASE, but the delivery does not count. Kafka and earlier releases refuse it."""
+"""This acknowledge type releases a record without counting the delivery. Kafka and earlier releases
+refuse it."""
 JOINS, LEAVES = 0, -1
-"""In the place of a member's epoch."""
+"""A heartbeat sends these as its member epoch to join or to leave the group."""
 BYTES_MAX: Final = 64 * 1024 * 1024
 CONNECT_S: Final = 3.0
 HELD_S: Final = 12.0
-"""Brokers respond within 10 s."""
+"""A request may take this much extra time, because brokers can delay a response by up to 10 s."""
 PAUSE_S: Final = 0.2
-"""After a failure."""
+"""The consumer backs off for this long after a failure."""
 LEADERS_S: Final = 30.0
 """Leaders are looked up this often, even if nothing has failed."""
 _VERSIONS: Final = range(2, 3)
-"""The first one with single records, and with locks that can be renewed."""
+"""Version 2 is the first that can acquire single records and renew locks."""
 _FORGOTTEN: Final = (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_MEMBER_EPOCH)
 _FOR_GOOD: Final = (
     ErrorCode.TOPIC_AUTHORIZATION_FAILED,
@@ -52,45 +53,46 @@ _FOR_GOOD: Final = (
 )
 
 Acknowledgements = Sequence[tuple[int, int]]
-"""Offsets, and what becomes of their records."""
+"""Each acknowledgement is an offset and an acknowledge type, such as ACCEPT."""
 
 
 class PartitionId(NamedTuple):
-    """A partition, as the requests of share groups name it."""
+    """Identifies a partition by its topic's id, as the requests of share groups do."""
 
     topic_id: bytes
     partition: int
 
 
 class AcquiredRecord(NamedTuple):
-    """A record that a member has locked."""
+    """Holds a record on which this member of a share group has the acquisition lock."""
 
     source: PartitionId
     record: Record
     deliveries: int
-    """The number of times that it was delivered, with this one."""
+    """This is the record's delivery count, including the current delivery."""
     session: ClientShareSession
     is_isolated: bool = False
-    """It may be what kills workers, so the member should work on nothing else meanwhile. A broker
-    can only see to that for its own partitions."""
+    """If this is set, the record may be what crashes consumers, so the member should process
+    nothing else meanwhile. A broker can only enforce that among its own partitions."""
 
 
 class Fetched(NamedTuple):
-    """The response to a fetch."""
+    """Holds the records and the errors of one ShareFetch response."""
 
     messages: list[AcquiredRecord]
     acquired: int
-    """The number of locked offsets, with or without a record."""
+    """This counts the acquired offsets, including those that have no record."""
     failures: list[ClientError]
-    """Of partitions that could not be read."""
+    """These are the errors of partitions that could not be read."""
     unacknowledged: list[ClientError]
-    """Of partitions whose acknowledgements have failed."""
+    """These are the errors of partitions whose acknowledgements have failed."""
 
 
 async def heartbeat(
     client: Client, group: str, member: str, epoch: int, topics: Sequence[str], wait_s: float = 0
 ) -> wire.share_group_heartbeat.ShareGroupHeartbeatResponse:
-    """Join a group, which is created if necessary, stay in it, or leave."""
+    """Send a share group heartbeat. The `epoch` JOINS joins, creating the group, and LEAVES
+    leaves."""
     request = wire.share_group_heartbeat.ShareGroupHeartbeatRequest(
         group_id=group,
         member_id=member,
@@ -101,12 +103,14 @@ async def heartbeat(
 
 
 class ClientShareSession:
-    """A member's session with one leader. The locks end with the connection."""
+    """Holds a member's share session with one leader. Its locks are released when the connection
+    closes."""
 
     def __init__(
         self, client: Client, leader: Address, group: str, member: str, held_s: float = 0
     ) -> None:
-        """The session closes `client`. `held_s` is added to its timeout for responses."""
+        """The session takes over `client`, and closes it. `held_s` is extra time for each
+        response."""
         self._client = client
         self._leader = leader
         self._group = group
@@ -116,10 +120,11 @@ class ClientShareSession:
         self._partitions: Set[PartitionId] = set()
         self.is_closed = False
         self.lock_s = 30.0
-        """How long a lock lasts unless it is renewed."""
+        """An acquisition lock expires after this long unless it is renewed. Responses update the
+        value."""
 
     def close(self) -> None:
-        """Others get the records that are still locked."""
+        """Close the session, which releases its acquired records to other members."""
         self.is_closed = True
         self._client.close()
 
@@ -133,7 +138,8 @@ class ClientShareSession:
         whole_batches: bool = False,
         max_bytes: int = BYTES_MAX,
     ) -> Fetched:
-        """Acknowledge what is `done`, and lock up to `count` records, or their whole batches."""
+        """Send the acknowledgements in `done`, and acquire up to `count` records, or their whole
+        batches."""
         schema, done = wire.share_fetch, done or {}
         self._require_open(for_locks=any(done.values()))
 
@@ -170,7 +176,8 @@ class ClientShareSession:
         return self._fetched(response)
 
     async def acknowledge(self, partition: PartitionId, done: Acknowledgements) -> None:
-        """Returns when that is durable."""
+        """Acknowledge records of one partition, and return when the broker has made that
+        durable."""
         schema = wire.share_acknowledge
         self._require_open(for_locks=True)
         batches = [
@@ -197,7 +204,10 @@ class ClientShareSession:
             raise ClientError.of(ErrorCode.SHARE_SESSION_NOT_FOUND, "the session has ended")
 
     async def _send(self, request: wire.Request[R]) -> R:
-        """After any failure, the broker and the member may not agree about the session."""
+        """Send the session's next request.
+
+        Any failure closes the session, because the broker and the member may no longer agree on it.
+        """
         self._epoch += 1
         try:
             response = await self._client.send(
@@ -229,7 +239,8 @@ class ClientShareSession:
 
 
 def acquired_records(part: wire.share_fetch.PartitionData) -> Iterator[tuple[Record, int]]:
-    """The locked records, with their numbers of deliveries. Raises KafkaError."""
+    """Yield a partition's acquired records with their delivery counts. Bad batches raise
+    KafkaError."""
     counts = {
         offset: each.delivery_count
         for each in part.acquired_records
@@ -250,7 +261,10 @@ def _by_topic(partitions: Iterable[PartitionId]) -> Iterable[tuple[bytes, list[P
 
 
 class ShareConsumer:
-    """A member that reads one topic. Methods raise ClientError if it is refused for good."""
+    """Consumes one topic as a member of a share group.
+
+    Methods raise ClientError only for permanent errors, such as a missing permission.
+    """
 
     def __init__(
         self,
@@ -260,8 +274,10 @@ class ShareConsumer:
         topic: str,
         on_failure: Callable[[ClientError], None],
     ) -> None:
-        """The member has connections of its own. `member` is an id that no other one has.
-        `on_failure` is told why there are no records."""
+        """The consumer opens its own connections to `cluster`. `member` must be a unique member id.
+
+        `on_failure` is called with each temporary error that keeps records from arriving.
+        """
         self._cluster = cluster
         self._client = self._new_client()
         self._group = group
@@ -280,7 +296,8 @@ class ShareConsumer:
         return Client(network, bootstrap, timeout_s=CONNECT_S, retry=NO_RETRY)
 
     async def keep(self) -> None:
-        """Stay a member; to be called often."""
+        """Send a heartbeat and refresh the leaders when these are due. Call this often to stay a
+        member."""
         now_s = self._client.network.now_s()
         try:
             if now_s >= self._heartbeat_due_s:
@@ -310,7 +327,7 @@ class ShareConsumer:
             self._leaders_due_s = 0.0
 
     async def _find_leaders(self) -> None:
-        """The coordinator is asked: it leads a partition, so it is not cut off."""
+        """Look up the leaders at the coordinator, which leads a partition and so is not cut off."""
         metadata = await self._client.metadata([self._topic], CoordinatorDestination(self._group))
         brokers = self._client.routes.brokers
         self._leaders = {}
@@ -323,7 +340,7 @@ class ShareConsumer:
         self._leaders_due_s = self._client.network.now_s() + (LEADERS_S if is_complete else PAUSE_S)
 
     async def fetch(self, count: int, wait_s: float) -> list[AcquiredRecord]:
-        """Lock up to `count` records; waits if there are none."""
+        """Acquire up to `count` records, and wait up to `wait_s` if there are none."""
         await self.keep()
         leaders = sorted(self._leaders)
         self._turn += 1
@@ -367,7 +384,10 @@ class ShareConsumer:
         await self._client.network.sleep(PAUSE_S)
 
     async def acknowledge(self, message: AcquiredRecord, kind: int) -> ClientError | None:
-        """None when it is durable, or why the lock is lost: then the record is delivered again."""
+        """Acknowledge one record, and return None once that is durable.
+
+        An error is returned if the lock is lost. The record is then delivered again.
+        """
         try:
             await message.session.acknowledge(message.source, [(message.record.offset, kind)])
         except ClientError as error:
@@ -375,7 +395,8 @@ class ShareConsumer:
         return None
 
     async def close(self) -> None:
-        """Leave. Others get its partitions, and the records that are still locked."""
+        """Leave the group, which hands this member's partitions and acquired records to other
+        members."""
         for session in self._sessions.values():
             session.close()
         if self._epoch != JOINS and self._heartbeat_due_s:  # the coordinator has responded

@@ -10,7 +10,10 @@ from partitions.wire import describe_share_partition as schema
 async def describe(
     client: Client, group: str, topic_partition: TopicPartition
 ) -> schema.DescribeSharePartitionResponse:
-    """Raises UNSUPPORTED_VERSION if the leader or the state's coordinator is too old."""
+    """Ask a partition's leader for a share group's state in that partition.
+
+    Raise UNSUPPORTED_VERSION if the leader or the share coordinator runs too old a release.
+    """
     request = schema.DescribeSharePartitionRequest(
         group_id=group, topic=topic_partition.topic, partition=topic_partition.partition
     )

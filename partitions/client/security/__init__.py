@@ -1,13 +1,15 @@
-"""TLS and authentication of the client's connections.
+"""TLS and authentication for the client's connections.
 
-A network is given a `Security`. `tls` encrypts a socket, and explains failed handshakes.
-`authentication` runs SASL over any `ClientConnection`; a mechanism only turns the broker's messages
-into its own: PLAIN and OAUTHBEARER there, `scram`, and `kerberos`. `tokens` gets the tokens of
-OAUTHBEARER.
+- `protection` defines `Security`, the settings that a network is given.
+- `tls` encrypts a socket, and explains failed handshakes.
+- `authentication` runs SASL over any `ClientConnection`, and has PLAIN and OAUTHBEARER. A mechanism
+  only turns the broker's messages into the client's.
+- `scram` and `kerberos` are the other mechanisms.
+- `tokens` obtains the tokens of OAUTHBEARER.
 
-Rules: what another setting would cure is a ClientError with `FailureStage.SETTINGS`, whose sentence
-has the setting, by librdkafka's name. Connections without TLS and authentication import only
-`protection`.
+A failure that another setting would fix is a ClientError with `FailureStage.SETTINGS`, whose
+message gives librdkafka's name of that setting. Connections without TLS and authentication import
+only `protection`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Authenticates over a connection, and the mechanisms that take a single message."""
+"""Runs SASL authentication over a connection, and implements PLAIN and OAUTHBEARER."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from partitions.client.security.protection import Authenticator, BlockingCaller,
 from partitions.errors import ErrorCode
 
 VERSION: Final = 1
-"""Of SaslHandshake and SaslAuthenticate."""
+"""The client uses this version of SaslHandshake and SaslAuthenticate."""
 MESSAGES_MAX: Final = 16
 
 
@@ -23,9 +23,10 @@ async def authenticate(
     left_s: Callable[[], float],
     blocking: BlockingCaller,
 ) -> int:
-    """Authenticate within `left_s()`; returns for how many milliseconds that lasts, or 0 for ever.
+    """Authenticate within `left_s()` seconds, and return the session's lifetime in ms, or 0 if
+    unlimited.
 
-    Raises what the connection raises, and ClientError.
+    This raises ClientError, and whatever the connection raises.
     """
     exchange = authenticator.exchange(host)
     message = await blocking(partial(next, exchange))
@@ -51,7 +52,7 @@ async def authenticate(
 
 
 def _reply(exchange: Exchange, message: bytes) -> bytes | None:
-    """None at the end of the authentication."""
+    """Return the client's reply to a SASL message, or None if the authentication is complete."""
     try:
         return exchange.send(message)
     except StopIteration:
@@ -59,7 +60,7 @@ def _reply(exchange: Exchange, message: bytes) -> bytes | None:
 
 
 def refused(reason: str) -> ClientError:
-    """The error for an authentication that cannot succeed with these settings."""
+    """Build the error for an authentication that cannot succeed with the current settings."""
     return ClientError(reason, FailureStage.SETTINGS)
 
 
@@ -68,7 +69,7 @@ def _rejected(authenticator: Authenticator) -> ClientError:
 
 
 class Password(NamedTuple):
-    """Authenticates with PLAIN or SCRAM."""
+    """Authenticates with a user name and a password, by PLAIN or SCRAM."""
 
     mechanism: str
     user: str
@@ -76,14 +77,14 @@ class Password(NamedTuple):
 
     @property
     def refusal(self) -> str:
-        """See `Authenticator`."""
+        """Return the error message for when the broker rejects the password."""
         return (
             f"it does not accept the credentials of {self.user!r}: check sasl.username and "
             "sasl.password"
         )
 
     def exchange(self, host: str) -> Exchange:
-        """See `Authenticator`."""
+        """Yield the client's PLAIN or SCRAM messages, and receive the broker's replies."""
         if self.mechanism == "PLAIN":
             yield f"\0{self.user}\0{self.password}".encode()
             return
@@ -110,8 +111,11 @@ class Bearer:
         self._extensions = extensions
 
     def exchange(self, host: str) -> Exchange:
-        """See `Authenticator`. Apache Kafka refuses a token with a message instead of an error
-        code."""
+        """Yield the OAUTHBEARER message with the token, and raise ClientError if the broker replies
+        to it.
+
+        Apache Kafka rejects a token with a reply instead of an error code.
+        """
         pairs = {"auth": f"Bearer {self.token()}", **self._extensions}
         fields = "".join(f"{name}={value}\1" for name, value in pairs.items())
         if (yield f"n,,\1{fields}\1".encode()):

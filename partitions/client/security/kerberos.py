@@ -9,11 +9,11 @@ from partitions.client.security.authentication import refused
 from partitions.client.security.protection import Exchange
 
 NO_PROTECTION = b"\1\0\0\0"
-"""Later messages are neither signed nor encrypted, as in Kafka: TLS does this."""
+"""This selects no GSSAPI security layer, as in Kafka: signing and encryption are left to TLS."""
 
 
 class Kerberos:
-    """With the key in a keytab, or else with the ticket of `kinit`."""
+    """Authenticates by Kerberos, with the key in a keytab, or else with the ticket from `kinit`."""
 
     mechanism = "GSSAPI"
     refusal = "it does not accept the ticket: its log says why; check sasl.kerberos.*"
@@ -24,7 +24,7 @@ class Kerberos:
         self._keytab = keytab
 
     def exchange(self, host: str) -> Exchange:
-        """See `Authenticator`."""
+        """Yield the client's GSSAPI messages for this host, and receive the broker's replies."""
         try:
             broker = gssapi.Name(f"{self._service}@{host}", gssapi.NameType.hostbased_service)
             context = gssapi.SecurityContext(

@@ -1,4 +1,4 @@
-"""What protects a client's connection: TLS, authentication, or both."""
+"""Defines the security settings of a client's connections: TLS, authentication, or both."""
 
 from __future__ import annotations
 
@@ -10,42 +10,43 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Exchange = Generator[bytes, bytes, None]
-"""Yields the client's messages of one authentication, and is sent the broker's."""
+"""An Exchange yields the client's SASL messages of one authentication, and is sent the broker's."""
 
 
 class BlockingCaller(Protocol):
-    """Makes calls that may block: at once, or in a thread."""
+    """Runs a function that may block, either directly or in a thread."""
 
     def __call__(self, call: Callable[[], T], /) -> Awaitable[T]:
-        """The result of the call."""
+        """Run `call`, and return its result."""
 
 
 class Authenticator(Protocol):
-    """Who a client is, and how it proves that."""
+    """Holds a client's credentials, and presents them with one SASL mechanism."""
 
     @property
     def mechanism(self) -> str:
-        """The name in SASL."""
+        """Return the name of the SASL mechanism, such as PLAIN."""
 
     @property
     def refusal(self) -> str:
-        """What to say if the broker does not accept it."""
+        """Return the error message for when the broker rejects the credentials."""
 
     def exchange(self, host: str) -> Exchange:
-        """Authenticate at this host. It may block for a token or a ticket, and raise
+        """Start a SASL exchange with this host. It may block for a token or a ticket, or raise
         ClientError."""
 
 
 class Security(NamedTuple):
-    """What protects a connection."""
+    """Holds the TLS context and the SASL credentials of a client. None turns either off."""
 
     tls: ssl.SSLContext | None = None
     authenticator: Authenticator | None = None
     option: str = "--client-config"
-    """Advice names this option, with which the user gives the settings."""
+    """Error messages name this command-line option as the way to supply security settings."""
 
     def why_closed(self) -> str:
-        """Advice when a broker closes the connection at the first request."""
+        """Return advice to append to the error when a broker closes the connection at the first
+        request."""
         if self.authenticator is not None:
             return "" if self.tls else "; if this port has TLS, set security.protocol to SASL_SSL"
         if self.tls is not None:

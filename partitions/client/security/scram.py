@@ -1,4 +1,5 @@
-"""The client's side of SCRAM (RFC 5802); `partitions.security.sasl.scram` is that of brokers."""
+"""Implements the client's side of SCRAM (RFC 5802). The broker's is
+`partitions.security.sasl.scram`."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ from typing import Final
 from metadata.cluster.scram_credentials import ScramMechanism, credential, salted
 
 ITERATIONS_MAX: Final = 1_000_000
-"""Half a second of work; a false server could ask for any number."""
+"""This caps hashing at about half a second, because a malicious server could ask for any count."""
 
 
 class FalseServer(Exception):
@@ -20,9 +21,9 @@ class FalseServer(Exception):
 def authenticate(
     mechanism: ScramMechanism, user: str, password: str, nonce: str
 ) -> Generator[bytes, bytes, None]:
-    """Yields the client's messages, and is sent the answers. Raises FalseServer.
+    """Yield the client's SCRAM messages and receive the server's, or raise FalseServer.
 
-    `nonce`: random printable characters, but no comma.
+    `nonce` must be random printable characters without a comma.
     """
     name = user.replace("=", "=3D").replace(",", "=2C")
     bare = f"n={name},r={nonce}"
@@ -49,6 +50,6 @@ def authenticate(
 
 
 def _fields(message: bytes) -> dict[str, str]:
-    """The values of a message, by their letters."""
+    """Parse a SCRAM message into its attribute values, keyed by their one-letter names."""
     parts = message.decode("utf-8", "replace").split(",")
     return {part[:1]: part[2:] for part in parts if part[1:2] == "="}

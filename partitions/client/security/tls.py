@@ -1,4 +1,4 @@
-"""TLS over a blocking socket, and advice when it fails."""
+"""Sets up TLS on a blocking socket, and explains failed handshakes."""
 
 from __future__ import annotations
 
@@ -7,16 +7,17 @@ import ssl
 from typing import Final
 
 CLOSED: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError)
-"""Errors at the end of a connection. Early releases of Python 3.11 raise the last one."""
+"""These errors mean that the peer has closed the connection. Early releases of Python 3.11 raise
+the last one."""
 _UNKNOWN_AUTHORITY: Final = (2, 18, 19, 20, 21)
-"""OpenSSL's codes for certificates whose issuer is not trusted."""
+"""These are OpenSSL's verification codes for a certificate whose issuer is not trusted."""
 _OTHER_NAME: Final = (62, 64)
 _NO_TLS: Final = (
     "this port does not respond in TLS; if it has none, set security.protocol to PLAINTEXT, or to "
     "SASL_PLAINTEXT for authentication"
 )
 _NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
-"""OpenSSL's reasons when a server answers something else than TLS."""
+"""OpenSSL gives these reasons when a server responds with something other than TLS."""
 _ADVICE: Final = {
     "TLSV13_ALERT_CERTIFICATE_REQUIRED": "it wants a certificate from clients: set "
     "{prefix}ssl.certificate.location and {prefix}ssl.key.location",
@@ -26,11 +27,15 @@ _ADVICE: Final = {
 
 
 class TlsRefused(OSError):
-    """No TLS with these settings. The text says why, and which one to change."""
+    """The TLS handshake cannot succeed with these settings. The message says which one to
+    change."""
 
 
 def encrypted(plain: socket.socket, host: str, context: ssl.SSLContext) -> ssl.SSLSocket:
-    """The socket with TLS, which replaces it. Raises OSError, as TlsRefused with advice."""
+    """Do the TLS handshake, and return the socket that replaces `plain`.
+
+    Failures raise OSError, which is a TlsRefused with advice if TLS itself has failed.
+    """
     try:
         return context.wrap_socket(plain, server_hostname=host)
     except CLOSED as error:
@@ -40,7 +45,8 @@ def encrypted(plain: socket.socket, host: str, context: ssl.SSLContext) -> ssl.S
 
 
 def advice(error: ssl.SSLError, prefix: str = "", server: str = "cluster") -> str:
-    """Say what is wrong, and what to do. The names of this server's settings have the `prefix`."""
+    """Explain a TLS error, and what to do about it. `prefix` is put before the names of
+    settings."""
     if isinstance(error, ssl.SSLCertVerificationError):
         if error.verify_code in _UNKNOWN_AUTHORITY:
             return (

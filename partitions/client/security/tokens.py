@@ -1,4 +1,5 @@
-"""Tokens for OAUTHBEARER: from an identity provider (RFC 6749, RFC 7523), or without signature."""
+"""Gets OAUTHBEARER tokens from an identity provider (RFC 6749, RFC 7523), or makes unsigned
+ones."""
 
 from __future__ import annotations
 
@@ -20,25 +21,26 @@ from partitions.client.security.authentication import refused
 
 RESPONSE_BYTES_MAX: Final = 1 << 20
 KEPT_S: Final = 30.0
-"""A token serves the connections that are opened within this time."""
+"""A fetched token is reused for all connections that are opened within this time."""
 _TOKEN: Final = re.compile(r"[!-~]+")
 
 
 def unsigned(claims: Mapping[str, object]) -> str:
-    """A token that brokers only accept in tests."""
+    """Build an unsigned JSON Web Token with these claims. Brokers only accept it in test setups."""
     parts = [json.dumps(each).encode() for each in ({"alg": "none"}, claims)]
     return "".join(f"{urlsafe_b64encode(each).decode().rstrip('=')}." for each in parts)
 
 
 class _NoRedirects(request.HTTPRedirectHandler):
-    """A redirect could lead from HTTPS to HTTP, where anybody can answer with a token."""
+    """Refuses redirects, which could lead from HTTPS to HTTP, where anybody can respond with a
+    token."""
 
     def redirect_request(self, *_: object, **__: object) -> None:
         return None
 
 
 class Provider:
-    """The token endpoint of an identity provider."""
+    """Fetches access tokens from an identity provider's token endpoint, and caches them briefly."""
 
     def __init__(
         self,
@@ -48,8 +50,11 @@ class Provider:
         tls: ssl.SSLContext,
         timeout_s: float,
     ) -> None:
-        """`form`: the fields of a request; None for Azure's metadata service, which takes a GET
-        without a proxy. `secret`: the client's id and secret, if it has any."""
+        """`form` returns the fields of a token request. `secret` is the client id and secret, if
+        any.
+
+        For Azure's metadata service, `form` is None: that service takes a GET without a proxy.
+        """
         self._url, self._form, self._secret = url, form, secret
         proxies = request.ProxyHandler(None if form else {})
         self._opener = request.build_opener(
@@ -60,7 +65,8 @@ class Provider:
         self._token, self._expires = "", 0.0
 
     def token(self) -> str:
-        """A recent token. Raises ClientError, or OSError if a later attempt may succeed."""
+        """Return a cached or new token. Raise OSError if a retry may succeed, and otherwise
+        ClientError."""
         with self._lock:
             if time.monotonic() >= self._expires:
                 try:

@@ -1,7 +1,13 @@
 """The trio host of a broker: sockets, signals and the process around `partitions.broker.broker`.
 
-There is no logic of Kafka or Raft here. `run_broker` runs a broker process from start to end;
-`listener` serves Kafka clients; peers are served by `raftlog.host.mesh`.
+There is no logic of Kafka or Raft here. Peers are served by `raftlog.host.mesh`.
+
+- `process` runs a broker from start to exit (`run_broker`), with `shutdown` and `systemd`.
+- `listener` serves Kafka clients, with `connections`, `stalled_clients` and `tls`.
+- `authentication_threads` and `key_sets` do the blocking parts of authentication.
+- `admin` serves the HTTP port for metrics and health, and `store` runs the key-value store.
+- `compaction` runs compactions in child processes.
+- `descriptors` and `machine_limits` deal with the operating system's limits.
 """
 
 from __future__ import annotations

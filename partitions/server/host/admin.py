@@ -1,8 +1,8 @@
-"""The admin port: sockets and time-outs around `partitions.ops`.
+"""Serves the HTTP admin port: the sockets and timeouts around `partitions.ops`.
 
-One request per connection. The number of connections, the time to receive a request and to send a
-response, and the bytes read are limited. A scrape lets the broker's other tasks run between its
-pieces.
+Each connection carries one request. The number of connections, the time to receive a request and to
+send a response, and the bytes read are all limited. A metrics scrape yields to the broker's other
+tasks between the pieces of its response.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ from raftlog.host.tls_session import explain
 
 PLACE = "admin port"
 CONNECTIONS_MAX = 16
-"""Limit of connections; for further ones, the oldest are closed."""
+"""Beyond this many admin connections, the oldest are closed."""
 REQUEST_S = 5.0
 RESPONSE_S = 20.0
 LINGER_S = 1.0
 LINGER_BYTES_MAX = 64 * 1024
-"""Limits for draining further bytes after the request: closing a socket with unread bytes would
-reset the connection, and the client might lose the response."""
+"""After the response, unread input is drained within these limits. Closing a socket with unread
+bytes would reset the connection, and the client might lose the response."""
 _READ_BYTES = 4096
 Connection = trio.SocketStream | trio.SSLStream[trio.SocketStream]
 
 
 class AdminPort:
-    """An HTTP server on one address."""
+    """Serves the broker's HTTP admin endpoints, such as metrics and health, on one socket."""
 
     def __init__(
         self,
@@ -47,8 +47,7 @@ class AdminPort:
         tls: TlsContext | None = None,
         boundary: Boundary | None = None,
     ) -> None:
-        """`respond` answers a request; `request_s` is the time-out for
-        receiving it."""
+        """`respond` answers a request, and `request_s` is the timeout for receiving one."""
         self._sock = sock
         self._respond = respond
         self._lines = lines
@@ -58,7 +57,7 @@ class AdminPort:
         self._newcomers = Newcomers(CONNECTIONS_MAX)
 
     async def run(self) -> None:
-        """Serve until cancelled."""
+        """Accept and serve HTTP connections until cancelled."""
         self._sock.setblocking(False)
         async with trio.open_nursery() as nursery:
             while True:
@@ -92,7 +91,7 @@ class AdminPort:
             plain.socket.close()
 
     async def _response(self, request: http.HttpRequest | http.HttpRefused) -> bytes:
-        """The complete response; an exception becomes an error response."""
+        """Return the complete HTTP response. An unexpected exception becomes status 500."""
         try:
             if isinstance(request, http.HttpRefused):
                 answer = refusal(request)
@@ -113,7 +112,8 @@ class AdminPort:
 
 
 async def _receive(stream: Connection) -> http.HttpRequest | http.HttpRefused | None:
-    """The request, or why it is refused; None if the client leaves before it is complete."""
+    """Read an HTTP request, and return it or its refusal, or None if the client disconnects
+    first."""
     data = bytearray()
     try:
         while not (length := http.head_length(data)):

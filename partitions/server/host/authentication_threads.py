@@ -1,5 +1,4 @@
-"""Runs the checks of authentication that block, in threads: those that ask an LDAP server, and
-Kerberos."""
+"""Runs the authentication checks that block, which are LDAP and Kerberos, in threads."""
 
 from __future__ import annotations
 
@@ -15,11 +14,12 @@ from raftlog.seams import Reactor
 
 THREADS_MAX: Final = 16
 CHECK_S: Final = 10.0
-"""Time for a check, with the wait for a thread. Each connection has at most one."""
+"""An authentication check times out after this long, including the wait for a thread. Each
+connection has at most one check running."""
 
 
 async def run_checks(authentications: Authentications, reactor: Reactor) -> NoReturn:
-    """Run them until cancelled."""
+    """Run the broker's blocking authentication checks in threads, until cancelled."""
     threads = trio.CapacityLimiter(THREADS_MAX)
 
     async def run(check: BlockingCheck, done: Done) -> None:

@@ -1,4 +1,4 @@
-"""Processes for compactions, which would delay the event loop as threads."""
+"""Runs log compactions in child processes, because threads would delay the event loop."""
 
 from __future__ import annotations
 
@@ -23,28 +23,31 @@ from raftlog.seams import Reactor
 _READ_BYTES = 64 * 1024
 START_S = 600
 SLOWEST_BYTES_PER_SECOND = 100_000
-"""A process that takes longer for its job hangs, and is killed."""
+"""A compaction process that is slower than this, after an allowance of START_S, counts as hung and
+is killed."""
 
 
 class CompactionProcesses:
-    """Implements `partitions.replicas.compaction.Compactor`.
+    """Runs compaction jobs in child processes, as a `partitions.replicas.compaction.Compactor`.
 
-    A process is started for the first job, and kept for later ones; more only for jobs at the same
-    time. They belong to the broker's session: the kernel shares the processor between sessions
+    A process is started for the first job and reused. More are started only for concurrent jobs.
+    They stay in the broker's Unix session, because the kernel divides the CPU between sessions
     first, and compares priorities only within one.
     """
 
     def __init__(self, reactor: Reactor, directory: str, *, sync: bool = True) -> None:
-        """`directory`: the data directory, `sync`: whether files are synced."""
+        """`directory` is the data directory, and `sync` tells whether the processes fsync their
+        files."""
         self.boundary: Boundary = plain_boundary()
-        """The host sets the broker's, which is created later."""
+        """This handles unexpected exceptions. The host replaces it with the broker's, once that
+        exists."""
         self._reactor = reactor
         self._arguments = [directory] if sync else [directory, NO_FSYNC]
         self._idle: list[trio.Process] = []
         self._nursery: trio.Nursery
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run until cancelled, which ends the processes."""
+        """Supervise the compaction processes until cancelled, which kills them."""
         async with trio.open_nursery() as self._nursery:
             task_status.started()
             await trio.sleep_forever()
@@ -52,7 +55,8 @@ class CompactionProcesses:
     def start(
         self, job: CompactionJob, done: Callable[[CompactionResult | CompactionFailure], None]
     ) -> None:
-        """Run a job, then `done` on the event loop."""
+        """Start a compaction in a child process, and call `done` on the event loop with its
+        outcome."""
         self._nursery.start_soon(self._serve, job, done)
 
     async def _serve(
@@ -92,8 +96,10 @@ async def _kill(process: trio.Process) -> None:
 
 
 def _limit_s(job: CompactionJob) -> float:
-    """The longest time that a job may take. Each round reads and writes everything, and handles as
-    many keys as fit in the map."""
+    """Return the timeout of a compaction job in seconds.
+
+    Each round of the job reads and writes everything, and handles as many keys as fit in the map.
+    """
     size = sum(source.size for source in job.sources)
     rounds = 1 + size // job.key_map_bytes
     return START_S + 2 * size * rounds / min(SLOWEST_BYTES_PER_SECOND, job.bytes_per_second)
@@ -102,7 +108,8 @@ def _limit_s(job: CompactionJob) -> float:
 async def _ask(
     process: trio.Process, message: bytes, limit_s: float
 ) -> CompactionResult | CompactionFailure:
-    """Send a job and wait for its result. A process without a valid one is killed."""
+    """Send a job to a process and wait for its result. Kill the process if no valid one comes in
+    time."""
     try:
         with trio.fail_after(limit_s):
             return await _exchange(process, message)

@@ -1,8 +1,8 @@
-"""Client connections: limits on their number, and closing idle ones.
+"""Limits the number and the rate of client connections, and closes idle ones.
 
 One timer serves all connections: it records the traffic of each, and closes those without any for
-`idle_us`. A client whose request is being processed is not idle; one that stopped in the middle of
-a request is.
+`idle_us`. A client whose request is being processed is not idle, but one that has stopped in the
+middle of sending a request is.
 """
 
 from __future__ import annotations
@@ -21,18 +21,19 @@ from raftlog.seams import Reactor
 log = structlog.get_logger()
 
 CHECKS_PER_IDLE_TIME = 8
-"""Idle connections are closed late by at most this part of the time."""
+"""Connections are checked this many times per idle timeout, which bounds how late an idle one is
+closed."""
 LOOK_US_MIN = 10_000
 
 
 class WatchedConnection(Protocol):
-    """A connection that is checked for idleness."""
+    """The idle check needs this interface of a client connection."""
 
     def statistics(self) -> SessionStatistics:
-        """The statistics of its session."""
+        """Return the connection's counts of bytes and of requests in flight."""
 
     def close(self, reason: str) -> None:
-        """Close the connection."""
+        """Close the connection, giving `reason` as the cause."""
 
 
 class _Seen(NamedTuple):
@@ -42,31 +43,34 @@ class _Seen(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class ConnectionLimits:
-    """Limits for all listeners together."""
+    """Holds the limits on client connections, which apply to all listeners together."""
 
     total: int
-    """max.connections"""
+    """This is the setting max.connections."""
     per_address: int
-    """max.connections.per.ip"""
+    """This is the setting max.connections.per.ip."""
     idle_us: int
-    """connections.max.idle.ms"""
+    """This is the setting connections.max.idle.ms, in microseconds."""
     descriptors: Callable[[int], str | None] = lambda connections: None
-    """See `Descriptors.refusal`."""
+    """Given the number of open connections, this returns the file descriptor limit that forbids
+    another one, or None."""
     per_second: int | None = None
-    """max.connection.creation.rate; None: no limit."""
+    """This is the setting max.connection.creation.rate. None means no limit."""
     quotas: Quotas = field(default_factory=dict)
-    """Those of addresses are applied here."""
+    """Of these quotas, only the connection rates of IP addresses are enforced here."""
     saved_us: int = 1_000_000
-    """quota.window.num * quota.window.size.seconds"""
+    """Unused connection rate can be saved up for this long: quota.window.num times
+    quota.window.size.seconds."""
 
 
 class ServerConnections:
-    """The clients of all listeners."""
+    """Tracks the client connections of all listeners, enforces their limits, and closes idle
+    ones."""
 
     def __init__(self, reactor: Reactor, limits: ConnectionLimits) -> None:
         self._reactor = reactor
         self._idle = PeriodicTask(reactor, "idle connections", self._check)
-        """The next check, while there are connections."""
+        """This periodic check is scheduled only while there are connections."""
         self._rates = ConnectionRates()
         self.set_limits(limits)
         self._by_address: dict[str, int] = {}
@@ -74,9 +78,10 @@ class ServerConnections:
         self._present = 0
         self._opened = 0
         self.over_limit = self.failed_handshakes = 0
-        """Connections that were refused: for a `refusal`, and by TLS."""
+        """These count the connections refused because of a limit, and those whose TLS handshake
+        failed."""
         self._awaited: set[WatchedConnection] = set()
-        """Connections that a shutdown waits for."""
+        """A shutdown waits for these connections to get their responses."""
         self._on_answered: Callable[[], None] = lambda: None
 
     def set_limits(self, limits: ConnectionLimits) -> None:
@@ -90,21 +95,21 @@ class ServerConnections:
 
     @property
     def present(self) -> int:
-        """Number of open connections."""
+        """Return the number of open client connections."""
         return self._present
 
     @property
     def accepted(self) -> int:
-        """Number of connections accepted so far."""
+        """Return the number of client connections accepted since the broker's start."""
         return self._opened
 
     def in_flight(self) -> int:
-        """Requests being processed; takes about a microsecond per connection."""
+        """Count the requests being processed. This takes about a microsecond per connection."""
         return sum(connection.statistics().in_flight for connection in self._seen)
 
     @property
     def busy(self) -> int:
-        """Number of connections with an unanswered request or an unsent response."""
+        """Count the connections with an unanswered request or an unsent response."""
         return sum(map(_is_busy, self._seen))
 
     def when_answered(self, callback: Callable[[], None]) -> None:
@@ -116,7 +121,7 @@ class ServerConnections:
             callback()
 
     def sent(self, connection: WatchedConnection) -> None:
-        """Has to be called after a response was sent."""
+        """Report that a response was sent on a connection, which a shutdown may be waiting for."""
         if connection in self._awaited and not _is_busy(connection):
             self._stop_awaiting(connection)
 
@@ -127,7 +132,7 @@ class ServerConnections:
                 self._on_answered()
 
     def refusal(self, address: str) -> str | None:
-        """The limit that another connection from `address` would exceed, or None."""
+        """Return the limit that another connection from `address` would exceed, or None."""
         if self._present >= self.limits.total:
             return f"max.connections ({self.limits.total})"
         if (limit := self.limits.descriptors(self._present)) is not None:
@@ -139,11 +144,11 @@ class ServerConnections:
         return None
 
     def wait_us(self) -> int:
-        """The time until the next connection may be accepted (max.connection.creation.rate)."""
+        """Return how long max.connection.creation.rate delays the next accept."""
         return self._rates.wait_us(self._reactor.now_us())
 
     def opened(self, address: str) -> int:
-        """Count a new connection; returns its number, unique in this process."""
+        """Count a new connection, and return its number, which is unique in this process."""
         self._present += 1
         self._opened += 1
         self._rates.opened(address, self._reactor.now_us())
@@ -151,14 +156,15 @@ class ServerConnections:
         return self._opened
 
     def closed(self, address: str) -> None:
-        """Count a closed connection."""
+        """Stop counting a connection from this address against the limits."""
         self._present -= 1
         left = self._by_address.pop(address) - 1
         if left:
             self._by_address[address] = left
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
-        """Close `connection` when it is idle; returns a function that stops watching it."""
+        """Close `connection` once it is idle for too long. Return a function that stops watching
+        it."""
         self._seen[connection] = _Seen(0, self._reactor.now_us())
         if not self._idle.is_due:
             self._idle.after(self._check_us)

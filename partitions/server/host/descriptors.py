@@ -1,9 +1,9 @@
-"""The file descriptors of this process: its limit, their budget, and a reserve.
+"""Manages this process's file descriptors: their limit, their budget, and a reserve.
 
-Within the budget (`partitions.broker.descriptor_budget`) no open fails. If one does all the same,
-because the system has no descriptors left or the limit was lowered, it gets one of the reserve. The
-partitions then keep as few files open as they can, and new clients are refused until the reserve is
-complete again.
+Within the budget (`partitions.broker.descriptor_budget`) no open should fail. If one does, because
+the system has no descriptors left or the limit was lowered, it gets a descriptor from the reserve.
+The partitions then keep as few files open as they can, and new clients are refused until the
+reserve is full again.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from raftlog.disk.reserve import Reserve
 log = structlog.get_logger()
 
 LIMIT_MAX = 1 << 20
-"""The limit to set on systems without a limit."""
+"""The broker uses at most this many file descriptors, also on systems without a limit."""
 CHECK_S = 1.0
 SHORTAGE_S = 60.0
-"""Time after a failed open in which the partitions keep few files open."""
+"""After a failed open, the partitions keep few files open for this long."""
 
 
 def raise_limit() -> int:
-    """Raise the soft limit to the hard one (`ulimit -Hn`); returns the new limit."""
+    """Raise the soft limit on file descriptors to the hard one (`ulimit -Hn`), and return it."""
     system.raise_descriptor_limit(LIMIT_MAX)
     return _limit()
 
@@ -43,10 +43,12 @@ def _limit() -> int:
 
 
 class Descriptors:
-    """The budget of a running broker."""
+    """Divides a running broker's file descriptors between log files and clients, and keeps a
+    reserve."""
 
     def __init__(self, settings: BrokerSettings, peers: int, files: FileLimits) -> None:
-        """Keeps `files` within the budget. Raises Misconfigured if the limit is too low."""
+        """Set `files` to stay within the budget. Raise Misconfigured if the descriptor limit is too
+        low."""
         self._settings = settings
         self._files = files
         self.reserve = Reserve(RESERVE, self._on_shortage)
@@ -59,8 +61,11 @@ class Descriptors:
         self._limit_files()
 
     async def follow(self, needs: Callable[[], tuple[int, int, bool]]) -> NoReturn:
-        """Adapt to a changed limit (`prlimit`), to the numbers of peers and compactions, and to
-        whether there is an object store."""
+        """Recompute the budget every second, since `prlimit` or the broker's needs may change it.
+
+        `needs` returns the numbers of peers and of compactions, and whether there is an object
+        store.
+        """
         while True:
             self.budget = divide(_limit(), self._settings, *needs())
             self.reserve.refill()
@@ -73,7 +78,8 @@ class Descriptors:
         self._files.pinned = 0 if is_short else self.budget.pinned_files
 
     def refusal(self, connections: int) -> str | None:
-        """The limit that does not allow more than this many connections of clients, or None."""
+        """Return the descriptor limit that forbids more than this many client connections, or
+        None."""
         limit, clients, *_ = self.budget
         if connections >= clients:
             return f"{clients} of the {limit} file descriptors of this process (ulimit -n)"
@@ -92,5 +98,5 @@ class Descriptors:
         self._limit_files()
 
     def close(self) -> None:
-        """Release the reserve."""
+        """Close the file descriptors that are held in reserve."""
         self.reserve.close()

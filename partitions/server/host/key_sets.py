@@ -25,22 +25,22 @@ log = structlog.get_logger()
 ANSWER_BYTES_MAX: Final = 1024 * 1024
 READ_BYTES: Final = 65_536
 STEP_S: Final = 10.0
-"""Time for connecting, and for each read."""
+"""This is the timeout for connecting to an identity provider, and for each read."""
 FETCH_S: Final = 30.0
-"""Time for a whole answer, once it has begun."""
+"""This is the timeout for an identity provider's whole response, once it has begun."""
 HEADERS: Final = {"User-Agent": "quorate", "Accept": "application/json, application/jwk-set+json"}
-"""Firewalls in front of some issuers refuse the User-Agent of Python's library."""
+"""The User-Agent is set because firewalls in front of some issuers refuse Python's default one."""
 
 
 class _NoRedirects(HTTPRedirectHandler):
-    """The keys come from the URL in the settings, or not at all."""
+    """Refuses HTTP redirects, so that keys come from the configured URL or not at all."""
 
     def redirect_request(self, *_: Any) -> None:
         return None
 
 
 def fetch(url: str) -> bytes:
-    """The content of a URL (blocking). Raises OSError, HTTPException or ValueError."""
+    """Download a URL, blocking. Failures raise OSError, HTTPException or ValueError."""
     parts, size = [], 0
     opener = build_opener(_NoRedirects, HTTPSHandler(context=system.client_context()))
     with opener.open(Request(url, headers=HEADERS), timeout=STEP_S) as answer:
@@ -54,14 +54,14 @@ def fetch(url: str) -> bytes:
 
 
 def _read(answer: IO[bytes]) -> bytes:
-    """What has arrived: `read` would wait for all of it."""
+    """Return the bytes that have arrived. A plain `read` would block until its buffer is full."""
     read = getattr(answer, "read1", answer.read)
     data: bytes = read(READ_BYTES)
     return data
 
 
 async def fetch_keys(key_sets: Sequence[IssuerKeys]) -> None:
-    """Keep all of them up to date, until cancelled."""
+    """Keep the public keys of all these token issuers up to date, until cancelled."""
     async with trio.open_nursery() as nursery:
         for keys in key_sets:
             nursery.start_soon(_refresh, keys)
@@ -82,6 +82,8 @@ async def _refresh(keys: IssuerKeys) -> NoReturn:
         backoff.reset()
         wanted = trio.Event()
         keys.on_unknown = wanted.set
+        # A token with an unknown key triggers an early refresh, but only after this pause, so that
+        # clients cannot make the broker flood the issuer.
         await trio.sleep(min(keys.retry_ms_max, keys.refresh_ms) / 1000)
         with trio.move_on_after(max(0, keys.refresh_ms - keys.retry_ms_max) / 1000):
             await wanted.wait()

@@ -1,4 +1,5 @@
-"""Kafka listeners: one task to accept connections, and one per connection to read."""
+"""Serves Kafka listeners, with one task that accepts connections and one that reads each of
+them."""
 
 from __future__ import annotations
 
@@ -26,18 +27,20 @@ from raftlog.host.accepting import accept
 from raftlog.host.stream import RunPass
 
 HANGUP_CHECK_S = 0.25
-"""The interval of `Hangups` on systems that report no closed connections."""
+"""On systems that do not report closed connections, `Hangups` polls at this interval."""
 
 
 class Pump:
-    """Writes each connection's output once per pass, even if several responses are ready."""
+    """Writes each connection's output once per event loop pass, even if several responses are
+    ready."""
 
     def __init__(self, reactor: TrioReactor) -> None:
         self._reactor = reactor
         self._ready: list[AcceptedConnection] = []
         self.run_pass: RunPass = reactor.run_pass
-        """Handles received bytes and flushes the engine at once: writes go to the disk and to peers
-        without a task switch. That saves a sixth of the latency with one request in flight."""
+        """This runs a handler of received bytes and flushes the engine at once, so that writes go
+        to the disk and to peers without a task switch. That saves a sixth of the latency with one
+        request in flight."""
 
     def add(self, connection: AcceptedConnection) -> None:
         """Write `connection`'s output at the end of this pass."""
@@ -52,7 +55,7 @@ class Pump:
 
 
 class ListenerResources(NamedTuple):
-    """Objects shared by all listeners of a broker."""
+    """Holds the objects that all Kafka listeners of a broker share."""
 
     request_budget: RequestBudget
     pump: Pump
@@ -62,11 +65,12 @@ class ListenerResources(NamedTuple):
 
 
 class Hangups:
-    """Detects clients of one listener that close their connection while it is not read.
+    """Detects clients of one listener that disconnect while the broker has paused reading from
+    them.
 
     The end of a stream is normally detected by reading. While a request is delayed, nothing is
-    read, so it is watched instead: otherwise a group would wait for a consumer that was killed
-    while joining.
+    read, so the socket is watched instead. Otherwise a group would wait for a consumer that was
+    killed while joining.
     """
 
     def __init__(self) -> None:
@@ -80,12 +84,12 @@ class Hangups:
         self._watched[descriptor] = on_closed
 
     def forget(self, descriptor: int) -> None:
-        """Stop watching; no effect if it is not watched."""
+        """Stop watching a socket for a disconnect. This does nothing if it is not watched."""
         if self._watched.pop(descriptor, None) is not None:
             self._watch.remove(descriptor)
 
     async def run(self) -> None:
-        """Serve until cancelled."""
+        """Call the callbacks of watched sockets as their clients disconnect, until cancelled."""
         while True:
             if self._watch.descriptor is None:
                 await trio.sleep(HANGUP_CHECK_S)
@@ -98,12 +102,13 @@ class Hangups:
                     on_closed()
 
     def close(self) -> None:
-        """Release its descriptor, after `run`."""
+        """Close the descriptor that watches the sockets. Call this after `run` has ended."""
         self._watch.close()
 
 
 class AcceptedConnection:
-    """A client's socket and its session."""
+    """Connects a client's socket to its `KafkaSession`, and pauses reading when the session is
+    full."""
 
     __slots__ = (
         "_complaints",
@@ -166,7 +171,8 @@ class AcceptedConnection:
         self.pump_guarded()
 
     def consume(self, view: memoryview) -> tuple[int, int]:
-        """Implements `stream.Consume` with the session."""
+        """Pass received bytes to the session. Return how many it has used, and how many it needs
+        next."""
         return self._pump.run_pass(self._handle, view)
 
     def _handle(self, view: memoryview) -> tuple[int, int]:
@@ -186,11 +192,12 @@ class AcceptedConnection:
             # there is space after writing: handle the remaining frames
 
     def statistics(self) -> SessionStatistics:
-        """The session's statistics."""
+        """Return the session's counts of requests and bytes."""
         return self.session.statistics()
 
     def progress(self) -> ConnectionProgress:
-        """The session's progress, for `stalled_clients`."""
+        """Return the byte counts by which `stalled_clients` decides whether this client has
+        stalled."""
         now = self.session.statistics()
         return ConnectionProgress(
             now.requests,
@@ -203,14 +210,14 @@ class AcceptedConnection:
         )
 
     def close(self, reason: str) -> None:
-        """Close the connection from this side."""
+        """Log the reason, cancel the pending requests, and close the client's socket."""
         self._complaints.info("closing connection", peer=self.session.peer, reason=reason)
         self.session.close(reason)
         self.stream.close()
 
     def pump(self) -> None:
-        """Write pending output; continue reading if the session accepts more; close if it has
-        ended."""
+        """Write the session's pending output, and then close the socket or resume reading as it
+        requires."""
         self._pumping = False
         session = self.session
         output = session.take_output()
@@ -222,7 +229,8 @@ class AcceptedConnection:
             self._resume()
 
     def pump_guarded(self) -> None:
-        """`pump`, outside of the connection's task."""
+        """Run `pump` from outside the connection's task. An exception only closes this
+        connection."""
         try:
             self.pump()
         except Exception as error:
@@ -230,13 +238,13 @@ class AcceptedConnection:
             self.session.broken("connection", error)
 
     def ended(self) -> None:
-        """The stream has ended."""
+        """Close the session after the socket's stream has ended."""
         self._hangups.forget(self._descriptor)
         self.session.close()
 
 
 class KafkaListener:
-    """A named listener, bound to one address."""
+    """Accepts and serves the Kafka clients of one named listener, on one socket."""
 
     def __init__(
         self,
@@ -259,11 +267,11 @@ class KafkaListener:
         self._hangups = Hangups()
 
     def stop_accepting(self) -> None:
-        """Refuse new connections; existing ones stay open."""
+        """Refuse new connections, and leave the existing ones open."""
         self._accepting.cancel()
 
     async def run(self) -> None:
-        """Accept connections until `stop_accepting`; serve until cancelled."""
+        """Accept connections until `stop_accepting` is called, and serve them until cancelled."""
         with closing(self._hangups):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._hangups.run)
@@ -328,7 +336,8 @@ class KafkaListener:
     async def _secure(
         self, tls: ClientTls, sock: socket.socket, peer: str
     ) -> tuple[socket.socket, Principal] | None:
-        """The encrypted connection and who is there; None if the handshake fails."""
+        """Do the TLS handshake, and return the encrypted socket and its principal, or None if it
+        fails."""
         try:
             return await tls.secure(sock)
         except PeerFault as error:

@@ -1,4 +1,4 @@
-"""The limits of this process for memory and for the size of a file, and what follows from them."""
+"""Reads the process's limits on memory and file size, and derives the broker's limits from them."""
 
 from __future__ import annotations
 
@@ -16,37 +16,40 @@ from raftlog.errors import Misconfigured
 MIB = 1024 * 1024
 MEMORY_MIN = 64 * MIB
 THREADS_ADDRESS_BYTES = 256 * MIB
-"""Address space that the stacks and heaps of threads take without using it."""
+"""The stacks and heaps of threads reserve about this much address space without using it."""
 BUDGET_PARTS = 16
-"""Each budget of requests or responses gets at most this part of the memory: their bytes are
-copied, and may be overdrawn."""
+"""The budgets for requests and for responses each get at most the memory divided by this. Their
+bytes are copied, and a budget may be overdrawn."""
 UNSYNCED_PARTS = 32
 UNSYNCED_BYTES_MIN = 16 * MIB
-"""Producers wait when this part of the memory is not synced, and followers at twice that. By
-default, Linux makes writers sleep from 15% of the available memory on."""
+"""Producers are paused when unsynced data reaches the memory divided by UNSYNCED_PARTS, but at
+least this size, and followers at twice that. By default, Linux itself blocks writers from 15% of
+the available memory on."""
 REPLICA_BYTES = 64 * 1024
-"""Memory to allow for a replica. An idle one takes a third of that."""
+"""The broker allows this much memory for each replica. An idle one takes a third of that."""
 
 
 class MemoryLimit(NamedTuple):
-    """The memory that the broker may use."""
+    """Holds how many bytes of memory the broker may use, and the name of the limit that says so."""
 
     size: int = sys.maxsize
     name: str = ""
 
     @property
     def budget_bytes(self) -> int:
-        """The most for one budget, and for one request."""
+        """Return the largest size of the request budget, of the response budget, and of one
+        request."""
         return self.size // BUDGET_PARTS
 
     @property
     def replicas(self) -> int:
-        """The most replicas of partitions."""
+        """Return how many partition replicas fit into this much memory."""
         return self.size // REPLICA_BYTES
 
 
 def memory_limit(root: Path = Path("/")) -> MemoryLimit:
-    """The lowest limit of this process. Raises Misconfigured if it is too low to run."""
+    """Return the lowest of the cgroup's and ulimit's memory limits, or raise Misconfigured if too
+    low."""
     limit = min([MemoryLimit(), *_of_cgroups(root), *_of_address_space(root)])
     if limit.size < MEMORY_MIN:
         raise Misconfigured(
@@ -57,14 +60,20 @@ def memory_limit(root: Path = Path("/")) -> MemoryLimit:
 
 
 def unsynced_bytes_max(root: Path = Path("/")) -> int:
-    """The limit of `raftlog.engine.pacing.write_back`, by the memory for the page cache."""
+    """Return how much unsynced data the page cache may hold before producers are paused.
+
+    `raftlog.engine.pacing.write_back` enforces this limit.
+    """
     machine = os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()
     size = min([machine, *(limit.size for limit in _of_cgroups(root))])
     return max(UNSYNCED_BYTES_MIN, size // UNSYNCED_PARTS)
 
 
 def checkpoint_threads(wanted: int) -> int:
-    """The threads that help with checkpoints. Each reserves tens of megabytes of address space."""
+    """Return how many threads may sync checkpoints: `wanted`, or 1 under `ulimit -v` or `-d`.
+
+    Each thread reserves tens of megabytes of address space.
+    """
     return 1 if any(_of_address_space(Path("/"))) else wanted
 
 
@@ -85,8 +94,10 @@ def _of_address_space(root: Path) -> Iterator[MemoryLimit]:
 
 
 def segment_bytes_max(settings: BrokerSettings) -> int:
-    """The largest segment that `ulimit -f` allows, with space for one more batch. Raises
-    Misconfigured if the write-ahead log may not fit."""
+    """Return the largest segment size that `ulimit -f` allows, leaving space for one more batch.
+
+    Raise Misconfigured if the write-ahead log's files may not fit under that limit.
+    """
     size, _ = resource.getrlimit(resource.RLIMIT_FSIZE)
     if size == resource.RLIM_INFINITY:
         return sys.maxsize

@@ -1,4 +1,4 @@
-"""The life cycle of a broker process: open the data directory, bind, serve, drain, stop."""
+"""Runs a broker process through its life: open the data directory, bind, serve, drain and stop."""
 
 from __future__ import annotations
 
@@ -79,17 +79,19 @@ log = structlog.get_logger()
 
 READY_LOG_S = 5.0
 READY_LOG_MAX_S = 60.0
-"""Interval between log lines while the broker waits for the quorum."""
+"""While the broker waits for the quorum, it logs why, at intervals that grow up to this one."""
 EXIT_BROKEN = 70
 YOUNG_OBJECTS = 20_000
-"""New objects between two runs of the garbage collector."""
+"""Python's garbage collector runs after this many new objects."""
 HEAP_BLOCK_BYTES = 6 * 1024 * 1024
 HEAP_SPARE_BYTES = 12 * 1024 * 1024
-"""The largest read of a Fetch fits into the first, and a few of them into the second."""
+"""The allocator reuses blocks up to HEAP_BLOCK_BYTES, which fits the largest read of a Fetch. It
+keeps this much free memory, which fits a few such reads."""
 
 
 def run_broker(settings: BrokerSettings) -> None:
-    """Serve until SIGTERM or SIGINT. Raises Misconfigured before anything is served."""
+    """Run a broker until SIGTERM or SIGINT. Bad settings raise Misconfigured before anything is
+    served."""
     root = Path(settings.text("log.dirs"))
     if not root.is_dir():
         raise Misconfigured(
@@ -124,17 +126,17 @@ def run_broker(settings: BrokerSettings) -> None:
 
 
 class _Sockets(NamedTuple):
-    """The bound sockets of a broker. The last three are None unless the settings name them."""
+    """Holds a broker's bound sockets. `admin`, `store` and `etcd` are None unless configured."""
 
     clients: dict[str, socket.socket]
-    """By the name of the listener."""
+    """These are the sockets for Kafka clients, by listener name."""
     peer: socket.socket
     admin: socket.socket | None
     store: socket.socket | None
     etcd: socket.socket | None
 
     def ports(self) -> dict[str, int]:
-        """The port of each socket, by its name in the log."""
+        """Return the port of each socket, under the name that the start-up log line gives it."""
         named = {
             **self.clients,
             "peer": self.peer,
@@ -269,7 +271,8 @@ class _Process:
         return broker
 
     def _request_limits(self) -> tuple[SessionLimits, RequestBudget]:
-        """The settings for requests, as far as there is memory for them."""
+        """Return the per-connection limits and the request budget, lowered to fit the memory
+        limit."""
         most, name = self._memory.budget_bytes, self._memory.name
         setting = "socket.request.max.bytes"
         limits = limits_for(self._settings.integer(setting), setting)
@@ -321,7 +324,7 @@ class _Process:
         log.info("broker started", node=node, directory=directory, **ports)
 
     def die(self, reason: str, cause: Exception | None = None) -> NoReturn:
-        """The broker cannot continue safely: log the reason and end at once, without cleaning
+        """Log why the broker cannot continue safely, and exit the process at once without cleaning
         up."""
         try:
             log.critical(
@@ -363,8 +366,11 @@ def _say_recovered(properties: Properties) -> None:
 
 
 def _tune_interpreter() -> None:
-    """Exclude permanent objects from garbage collection, reduce the delay after an fdatasync, and
-    keep the memory of batches for the next ones: touching fresh pages costs more than a copy."""
+    """Tune Python's garbage collector, thread switching and allocator for a running broker.
+
+    Permanent objects are excluded from collection. A short switch interval reduces the delay after
+    an fdatasync. The memory of batches is reused, as touching fresh pages costs more than a copy.
+    """
     gc.collect(0)
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS, 20, 50)
@@ -455,9 +461,9 @@ async def _listen_when_ready(
     listeners: list[KafkaListener],
     notifier: Notifier,
 ) -> None:
-    """Accept clients when the broker is ready; until then, log the reason periodically.
+    """Accept clients once the broker is ready, and until then log periodically why it is not.
 
-    The sockets listen from the start: clients that connect earlier wait for responses.
+    The sockets listen from the start, so clients that connect earlier wait for their responses.
     """
     ready = trio.Event()
     broker.when_ready(ready.set)
@@ -501,7 +507,8 @@ def _port(sock: socket.socket) -> int:
 
 
 async def _listen(settings: BrokerSettings, notifier: Notifier) -> _Sockets:
-    """The sockets for clients, for peers, and the optional ones, once their names resolve."""
+    """Bind the sockets for clients, for peers and for the optional ports, once their names
+    resolve."""
 
     async def on(endpoint: Endpoint, setting: str) -> socket.socket:
         return await listen(endpoint.host, endpoint.port, setting, notifier.status)

@@ -1,4 +1,4 @@
-"""Graceful shutdown of a broker: refuse new clients, hand over leaderships, answer pending
+"""Shuts a broker down gracefully: refuse new clients, hand over leaderships, answer pending
 requests.
 
 Everything before the last sync takes at most HAND_OVER_LIMIT_S + ANSWERS_LIMIT_S. The remaining
@@ -36,7 +36,8 @@ async def end(
     connections: ServerConnections,
     notifier: Notifier,
 ) -> None:
-    """Returns when the process may stop."""
+    """Drain the broker of its leaderships and pending requests, and return when the process may
+    exit."""
     leads = broker.draining.leads
     notifier.stopping(f"handing over {leads} leaderships")
     log.info("stopping", node=broker.me.node, leads=leads)
@@ -55,7 +56,7 @@ async def end(
 
 
 async def end_at_next(signals: AsyncIterator[int]) -> NoReturn:
-    """End the process at the next signal."""
+    """Exit the process at once when the next signal arrives, without finishing the shutdown."""
     number = await anext(signals)
     log.warning("second signal: ending at once", signal=signal.Signals(number).name)
     log_writer.flush()
@@ -63,7 +64,8 @@ async def end_at_next(signals: AsyncIterator[int]) -> NoReturn:
 
 
 async def unless_stopped(start: Callable[[], Awaitable[T]]) -> T | None:
-    """The result of a start that may wait for ever; None after SIGTERM or SIGINT."""
+    """Run a start-up step that may wait forever. Return its result, or None after SIGTERM or
+    SIGINT."""
     result: T | None = None
     failure: Misconfigured | None = None
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:

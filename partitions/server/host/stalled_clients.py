@@ -17,39 +17,43 @@ from raftlog.seams import Reactor
 
 CHECK_US = 2_000_000
 BYTES_MIN = 64 * 1024
-"""Per check, so 33 KB/s: a frame of 100 MiB holds its memory for 53 minutes in the worst case."""
+"""While others wait for memory, a connection must transfer this much per check, or 33 KB/s. So a
+frame of 100 MiB holds its memory for 53 minutes in the worst case."""
 UNSENT_BYTES_MIN = BYTES_MIN
-"""Connections with fewer unsent bytes do not delay others, unless the budget is exhausted for
-all."""
+"""A connection with fewer unsent bytes than this is not blamed for delaying others, unless the
+response budget is completely exhausted."""
 
 
 class ConnectionProgress(NamedTuple):
-    """The progress of a connection; sizes in bytes."""
+    """Samples a connection's byte counts, so that two samples show whether its client has
+    stalled."""
 
     requests: int
-    """Number of requests so far: distinguishes one frame from the next."""
+    """This counts the requests so far, which tells one incomplete frame from the next."""
     granted: int
-    """Size of the incomplete frame that has been granted memory; 0 if there is none."""
+    """This is the size of the incomplete frame for which memory is reserved, or 0 if there is
+    none."""
     received: int
     unsent: int
     sent: int
     reads: bool
-    """False if the broker has paused reading."""
+    """This is False while the broker has paused reading from the connection."""
     address: str = ""
 
 
 class WatchedConnection(Protocol):
-    """A connection that is checked for stalls."""
+    """The stall detector needs this interface of a client connection."""
 
     def progress(self) -> ConnectionProgress:
-        """The current progress."""
+        """Return the connection's current counts of received, sent and unsent bytes."""
 
     def close(self, reason: str) -> None:
-        """Close the connection."""
+        """Close the connection, giving `reason` as the cause."""
 
 
 class StallDetector:
-    """Checks the connections of all listeners with one timer."""
+    """Closes stalled clients that hold memory which others wait for. One timer serves all
+    listeners."""
 
     def __init__(
         self,
@@ -58,18 +62,18 @@ class StallDetector:
         responses: ByteBudget,
         check_us: int = CHECK_US,
     ) -> None:
-        """`check_us`: the interval of checks; a stalled connection is closed after one to two of
-        them."""
+        """`check_us` is the interval of checks. A stalled connection is closed after one to two
+        intervals."""
         self._requests = requests
         self._responses = responses
         self._check_us = check_us
         self._before: dict[WatchedConnection, ConnectionProgress | None] = {}
-        """The progress at the last check; None if the connection is newer, or no other one
-        waited."""
+        """This has each connection's sample from the last check. It is None if the connection is
+        newer, or if nobody was waiting for memory then."""
         self._task = PeriodicTask(reactor, "stalled connections", self._check)
 
     def watch(self, connection: WatchedConnection) -> Callable[[], None]:
-        """Close `connection` if it stalls while others wait; returns a function that stops watching
+        """Close `connection` if it stalls while others wait. Return a function that stops watching
         it."""
         self._before[connection] = None
         if not self._task.is_due:
@@ -101,7 +105,10 @@ class StallDetector:
             self._task.after(self._check_us)
 
     def _least(self, address: str) -> int | None:
-        """The `least` argument of `_stall` for this address."""
+        """Return from how many unsent bytes on a connection of this address delays other responses.
+
+        Return None if the response budget is not short.
+        """
         if not self._responses.is_short(address):
             return None
         return 1 if self._responses.is_full(address) else UNSENT_BYTES_MIN
@@ -110,10 +117,11 @@ class StallDetector:
 def _stall(
     before: ConnectionProgress, now: ConnectionProgress, *, requests: bool, least: int | None
 ) -> str | None:
-    """The reason to close the connection, if it stalled between two checks while others waited.
+    """Return the reason to close a connection that has stalled between two samples, or None.
 
-    `requests`: others wait for the memory of its request; `least`: others wait for the memory of
-    responses, and connections with at least this many unsent bytes are checked.
+    `requests` tells whether others wait for the memory of its request. `least` is None unless
+    others wait for the memory of responses. Then connections with at least that many unsent bytes
+    are checked.
     """
     received, sent = now.received - before.received, now.sent - before.sent
     same_frame = before.granted and now.granted and before.requests == now.requests
@@ -124,8 +132,8 @@ def _stall(
         )
     unsent = min(before.unsent, now.unsent)
     holds_responses = least is not None and unsent >= least
-    # It is paused because it reads no responses, and would hold the memory of its requests for
-    # ever.
+    # Reading is paused because the client reads no responses, so the connection would hold the
+    # memory of its requests forever.
     holds_requests = requests and unsent and not now.reads
     if (holds_responses or holds_requests) and sent < min(BYTES_MIN, before.unsent):
         return f"{sent} of {before.unsent} bytes of responses were read by the client"

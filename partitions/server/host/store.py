@@ -1,4 +1,5 @@
-"""The ports for clients of the broker's embedded store: its own protocol, and etcd's API."""
+"""Serves the client ports of the broker's embedded key-value store: its own protocol and etcd's
+API."""
 
 from __future__ import annotations
 
@@ -20,7 +21,10 @@ if TYPE_CHECKING:
 
 
 async def once_open(copy: BrokerStore, serve: Callable[[], Awaitable[None]]) -> None:
-    """Serve once the broker has a copy: without one, it would answer stale reads with nothing."""
+    """Run `serve` once the broker has its copy of the key-value store.
+
+    Without the copy, the broker would answer stale reads as if the store were empty.
+    """
     opened = trio.Event()
     copy.on_open = opened.set
     if copy.member is not None and not copy.is_open:
@@ -40,8 +44,11 @@ async def serve_store(
     tls: BrokerTls,
     connections_max: int,
 ) -> None:
-    """Serve until cancelled. Without a store the ports are closed. `connections_max` is for
-    each port."""
+    """Serve the key-value store's clients until cancelled, or close the sockets if there is no
+    store.
+
+    `connections_max` applies to each of the two ports.
+    """
     if store is None:
         for sock in filter(None, (own, etcd)):
             sock.close()

@@ -1,7 +1,8 @@
 """Notifies the service manager, with systemd's sd_notify(3) protocol.
 
-A datagram of `NAME=value` lines to the socket that $NOTIFY_SOCKET names; a leading @ stands for
-the zero byte of an abstract one. Without the variable nothing is sent. Lost messages are ignored.
+A notification is a datagram of `NAME=value` lines to the socket that $NOTIFY_SOCKET names. A
+leading @ stands for the zero byte of an abstract socket. Without the variable, nothing is sent.
+Lost messages are ignored.
 """
 
 from __future__ import annotations
@@ -16,12 +17,13 @@ from raftlog.seams import Reactor
 log = structlog.get_logger()
 
 SEND_LIMIT_S = 0.1
-"""A blocked socket delays the event loop by at most this time."""
+"""A blocked notification socket delays the event loop by at most this time."""
 PINGS_PER_WATCHDOG_TIME = 3
 
 
 class Notifier:
-    """The notifications of this process, configured by its environment."""
+    """Sends this process's readiness, status and watchdog pings to systemd, if its environment
+    asks."""
 
     def __init__(self, environment: Mapping[str, str], pid: int) -> None:
         self._address = environment.get("NOTIFY_SOCKET", "")
@@ -30,15 +32,15 @@ class Notifier:
         self._watchdog_us = _whole(environment.get("WATCHDOG_USEC", "")) if meant else 0
 
     def ready(self, status: str) -> None:
-        """Report that clients are served."""
+        """Tell systemd that the broker is ready and serves clients."""
         self._send(f"READY=1\nSTATUS={status}")
 
     def status(self, status: str) -> None:
-        """Set the status text."""
+        """Set the status text that `systemctl status` shows."""
         self._send(f"STATUS={status}")
 
     def stopping(self, status: str) -> None:
-        """Report the start of the shutdown."""
+        """Tell systemd that the broker has begun to shut down."""
         self._send(f"STOPPING=1\nSTATUS={status}")
 
     def watch(self, reactor: Reactor, is_stuck: Callable[[], bool]) -> None:

@@ -1,6 +1,6 @@
-"""TLS of all of a broker's ports.
+"""Builds the TLS contexts of all of a broker's ports from its settings.
 
-Certificates, keys and trusted certificates are read again every few seconds, in a thread.
+Certificates, keys and trusted certificates are reloaded every few seconds, in a thread.
 """
 
 from __future__ import annotations
@@ -32,27 +32,27 @@ _VERIFICATION: Final = {
 
 
 class BrokerTls:
-    """The contexts of a broker. Ports without TLS have none."""
+    """Holds the TLS contexts of all of a broker's ports. A port without TLS has none."""
 
     def __init__(self, settings: BrokerSettings) -> None:
-        """Raises Misconfigured, which names the setting."""
+        """Load the certificates, or raise Misconfigured with the name of the faulty setting."""
         protocols = settings.security_protocols
         names = [listener.name for listener in settings.listeners]
         self.clients = {
             name: ClientTls(settings, name) for name in names if protocols[name] in TLS_PROTOCOLS
         }
-        """By the name of the listener."""
+        """These are the Kafka listeners that use TLS, by name."""
         self.peers = _peers_tls(settings)
         self.admin = _port_tls(settings, ADMIN, settings.admin_listener)
         self.etcd = _port_tls(settings, ETCD, settings.store_etcd_listener, HTTP_VERSIONS)
         self.store = _port_tls(settings, STORE, settings.store_listener)
 
     async def follow_files(self) -> NoReturn:
-        """Read the files again until cancelled."""
+        """Reload the certificate and key files periodically, until cancelled."""
         await follow_files(self._contexts())
 
     def expiries(self) -> list[CertificateExpiry]:
-        """When the certificates that are in use end, once for each port with TLS."""
+        """Return when the certificates in use expire, with one entry for each port that has TLS."""
         by_port = {each.expiry.listener: each.expiry for each in self._contexts()}
         return [
             CertificateExpiry(name, _seconds(own), _seconds(trusted))
@@ -67,21 +67,25 @@ class BrokerTls:
 
 
 class ClientTls:
-    """Encrypts the connections of one listener, and names the clients that have a certificate."""
+    """Encrypts the connections of one listener, and derives principals from client certificates."""
 
     def __init__(self, settings: BrokerSettings, listener: str) -> None:
-        """Raises Misconfigured."""
+        """Load the listener's certificates, or raise Misconfigured."""
         self.context = TlsContext(_options(settings, listener), _client_auth(settings, listener))
         self._protocol = settings.security_protocols[listener]
         self._rules: PrincipalRules | None = None
-        """None: clients authenticate with SASL."""
+        """These rules map certificates to principals. They are None where clients authenticate with
+        SASL."""
         if self._protocol == "SSL":
             rules = settings.of_listener(listener, "ssl.principal.mapping.rules")
             self._rules = PrincipalRules(str(rules))
 
     async def secure(self, sock: socket.socket) -> tuple[TlsSocket, Principal]:
-        """Complete the handshake with a client. Closes the connection if that raises PeerFault or
-        OSError."""
+        """Do the TLS handshake with a client, and return the encrypted socket and the client's
+        principal.
+
+        A failure closes the connection, and raises PeerFault or OSError.
+        """
         secured = TlsSocket(sock, self.context.current, server=True)
         try:
             await secured.shake_hands()
@@ -97,23 +101,24 @@ class ClientTls:
 
 
 class PeersTls:
-    """TLS between brokers; implements `raftlog.host.mesh.PeerTls`."""
+    """Provides mutual TLS between brokers, as a `raftlog.host.mesh.PeerTls`."""
 
     advice = "set security.inter.broker.protocol=SSL on the other side"
 
     def __init__(self, settings: BrokerSettings, listener: str) -> None:
-        """Raises Misconfigured."""
+        """Load the certificates of the peer listener, or raise Misconfigured."""
         self.required = settings.text("security.inter.broker.protocol") == "SSL"
         options = _options(settings, listener)
         self.accepting = TlsContext(options, ssl.CERT_REQUIRED)
         self.dialling = TlsContext(options, ssl.CERT_REQUIRED, server=False)
 
     def context(self, *, server: bool) -> ssl.SSLContext:
-        """The current context for connections that are accepted, or dialled."""
+        """Return the current TLS context for accepted connections if `server`, else for outgoing
+        ones."""
         return (self.accepting if server else self.dialling).current
 
     def check(self, session: TlsSession, node: int) -> None:
-        """Raises PeerFault unless the certificate names this node id."""
+        """Raise PeerFault unless the peer's certificate names this node id."""
         check_node(session, node)
 
 
@@ -144,23 +149,29 @@ def _options(settings: BrokerSettings, listener: str) -> TlsOptions:
 def _port_tls(
     settings: BrokerSettings, name: str, address: object, alpn: Sequence[str] = ()
 ) -> TlsContext | None:
-    """The context of a port that is not among `listeners`, if it is open and has TLS."""
+    """Return the TLS context of a port that is not in `listeners`, or None if it is off or has no
+    TLS."""
     if address is None or settings.security_protocols.get(name) != "SSL":
         return None
     return TlsContext(_options(settings, name), _client_auth(settings, name), alpn=alpn)
 
 
 def admin_client_context(settings: BrokerSettings) -> ssl.SSLContext | None:
-    """For connections to the admin ports of brokers with these settings; None if they have no TLS.
-    Raises Misconfigured."""
+    """Return a TLS context for connecting to the admin ports of brokers with these settings.
+
+    Return None if those ports have no TLS. Bad settings raise Misconfigured.
+    """
     if settings.security_protocols.get(ADMIN) != "SSL":
         return None
     return TlsContext(_options(settings, ADMIN), ssl.CERT_REQUIRED, server=False).current
 
 
 def _peers_tls(settings: BrokerSettings) -> PeersTls | None:
-    """TLS between brokers. Without `security.inter.broker.protocol=SSL` it is optional, and None if
-    there are no certificates for it. Raises Misconfigured."""
+    """Set up TLS between brokers, or raise Misconfigured.
+
+    Without `security.inter.broker.protocol=SSL`, TLS is optional, and the result is None if no
+    certificates are configured.
+    """
     name = settings.peer_listener.name
 
     def has(store: str, text: str) -> bool:
