@@ -1,4 +1,5 @@
-"""The permissions that each API requires, as in Kafka. Handlers check them for each resource."""
+"""Lists the permissions that each API requires, as in Kafka. The handlers check them for each
+resource."""
 
 from __future__ import annotations
 
@@ -169,9 +170,14 @@ PERMISSIONS: Final[Mapping[ApiKey, tuple[NeededPermission, ...]]] = {
     ApiKey.COMPACT_TOPIC: ((Op.ALTER_CONFIGS, Kind.TOPIC),),
     ApiKey.DESCRIBE_COMPACTION: ((Op.DESCRIBE_CONFIGS, Kind.TOPIC),),
 }
-"""Lists omit topics and groups that the client may not describe. CreateTopics, ListGroups and
-settings require the permission on the cluster or on the resource. Metadata requires CREATE, on the
-cluster or on the topic, only to create topics automatically. CreateTopics shows settings only to
-clients that may describe them. InitProducerId without a transactional id requires WRITE on any
-topic, or IDEMPOTENT_WRITE. Setting `delay.target.topic` requires READ on the topic, and WRITE on
-its target."""
+"""This maps each API to the permissions that it may check. Not all of them are needed for every
+request:
+
+- Lists omit the topics and groups that the client may not describe.
+- CreateTopics, ListGroups and the APIs for settings require the permission on the cluster or on the
+  resource.
+- Metadata requires CREATE, on the cluster or on the topic, only to create topics automatically.
+- CreateTopics shows settings only to clients that may describe them.
+- InitProducerId without a transactional id requires WRITE on any topic, or IDEMPOTENT_WRITE.
+- Setting `delay.target.topic` requires READ on the topic, and WRITE on its target.
+"""

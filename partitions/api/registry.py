@@ -1,10 +1,11 @@
-"""The one list of all APIs this broker serves, with the versions it advertises.
+"""Lists all APIs that this broker serves, with their handlers and the versions that it advertises.
 
-Clients choose their behaviour by this list, and franz-go only names a broker's release if it is
-exactly that release's. So it is the list of Kafka 4.4, and the APIs of missing features are
-answered as by a Kafka on which these are off. Before raising a version, read the KIPs in between.
+Clients choose their behaviour by this list, and franz-go names a broker's release only if the list
+is exactly that release's. So it is the list of Kafka 4.4, and the APIs of missing features respond
+like a Kafka on which those features are turned off. Before raising a version, read the KIPs in
+between.
 
-Our own requests stand in the same families. ApiVersions lists them only to our own client.
+Our own requests are listed in the same families. ApiVersions shows them only to our own client.
 """
 
 from __future__ import annotations
@@ -86,27 +87,30 @@ from raftlog.timeouts import Timeouts
 S = TypeVar("S")
 Q = TypeVar("Q", bound=wire.Request[wire.Response])
 Handler = Callable[[RequestContext, Any], Answer[Any]]
-"""A handler with its services. Its API's key decides the types of request and response."""
+"""This is a handler that is bound to its services. Its API key determines the types of request and
+response."""
 
 
 class ServedApi(NamedTuple, Generic[S]):
-    """One API: served from `first` to `last`, by a handler that needs the services `S`."""
+    """This describes one API: the versions `first` to `last` are served by a handler that needs the
+    services `S`."""
 
     key: ApiKey
     first: int
     last: int
     handle: Callable[[S, RequestContext, Any], Answer[Any]]
     refuse: Callable[[RequestContext, Any, KafkaError], Any]
-    """Makes the response with one error for everything in the request."""
+    """This builds a response in which everything that the request names has the given error."""
     advertised_first: int | None = None
-    """The advertised lower bound, if it is not `first`."""
+    """This is the lowest version that ApiVersions advertises, if that differs from `first`."""
     overlaps: bool = False
-    """A request may be handled while earlier ones of this API are pending: they are appended to the
-    same logs in this order. Other requests wait for all earlier ones of their connection."""
+    """If true, a request may be handled while earlier ones of this API are pending, since they are
+    appended to the same logs in order. Other requests wait for all earlier ones of their
+    connection."""
 
     @property
     def advertised(self) -> api_versions.VersionRange:
-        """The versions in ApiVersions."""
+        """Return the range of versions that ApiVersions lists for this API."""
         first = self.first if self.advertised_first is None else self.advertised_first
         return api_versions.VersionRange(int(self.key), first, self.last)
 
@@ -114,8 +118,8 @@ class ServedApi(NamedTuple, Generic[S]):
 def _refuse(
     context: RequestContext, request: wire.Request[wire.Response], error: KafkaError
 ) -> Any:
-    """For responses with an error for the whole request: its code, and its text if there is a field
-    for it. An API whose errors are per item, or that needs more, has a function of its own."""
+    """Build a response with a top-level error code, and the message if there is a field for it. An
+    API with errors for each item, or other required fields, has its own function instead."""
     make: Callable[..., wire.Response] = request.RESPONSE
     if "error_message" in request.RESPONSE.__slots__:
         return make(error_code=error.code.value, error_message=error.message)
@@ -131,7 +135,8 @@ def _api(
     advertised_first: int | None = None,
     overlaps: bool = False,
 ) -> ServedApi[S]:
-    """Has the type checker compare the request and the response of the two functions."""
+    """Build a `ServedApi`, so that the type checker verifies that `handle` and `refuse` have the
+    same request and response types."""
     return ServedApi(key, first, last, handle, refuse, advertised_first, overlaps)
 
 
@@ -340,18 +345,19 @@ READS = frozenset(
     for key, api in BY_KEY.items()
     if api.key.name.startswith(("DESCRIBE_", "LIST_")) or api.key.name.endswith("_DESCRIBE")
 ) | {ApiKey.FETCH, ApiKey.OFFSET_FETCH, ApiKey.OFFSET_FOR_LEADER_EPOCH, ApiKey.API_VERSIONS}
-"""The APIs that never propose anything. Only these get an error response after an unexpected
-exception: for the others, it could be taken as "not written"."""
+"""These APIs never write to a Raft log. Only they get an error response after an unexpected
+exception, because for the others a client could take that to mean "not written"."""
 
 
 def bind(apis: list[ServedApi[S]], services: S) -> dict[int, Handler]:
-    """A family's handlers with their services, by API key. They are called as fast as methods."""
+    """Bind a family's handlers to their services, and return them by API key. Bound methods are
+    used because they are fast to call."""
     return {int(api.key): MethodType(api.handle, services) for api in apis}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SessionServices:
-    """What client connections use of the broker."""
+    """This holds all that client connections use of the broker."""
 
     reactor: Reactor
     timeouts: Timeouts
@@ -360,6 +366,7 @@ class SessionServices:
     quotas: ClientQuotas
     response_budget: ByteBudget
     disk_backlog: WriteBacklog
-    """Produce requests are not read while the disk is behind."""
+    """While this shows that the disk is behind with writes, Produce requests are not read."""
     disconnected: Callable[[int], None]
-    """Ends what handlers keep for the connection with this id."""
+    """Call this with the id of a closed connection, to release the state that handlers keep for
+    it."""

@@ -1,8 +1,9 @@
-"""Batches that wait until the coordinator of their transaction has admitted them.
+"""Holds back produced batches until the coordinator of their transaction has admitted them.
 
-These are the first batches of a transaction in a partition, and those sent right after them. The
-coordinator is asked once for all of them in a request. It adds the partitions to the transaction if
-the producer follows KIP-890. Older producers have added them before, which it checks.
+That concerns a transaction's first batch in a partition, and the batches sent right after it. The
+coordinator is asked once for all of them in a request. If the producer follows KIP-890, the
+coordinator adds the partitions to the transaction. An older producer has added them itself, and the
+coordinator verifies that.
 """
 
 from __future__ import annotations
@@ -18,9 +19,9 @@ from partitions.records import BatchHeader
 from partitions.replicas.interface import Replica
 
 ADDS_VERSION = 12
-"""First version of Produce that adds partitions to transactions."""
+"""From this version, Produce adds its partitions to the transaction implicitly (KIP-890)."""
 ABORTABLE_VERSION = 11
-"""First version of Produce with TRANSACTION_ABORTABLE."""
+"""From this version of Produce, clients know TRANSACTION_ABORTABLE."""
 _RETRIED = (
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
@@ -31,26 +32,32 @@ Continue = Callable[[ErrorCode], None]
 
 
 class _Waiting:
-    """A waiting batch."""
+    """This is a batch that waits for the transaction coordinator to admit it."""
 
     __slots__ = ("_go_on", "_has_own_epoch", "_last_batch", "error", "header", "replica")
 
     def __init__(
         self, replica: Replica, header: BatchHeader, has_own_epoch: bool, go_on: Continue
     ) -> None:
-        """`has_own_epoch`: has the transaction an epoch of its own (KIP-890)?"""
+        """`has_own_epoch` is true if the producer's epoch changes with every transaction
+        (KIP-890)."""
         self.replica = replica
         self.header = header
         self.error: ErrorCode | None = None
-        """The coordinator's answer."""
+        """This is the coordinator's verdict on the batch, or None until it has arrived."""
         self._last_batch = replica.last_batch_of(header.producer_id)
         self._has_own_epoch = has_own_epoch
         self._go_on = go_on
 
     def decide(self, error: ErrorCode) -> None:
-        """The coordinator has answered. If the transaction has ended here meanwhile, the answer was
-        about that one. Its epoch shows that too if each transaction has its own: then a marker of
-        the same epoch is of the transaction before."""
+        """Pass on the coordinator's verdict, unless a marker has ended the transaction in this
+        partition meanwhile.
+
+        The verdict was then about the ended transaction, and appending the batch would open one
+        that nobody ends. The check is unnecessary if each transaction has its own epoch: the epoch
+        then shows that the batch is late, and a marker with the batch's epoch belongs to the
+        previous transaction.
+        """
         producer_id, epoch = self.header.producer_id, self.header.producer_epoch
         ended = self.replica.last_batch_of(producer_id) != self._last_batch
         if error is ErrorCode.NONE and ended and not self._has_own_epoch:
@@ -60,30 +67,32 @@ class _Waiting:
 
 
 class WaitingBatches:
-    """All waiting batches of a broker. Those of a producer in one partition keep their order, and
-    its next ones wait, too."""
+    """This queues all of a broker's batches that wait for a transaction coordinator. A producer's
+    batches for one partition keep their order, so its later ones wait too."""
 
     def __init__(self) -> None:
         self._queues: dict[tuple[int, int], deque[_Waiting]] = {}
-        """By Raft group and producer id."""
+        """There is one queue for each partition's Raft group and producer id."""
 
     def __len__(self) -> int:
         return len(self._queues)
 
     def may_write(self, replica: Replica, header: BatchHeader) -> bool:
-        """Need this batch of a transaction not wait?"""
+        """Return whether a transactional batch can be appended at once: its transaction is open in
+        the partition, and no earlier batch waits."""
         return (
             replica.in_transaction(header.producer_id, header.producer_epoch)
             and (replica.group, header.producer_id) not in self._queues
         )
 
     def add(self, waiting: _Waiting) -> None:
-        """A batch waits until `answered`."""
+        """Queue a batch until `answered` is called for it and for all batches before it."""
         key = waiting.replica.group, waiting.header.producer_id
         self._queues.setdefault(key, deque()).append(waiting)
 
     def answered(self, waiting: _Waiting, error: ErrorCode) -> None:
-        """The coordinator's answer for a batch. It counts when the batches before it have one."""
+        """Record the coordinator's verdict on a batch, and release the batches at the head of its
+        queue that have one."""
         waiting.error = error
         key = waiting.replica.group, waiting.header.producer_id
         queue = self._queues[key]
@@ -95,7 +104,8 @@ class WaitingBatches:
 
 
 class TransactionalBatches:
-    """The waiting batches of one request."""
+    """This collects the batches of one Produce request that need admission, and asks the
+    transaction coordinator once for all."""
 
     __slots__ = ("_admission", "_all", "_producer", "_transactional_id", "_version", "_waiting")
 
@@ -114,14 +124,15 @@ class TransactionalBatches:
         self._waiting: list[_Waiting] = []
 
     def anew(self) -> TransactionalBatches:
-        """For a batch of the same request that comes after `ask`."""
+        """Return an empty collection for the same request, for a batch that becomes ready after
+        `ask` was called."""
         return TransactionalBatches(
             self._admission, self._all, self._transactional_id, self._version
         )
 
     def check(self, header: BatchHeader) -> None:
-        """Raise KafkaError if another batch of the request has another producer: clients do not do
-        that, and each producer would need a question of its own."""
+        """Raise KafkaError if the request's batches have different producers. Clients never send
+        that, and each producer would need its own call to the coordinator."""
         producer = Producer(header.producer_id, header.producer_epoch)
         if self._producer is None:
             self._producer = producer
@@ -132,8 +143,8 @@ class TransactionalBatches:
             )
 
     def check_first_sequence(self, replica: Replica, header: BatchHeader) -> None:
-        """Raise KafkaError unless a new producer begins at 0, if each of its transactions has an
-        epoch of its own: the batches before would be missing from the transaction."""
+        """Under KIP-890, raise KafkaError unless a producer that is new to the partition begins at
+        sequence 0. Otherwise its earlier batches would be missing from the transaction."""
         is_later = self._version >= ADDS_VERSION and header.base_sequence != 0
         if is_later and not replica.knows_producer(header.producer_id):
             raise KafkaError(
@@ -142,13 +153,14 @@ class TransactionalBatches:
             )
 
     def add(self, replica: Replica, header: BatchHeader, go_on: Continue) -> None:
-        """A batch waits: `go_on` gets the result after `ask`."""
+        """Queue a batch for admission. `go_on` gets the coordinator's verdict some time after
+        `ask`."""
         waiting = _Waiting(replica, header, self._version >= ADDS_VERSION, go_on)
         self._all.add(waiting)
         self._waiting.append(waiting)
 
     def ask(self) -> None:
-        """Ask the coordinator about all of them."""
+        """Ask the transaction coordinator to admit the partitions of all queued batches."""
         if self._producer is None or not self._waiting:
             return
         # a partition may have thousands of batches in a request

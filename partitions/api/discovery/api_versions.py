@@ -1,8 +1,9 @@
-"""ApiVersions (key 18): the APIs and versions that this broker serves.
+"""Handles ApiVersions (18), which lists the APIs and versions that this broker serves.
 
-Kafka's tools read the cluster's version from the feature `metadata.version`. Ours is the Kafka
-release whose APIs we have; nothing here depends on it. `group.version`, `share.version` and
-`streams.version` tell whether there are such groups. The cluster's own level is `quorate.version`.
+Kafka's tools read the cluster's version from the feature `metadata.version`. We report that of the
+Kafka release whose APIs we have, and nothing here depends on it. `group.version`, `share.version`
+and `streams.version` show whether those kinds of groups are available. The cluster's own feature
+level is `quorate.version`.
 """
 
 from __future__ import annotations
@@ -27,11 +28,12 @@ from partitions.wire.apikeys import OWN_KEYS_FROM, OWN_SOFTWARE
 
 _SOFTWARE_CHARACTERS_MAX = 256
 FEATURES_VERSION = 3
-"""First version with the client's name (KIP-511) and with features (KIP-584)."""
+"""From this version, ApiVersions has the client's name (KIP-511) and features (KIP-584)."""
 LEVEL_ZERO_VERSION = 4
-"""First version with features that begin at level 0: older Java clients fail on those."""
+"""From this version, ApiVersions may list features that begin at level 0. Older Java clients fail
+on those."""
 ROUTE_VERSION = 5
-"""First version in which the client may name the broker that it expects (KIP-1242)."""
+"""From this version of ApiVersions, the client may name the broker that it expects (KIP-1242)."""
 
 FIXED_FEATURES = (
     # Kafka's levels of 3.3-IV3, the lowest that Kafka 4 knows, and of 4.4-IV2.
@@ -39,18 +41,20 @@ FIXED_FEATURES = (
     # With 2, clients use the transactions of KIP-890.
     ("transaction.version", 0, 2),
 )
-"""(name, first level, last level). The last one is in force."""
+"""Each of these Kafka features is given by its name, first level and last level. The last level is
+always in force."""
 GROUP_FEATURES = {
     "group.version": (CONSUMER_GROUPS,),
     "share.version": (CONSUMER_GROUPS, DEAD_LETTERS),
     "streams.version": (STREAMS_GROUPS,),
 }
-"""The level of the cluster that each of a feature's levels needs, from 1 on."""
+"""For each of Kafka's group features, this lists the `quorate.version` that its levels 1, 2 and so
+on require."""
 NO_NODE = -1
 
 
 def kafka_features(cluster_level: int) -> dict[str, int]:
-    """The levels in force of Kafka's features."""
+    """Return the levels of Kafka's features that are in force at this `quorate.version`."""
     fixed = {name: last for name, _, last in FIXED_FEATURES}
     return fixed | {
         name: bisect_right(needs, cluster_level) for name, needs in GROUP_FEATURES.items()
@@ -58,7 +62,7 @@ def kafka_features(cluster_level: int) -> dict[str, int]:
 
 
 class VersionRange(NamedTuple):
-    """An API and the versions advertised for it, both ends included."""
+    """This is the range of versions that is advertised for one API, with both ends included."""
 
     key: int
     first: int
@@ -66,7 +70,8 @@ class VersionRange(NamedTuple):
 
 
 class VersionsHandler:
-    """Answers with the fixed list of the registry. Only our own client is told our own requests."""
+    """This handles ApiVersions with the fixed list of the API registry. Our own requests are listed
+    only to our own client."""
 
     __slots__ = ("_keys", "_with_own")
 
@@ -83,7 +88,8 @@ class VersionsHandler:
         context: RequestContext,
         request: schema.ApiVersionsRequest,
     ) -> schema.ApiVersionsResponse:
-        """The list of APIs; the client's name and version are checked as in KIP-511."""
+        """List the APIs and features, after validating the client's name and version as in
+        KIP-511."""
         for value in (request.client_software_name, request.client_software_version):
             if context.api_version >= FEATURES_VERSION and not _plausible(value):
                 raise KafkaError(
@@ -106,7 +112,8 @@ class VersionsHandler:
         )
 
     def unsupported(self) -> schema.ApiVersionsResponse:
-        """The body in version 0 for a client with a newer ApiVersions than ours (KIP-511)."""
+        """Build the response, to be sent in version 0, for a client whose ApiVersions is newer than
+        ours (KIP-511)."""
         own = [key for key in self._keys if key.api_key == wire.ApiKey.API_VERSIONS]
         return schema.ApiVersionsResponse(
             error_code=ErrorCode.UNSUPPORTED_VERSION.value, api_keys=own
@@ -128,7 +135,8 @@ _SUPPORTED = tuple(
 
 
 def _check_route(services: DiscoveryServices, request: schema.ApiVersionsRequest) -> None:
-    """Refuse a client that expects another broker: addresses may be reassigned."""
+    """Refuse a client that expects another broker, which happens when an address has been
+    reassigned."""
     if (request.cluster_id is None) != (request.node_id == NO_NODE):
         raise KafkaError(ErrorCode.INVALID_REQUEST, "cluster_id and node_id: give both or neither")
     meant = (request.cluster_id, request.node_id)
@@ -141,7 +149,8 @@ def _check_route(services: DiscoveryServices, request: schema.ApiVersionsRequest
 
 
 def _plausible(value: str) -> bool:
-    """Kafka's pattern: letters, digits, '-' and '.', not at either end."""
+    """Return whether a software name or version fits Kafka's pattern: letters and digits, with '-'
+    and '.' only inside."""
     if not 0 < len(value) <= _SOFTWARE_CHARACTERS_MAX or not value.isascii():
         return False
     inner = value.replace("-", "").replace(".", "")

@@ -1,4 +1,5 @@
-"""DescribeCluster (key 60): the brokers and the controller, for admin tools."""
+"""Handles DescribeCluster (60), which lists the brokers and the controller for administration
+tools."""
 
 from __future__ import annotations
 
@@ -10,13 +11,15 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.wire import describe_cluster as schema
 
 BROKERS, CONTROLLERS = 1, 2
-"""endpoint_type of requests to brokers, and to the controllers' own port (KIP-919)."""
+"""A request's `endpoint_type` is 1 if it is meant for a broker, and 2 for a controller's own port
+(KIP-919)."""
 
 
 def handle(
     services: DiscoveryServices, context: RequestContext, request: schema.DescribeClusterRequest
 ) -> schema.DescribeClusterResponse:
-    """The same brokers and controller as in Metadata."""
+    """Describe the brokers and the controller as Metadata does, adding fenced brokers if
+    requested."""
     if request.endpoint_type != BROKERS:
         is_known = request.endpoint_type == CONTROLLERS
         raise KafkaError(

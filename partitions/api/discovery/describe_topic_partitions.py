@@ -1,8 +1,8 @@
-"""DescribeTopicPartitions (key 75): the topics of Metadata, in pages.
+"""Handles DescribeTopicPartitions (75), which describes topics like Metadata, but in pages.
 
 Topics are sorted by name. A page has a limited number of partitions, and its cursor points to the
-next one. Kafka's eligible leader replicas do not apply: any replica that a majority elects has all
-acknowledged records, so both lists are empty.
+next one. Kafka's eligible leader replicas do not apply, because any replica that a majority elects
+has all acknowledged records. So both lists of them are empty.
 """
 
 from __future__ import annotations
@@ -29,7 +29,8 @@ def handle(
     context: RequestContext,
     request: schema.DescribeTopicPartitionsRequest,
 ) -> schema.DescribeTopicPartitionsResponse:
-    """The named topics, or all that the client may describe, from the cursor on."""
+    """Describe the named topics, or all that the client may describe, starting at the request's
+    cursor."""
     named = {topic.name for topic in request.topics}
     first_topic, first_partition = _start(request.cursor, named)
     page = _Page(services, context, request.response_partition_limit)
@@ -55,7 +56,8 @@ def _wanted(names: Iterable[str], first: str) -> list[str]:
 
 
 class _Page:
-    """A response under construction."""
+    """This builds one page of a DescribeTopicPartitions response, with the cursor of the next
+    page."""
 
     def __init__(self, services: DiscoveryServices, context: RequestContext, limit: int) -> None:
         self._services = services
@@ -67,7 +69,8 @@ class _Page:
         self.next_cursor: schema.Cursor | None = None
 
     def fill(self, names: list[str], first_topic: str, first_partition: int, named: bool) -> None:
-        """Add topics until the page is full; `named`: the client named them."""
+        """Add topics until the page is full. If the client has `named` them, those that it may not
+        describe get an error instead of being left out."""
         access = self._services.access
         may_see = access.may_access if named else access.is_allowed
         unfinished = self._services.unfinished_topics()
@@ -88,7 +91,8 @@ class _Page:
                 return
 
     def _missing(self, name: str) -> _Topic:
-        """With the authorized operations: they say whether the client may create it."""
+        """Build the result for an unknown topic. It includes the authorized operations, which show
+        whether the client may create it."""
         unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         answer = _failed(name, ErrorCode.INVALID_TOPIC_EXCEPTION if name_fault(name) else unknown)
         allowed = self._services.access.operations_on_topic(self._context, name)
@@ -96,7 +100,8 @@ class _Page:
         return answer
 
     def _add(self, topic: Topic, first: int) -> bool:
-        """Add the topic from partition `first` on; False if it does not fit completely."""
+        """Add the topic's partitions from `first` on, and return whether all of them fit into the
+        page."""
         end = min(len(topic.partitions), first + self._partitions_left)
         partitions = [self._partition(topic, number) for number in range(first, end)]
         self._partitions_left -= len(partitions)
@@ -146,7 +151,8 @@ def _failed(name: str, code: ErrorCode) -> _Topic:
 def refuse(
     context: RequestContext, request: schema.DescribeTopicPartitionsRequest, error: KafkaError
 ) -> schema.DescribeTopicPartitionsResponse:
-    """The error for every named topic, the only place for it."""
+    """Build a response in which every named topic has this error. There is no top-level error
+    code."""
     return schema.DescribeTopicPartitionsResponse(
         topics=[_failed(topic.name, error.code) for topic in request.topics], next_cursor=None
     )

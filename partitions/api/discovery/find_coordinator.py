@@ -1,9 +1,9 @@
-"""FindCoordinator (key 10): the broker that coordinates a consumer group or a transactional id, or
-that keeps the state of a partition of a share group.
+"""Handles FindCoordinator (10), which finds the coordinator of a group, a transactional id, or a
+share group's state for one partition.
 
-It is the leader of its partition of `__consumer_offsets`, `__transaction_state` or
-`__share_group_state`. The first request creates that topic. A leader beyond a network cut is
-guessed (`leader_guesses`).
+The coordinator is the leader of the key's partition of `__consumer_offsets`, `__transaction_state`
+or `__share_group_state`. The first request creates that topic. A leader on the other side of a
+network partition is guessed (`leader_guesses`).
 """
 
 from __future__ import annotations
@@ -26,18 +26,19 @@ from partitions.security import (
 from partitions.wire import find_coordinator as schema
 
 GROUP, TRANSACTION, SHARE = range(3)
-"""Values of key_type. The key of the last one has group, topic id and partition."""
+"""These are the values of `key_type`. A key of the type SHARE consists of group, topic id and
+partition."""
 KEYS_MAX = 10_000
 BATCH_VERSION = 4
-"""First version with several keys."""
+"""From this version, one FindCoordinator can have several keys."""
 _SHARE_KEY = re.compile(r".+:[\w-]{22}:\d{1,10}", re.ASCII | re.DOTALL)
 
 
 def handle(
     services: DiscoveryServices, context: RequestContext, request: schema.FindCoordinatorRequest
 ) -> Answer[schema.FindCoordinatorResponse]:
-    """Answer when the topic exists or cannot be created. It is created even if the client has
-    left."""
+    """Find the coordinators, once their internal topic exists or its creation has failed. The
+    creation continues if the client disconnects."""
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise KafkaError(
             ErrorCode.INVALID_REQUEST,
@@ -161,5 +162,5 @@ def _body(
 def refuse(
     context: RequestContext, request: schema.FindCoordinatorRequest, error: KafkaError
 ) -> schema.FindCoordinatorResponse:
-    """The error for every key."""
+    """Build a response in which every requested key has this error."""
     return _body(context, [_failed(key, error) for key in _keys(context, request)])

@@ -1,12 +1,16 @@
-"""Guesses the leaders of partitions whose majority is beyond a network cut.
+"""Guesses the leaders of Kafka partitions whose majority is on the other side of a network
+partition (a cut).
 
 Nothing crosses a cut, so a broker cannot know who leads on the other side. A client may reach both
-sides, but it asks one broker, and only dials leaders. So it is told one of the replicas over there.
-If that is wrong, the client gets NOT_LEADER_OR_FOLLOWER and asks again: the guesses take turns, the
-likeliest one for twice as long. A guess has no leader epoch: clients ignore an older one than they
-have seen, and the leader would refuse their fetches with it.
+sides, but it asks one broker, and connects only to leaders. So that broker names one of the
+replicas over there. If the guess is wrong, the client gets NOT_LEADER_OR_FOLLOWER and asks again.
+The guess changes every second: with the candidates 2 (the likeliest) and 3, it runs 2, 2, 3, 2, 2,
+3.
 
-A guess is never a broker whose process is known to have ended. Brokers do not act on guesses.
+A guess has no leader epoch, because clients ignore an epoch older than one they have seen, and the
+leader would refuse their fetches with it.
+
+A broker whose process is known to have exited is never guessed. Brokers do not act on guesses.
 """
 
 from __future__ import annotations
@@ -20,7 +24,8 @@ TURN_US = 1_000_000
 
 
 class LeaderGuesses:
-    """The guesses at one moment."""
+    """This guesses the leaders that this broker cannot reach. It is a snapshot of the connections
+    at one moment."""
 
     __slots__ = ("_services", "beyond", "turn")
 
@@ -34,11 +39,13 @@ class LeaderGuesses:
                 if not is_connected(broker.replica) and not has_ended(broker.replica)
             ]
         )
-        """The brokers that may be running beyond a cut."""
+        """These brokers are not connected to this one, but may be running behind a network
+        partition."""
         self.turn = services.reactor.now_us() // TURN_US if self.beyond else 0
 
     def candidates(self, partition: Partition) -> list[int]:
-        """The nodes that may lead beyond a cut, the likeliest first; none without a majority."""
+        """Return the unreachable brokers that may lead the partition, the likeliest first. The list
+        is empty unless they are a majority of its replicas."""
         if not self.beyond:
             return []
         for voters in (partition.former, partition.replicas):
@@ -49,8 +56,12 @@ class LeaderGuesses:
         return []
 
     def leader(self, partition: Partition, known: Leader | None) -> Leader | None:
-        """The leader to name. `known` is the last one that this broker has heard of, if that is
-        live. Without a controller, it does not learn when that changes beyond the cut."""
+        """Return the leader to report to clients: `known`, or a guess.
+
+        `known` is the last leader that this broker has heard of, if that one is live. Without a
+        controller, this broker does not learn of elections beyond the cut, so an unreachable
+        `known` is only the first guess.
+        """
         nodes = self.candidates(partition)
         if not nodes:
             return known

@@ -1,15 +1,17 @@
-"""Metadata (key 3): brokers, topics, partitions and their leaders, as of this broker's image.
+"""Handles Metadata (3), which lists brokers, topics, partitions and leaders from this broker's
+metadata image.
 
 Every leader is also in the response's list of brokers, with its address on the client's listener.
-Fenced brokers are omitted unless they lead, or may lead beyond a network cut (`leader_guesses`).
-`isr_nodes` lacks the `offline_replicas`, and those that are behind (`partitions.replicas.isr`).
+Fenced brokers are omitted unless they lead, or may lead behind a network partition
+(`leader_guesses`). `isr_nodes` leaves out the `offline_replicas`, and the replicas that are behind
+(`partitions.replicas.isr`).
 
-A topic that is requested repeatedly is answered once, as in Kafka.
+As in Kafka, a topic that is requested repeatedly gets one result.
 
-With auto.create.topics.enable, missing topics are created. As in Kafka the response does not wait
-for them: a topic is unknown until it can be used, and the client retries.
+With `auto.create.topics.enable`, missing topics are created. As in Kafka, the response does not
+wait for them: a topic is unknown until it can be used, and the client retries.
 
-Encoded bodies are cached until the image or the leaders change, because all clients of a cluster
+Encoded responses are cached until the image or the leaders change, because all clients of a cluster
 send the same requests.
 """
 
@@ -37,29 +39,31 @@ from raftlog.time_slices import slices
 
 NO_NODE = -1
 CACHED_NAMES_MAX = 100
-"""Requests that name more topics are not cached (requests for all topics are)."""
+"""A response is not cached if its request names more topics than this. Requests for all topics are
+cached."""
 PARTITIONS_PER_PASS = 2_000
-"""A response with more is made over several passes of the event loop."""
+"""A response with more partitions than this is built over several iterations of the event loop."""
 NO_ID = bytes(16)
 LISTENER_NOT_FOUND_VERSION = 6
 TOPIC_ID_VERSION = 12
-"""First version with requests by topic id (10 and 11 have the field, unused)."""
+"""From this version, Metadata can request topics by id. Versions 10 and 11 have the field, but do
+not use it."""
 
 _Broker = schema.MetadataResponseBroker
 _Topic = schema.MetadataResponseTopic
 _Wanted = schema.MetadataRequestTopic
 _Answer: TypeAlias = EncodedBody | CancellablePending[Any]
 AUTO_CREATE_MAX = 100
-"""Topics that one Metadata request may create."""
+"""One Metadata request creates at most this many topics."""
 
 
 def broker_list(image: MetadataImage, listener: str) -> dict[int, _Broker]:
-    """Live brokers that clients of `listener` can reach, by node id."""
+    """Return the unfenced brokers that clients of `listener` can reach, by broker id."""
     return reachable_brokers(image.unfenced(), listener)
 
 
 def reachable_brokers(candidates: Iterable[BrokerImage], listener: str) -> dict[int, _Broker]:
-    """The brokers of `candidates` with an address on `listener`, by node id."""
+    """Return those `candidates` that have an address on `listener`, by broker id."""
     brokers = {}
     for broker in candidates:
         address = endpoint(broker, listener)
@@ -74,12 +78,13 @@ def reachable_brokers(candidates: Iterable[BrokerImage], listener: str) -> dict[
 
 
 def controller_node(services: DiscoveryServices, brokers: Mapping[int, _Broker]) -> int:
-    """The controller shown to clients, for admin requests: one of `brokers`. Every broker forwards
-    these requests, so it is this one.
+    """Choose which of `brokers` to show to clients as the controller, to which they send
+    administration requests.
 
-    The client is connected to it, and refreshes its metadata when that connection breaks; not all
-    clients do so when they lose another one. Only a broker without a connection to any other one
-    names one of the others, which may have a controller.
+    Every broker forwards such requests, so it is normally this broker. The client is connected to
+    it, and refreshes its metadata when that connection breaks; not all clients do so when they lose
+    another connection. Only a broker that is cut off from all others names one of them, since they
+    may have a controller.
     """
     known = services.image().brokers
     others = [node for node in brokers if node != services.node_id]
@@ -90,7 +95,8 @@ def controller_node(services: DiscoveryServices, brokers: Mapping[int, _Broker])
 
 
 class _View:
-    """A response under construction: the image, and the brokers that it may name."""
+    """This builds one Metadata response from one image, and collects the brokers that the response
+    has to list."""
 
     __slots__ = (
         "_context",
@@ -113,7 +119,7 @@ class _View:
         unfinished: frozenset[str],
         operations: bool,
     ) -> None:
-        """`operations`: include the client's authorized operations on each topic."""
+        """With `operations`, each topic's result includes the client's authorized operations."""
         self._unfinished = unfinished
         self._operations = operations
         self._guesses = guesses
@@ -124,16 +130,17 @@ class _View:
         self.brokers = broker_list(self._image, context.listener)
         self._controller = controller_node(services, self.brokers)
         self._empty: list[tuple[Topic, list[schema.MetadataResponsePartition]]] = []
-        """The topics whose partitions are not added yet."""
+        """These topics are in the response, and `add_partitions` has yet to fill their lists of
+        partitions."""
 
     def allowed(self, name: str) -> bool:
-        """May the client describe the topic?"""
+        """Return whether the client may describe the topic."""
         return self._services.access.is_allowed(
             self._context, Operation.DESCRIBE, topic_resource(name)
         )
 
     def all_topics(self) -> Iterable[_Topic]:
-        """Every topic that the client may describe, sorted by name."""
+        """Return a result for every topic that the client may describe, sorted by name."""
         topics = [topic for name, topic in sorted(self._named()) if name not in self._unfinished]
         return (self.topic(topic) for topic in topics if self.allowed(topic.name))
 
@@ -141,7 +148,7 @@ class _View:
         return [(topic.name, topic) for topic in self._image.topics.values()]
 
     def asked(self, wanted: _Wanted) -> _Topic:
-        """The answer to one item of the request."""
+        """Return the result for one topic that the request names by name or id."""
         name = wanted.name
         if name is None or _is_by_id(wanted):
             return self._asked_by_id(wanted.topic_id)
@@ -174,7 +181,8 @@ class _View:
         return self.topic(topic)
 
     def topic(self, topic: Topic) -> _Topic:
-        """A topic that exists. It has no partitions before `add_partitions`."""
+        """Return the result for an existing topic. Its list of partitions stays empty until
+        `add_partitions` runs."""
         partitions: list[schema.MetadataResponsePartition] = []
         self._empty.append((topic, partitions))
         return _Topic(
@@ -187,7 +195,8 @@ class _View:
         )
 
     def add_partitions(self) -> Iterator[None]:
-        """Complete the topics. Yields after each partition."""
+        """Fill in the partitions of all topics, yielding after each so that the caller can
+        pause."""
         for topic, partitions in self._empty:
             for number, partition in enumerate(topic.partitions):
                 partitions.append(self._partition(number, partition))
@@ -212,13 +221,14 @@ class _View:
         )
 
     def _list_candidates(self, partition: Partition) -> None:
-        """Clients close their connections to brokers that are not listed."""
+        """List the partition's possible leaders among the brokers, because clients close their
+        connections to unlisted brokers."""
         nodes = [node for node in self._guesses.candidates(partition) if node not in self.brokers]
         unlisted = [self._image.brokers[node] for node in nodes]
         self.brokers.update(reachable_brokers(unlisted, self._context.listener))
 
     def _list_coordinators(self) -> None:
-        """Add the brokers that FindCoordinator may name."""
+        """List the unreachable brokers that FindCoordinator may guess as coordinators."""
         for name in sorted(INTERNAL_TOPICS):
             topic = self._image.topic(name)
             for partition in topic.partitions if topic is not None else ():
@@ -237,8 +247,8 @@ class _View:
         return ErrorCode.LEADER_NOT_AVAILABLE, NO_NODE, -1
 
     def response(self, topics: list[_Topic], operations: bool) -> schema.MetadataResponse:
-        """The whole body; `operations`: include the client's authorized operations on the
-        cluster."""
+        """Build the whole response. With `operations`, it includes the client's authorized
+        operations on the cluster."""
         if topics and self._guesses.beyond:
             self._list_coordinators()
         return schema.MetadataResponse(
@@ -253,7 +263,8 @@ class _View:
 
 
 class Operations(NamedTuple):
-    """The resources whose authorized operations are requested (KIP-430)."""
+    """This tells whether a Metadata request wants the authorized operations on topics and on the
+    cluster (KIP-430)."""
 
     topics: bool
     cluster: bool
@@ -262,7 +273,8 @@ class Operations(NamedTuple):
 def handle(
     services: DiscoveryServices, context: RequestContext, request: schema.MetadataRequest
 ) -> _Answer:
-    """Answer from the image, and create missing topics if the client may."""
+    """Handle Metadata from this broker's image, and start to create missing topics if the client
+    may."""
     wanted = _asked_topics(context, request)
     operations = Operations(
         request.include_topic_authorized_operations,
@@ -278,7 +290,8 @@ def handle(
 
 
 class Missing(NamedTuple):
-    """Requested topics that do not exist, by whether the client may create them."""
+    """This divides the requested topics that do not exist into those that the client may create and
+    those that it may not."""
 
     creatable: Sequence[str] = ()
     refused: frozenset[str] = frozenset()
@@ -290,7 +303,8 @@ def _to_create(
     request: schema.MetadataRequest,
     wanted: list[_Wanted] | None,
 ) -> Missing:
-    """The topics that this request is to create, without duplicates."""
+    """Determine which missing topics the request creates automatically, and for which the client
+    lacks the permission."""
     if not wanted or not request.allow_auto_topic_creation:
         return Missing()
     if not services.settings.auto_create_topics:
@@ -315,7 +329,8 @@ def _to_create(
 
 
 def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> list[_Wanted] | None:
-    """The requested items without duplicates; None for all topics (null, or empty in version 0)."""
+    """Return the requested topics without duplicates, or None for all topics (a null list, or an
+    empty one in version 0)."""
     topics = request.topics
     if topics is None or (context.api_version == 0 and not topics):
         return None
@@ -323,17 +338,19 @@ def _asked_topics(context: RequestContext, request: schema.MetadataRequest) -> l
 
 
 class _Question(NamedTuple):
-    """What a request asks for."""
+    """This holds what one Metadata request asks for, and finds its response in the cache or builds
+    it."""
 
     services: DiscoveryServices
     context: RequestContext
     wanted: list[_Wanted] | None
     operations: Operations
     refused: frozenset[str]
-    """Topics that do not exist, and that the client may not create."""
+    """These requested topics do not exist, and the client may not create them."""
 
     def answer(self) -> _Answer:
-        """At once, unless the response is large and has to be made."""
+        """Return the response at once, unless it is large and not cached. Then it is queued and
+        built in steps."""
         services, key = self.services, self._key()
         guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
         generation = self._generation(guesses, unfinished)
@@ -348,7 +365,8 @@ class _Question(NamedTuple):
         return self._encoded(generation, view.response(topics, self.operations.cluster))
 
     def _steps(self) -> Steps:
-        """The response has the image of the first step, and each partition's latest leader."""
+        """Build a large response in steps. It shows the image as of the first step, and each
+        partition's leader as of the step that adds it."""
         services = self.services
         guesses, unfinished = LeaderGuesses(services), services.unfinished_topics()
         generation = self._generation(guesses, unfinished)
@@ -402,7 +420,8 @@ class _Question(NamedTuple):
 
 
 def _is_by_id(item: _Wanted) -> bool:
-    """Java's client sends an empty name with an id."""
+    """Return whether a topic is requested by id. Java's client sends an empty name with the id, not
+    null."""
     return item.name is None or item.topic_id != NO_ID
 
 
@@ -421,7 +440,8 @@ def _failed(name: str | None, code: ErrorCode) -> _Topic:
 def refuse(
     context: RequestContext, request: schema.MetadataRequest, error: KafkaError
 ) -> schema.MetadataResponse:
-    """The error for every requested topic; a response for all topics cannot hold one."""
+    """Build a response with this error in every requested topic. A request for all topics has no
+    topic to carry it."""
     topics = [
         _Topic(error_code=error.code.value, name=item.name or "", topic_id=item.topic_id)
         for item in _asked_topics(context, request) or ()

@@ -1,4 +1,4 @@
-"""A cache of encoded Metadata responses, valid until the metadata changes."""
+"""Caches encoded Metadata responses until the metadata or the leaders change."""
 
 from __future__ import annotations
 
@@ -8,31 +8,39 @@ from partitions import wire
 from partitions.api.framework.context import EncodedBody
 
 ENTRIES_MAX = 64
-"""Distinct requests in the cache: versions times listeners times lists of topics."""
+"""The cache holds the responses to this many distinct requests, which differ in version, listener
+or list of topics."""
 ENTRY_BYTES_MAX = 4 * 1024 * 1024
 BYTES_MAX = 16 * 1024 * 1024
-"""Limit of all bodies together: a large cluster has more distinct requests than memory."""
+"""This limits all cached responses together, because in a large cluster they could exhaust the
+memory."""
 _HEAD_BYTES = 8
-"""The size and the correlation id, which the session writes."""
+"""A response begins with its size and correlation id, which are not cached because the session
+writes them."""
 
 
 def _throttle_at(version: int) -> int | None:
-    """`throttle_time_ms` is the first field since version 3; since version 9 it follows the tags of
-    the header, of which there are none: one byte."""
+    """Return the position of `throttle_time_ms` in an encoded body, or None before version 3.
+
+    It is the body's first field. From version 9, it follows one byte for the header's empty list of
+    tags.
+    """
     if version < 3:
         return None
     return 1 if version >= 9 else 0
 
 
 def encode(version: int, answer: wire.metadata.MetadataResponse) -> EncodedBody:
-    """A body that several requests can share."""
+    """Encode a Metadata response without its size and correlation id, so that several requests can
+    share it."""
     encoded = wire.encode_response(wire.ApiKey.METADATA, version, 0, answer)
     errors = wire.error_finder(wire.ApiKey.METADATA)(answer)
     return EncodedBody(b"".join(encoded)[_HEAD_BYTES:], errors, _throttle_at(version))
 
 
 class MetadataCache:
-    """One per broker. `generation` identifies the state from which the bodies are made."""
+    """This is a broker's cache of encoded Metadata responses. `generation` identifies the state
+    from which they were built, and a new one empties the cache."""
 
     __slots__ = ("_bodies", "_bytes", "_generation", "hits", "misses")
 
@@ -44,7 +52,7 @@ class MetadataCache:
         self.misses = 0
 
     def find(self, generation: Hashable, question: Hashable) -> EncodedBody | None:
-        """The body for `question`, if it is kept."""
+        """Return the cached response for the request key `question`, or None."""
         body = self._bodies.get(question) if generation == self._generation else None
         self.hits += body is not None
         return body
@@ -56,7 +64,8 @@ class MetadataCache:
         version: int,
         make: Callable[[], wire.metadata.MetadataResponse],
     ) -> EncodedBody:
-        """The body for `question` (which includes `version`), created if it is missing."""
+        """Return the cached response for the request key `question`, or encode and cache `make()`.
+        The key must include `version`."""
         if generation != self._generation:
             self._bodies.clear()
             self._bytes = 0

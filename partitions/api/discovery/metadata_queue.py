@@ -1,8 +1,9 @@
-"""Makes the Metadata responses that have many partitions: one at a time, over several passes.
+"""Builds Metadata responses with many partitions one at a time, over several iterations of the
+event loop.
 
-In one pass, a response with tens of thousands of partitions would take longer than an election
-time-out. Equal requests share a response, unless it was begun before they came: it might lack a
-topic that their client has just created.
+In one iteration, a response with tens of thousands of partitions would take longer than an election
+timeout. Equal requests share a response, unless it was begun before they arrived: it might then
+lack a topic that their client has just created.
 """
 
 from __future__ import annotations
@@ -16,7 +17,8 @@ from partitions.api.framework.context import CancellablePending, EncodedBody, Fa
 from raftlog.seams import Reactor
 
 PAUSE_US = 1_000
-"""Between two steps."""
+"""The queue pauses this long between two steps of building a response, so that other work can
+run."""
 Steps: TypeAlias = Generator[None, None, EncodedBody]
 
 
@@ -26,19 +28,21 @@ class _Job(NamedTuple):
 
 
 class MetadataQueue:
-    """One per broker."""
+    """This is a broker's queue of large Metadata responses, which are built one after the other."""
 
     __slots__ = ("_is_busy", "_waiting")
 
     def __init__(self) -> None:
         self._waiting: OrderedDict[Hashable, _Job] = OrderedDict()
-        """By question: the responses that are not begun."""
+        """These responses have not been begun yet. An equal request finds its job here by its key,
+        and joins it."""
         self._is_busy = False
 
     def add(
         self, reactor: Reactor, question: Hashable, steps: Steps
     ) -> CancellablePending[EncodedBody]:
-        """`steps` make the response to `question`, and yield where others may run."""
+        """Queue a response for the request key `question`. The generator `steps` builds it, and
+        yields wherever other work may run."""
         answer = CancellablePending[EncodedBody]()
         self._waiting.setdefault(question, _Job(steps, [])).answers.append(answer)
         if not self._is_busy:
@@ -60,7 +64,8 @@ class MetadataQueue:
 
 
 def _advance(job: _Job) -> bool:
-    """Take one step. Returns True if the job has ended, or all its clients have left."""
+    """Run one step of a job. Return True if the job is finished, or all its clients have
+    disconnected."""
     if all(answer.done for answer in job.answers):
         return True
     body: EncodedBody | FailedResponse

@@ -1,4 +1,4 @@
-"""What the handlers of discovery use of the broker."""
+"""Defines what Metadata, FindCoordinator and the other discovery handlers may use of the broker."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from partitions.coordinators.transactions.coordinators import TransactionCoordin
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DiscoveryServices(BaseServices):
-    """Where leaders and coordinators are."""
+    """This gives discovery handlers access to the leaders, the coordinators and the creation of
+    topics."""
 
     node_id: int
     cluster_id: str
@@ -33,6 +34,9 @@ class DiscoveryServices(BaseServices):
     metadata_queue: MetadataQueue = field(default_factory=MetadataQueue)
 
     def unfinished_topics(self) -> frozenset[str]:
-        """New topics count as unknown until they have leaders. Kafka lists them with leaders from
-        the start, and some clients give up on a partition without one."""
+        """Return the new topics that have no leaders yet, and are therefore reported as unknown.
+
+        Kafka lists new topics with leaders from the start, and some clients give up on a partition
+        without one.
+        """
         return frozenset([*self.auto_creation.making, *self.controller.electing()])

@@ -1,8 +1,17 @@
-"""Shared parts of the API handlers. They know no family of handlers.
+"""The parts that all API handlers share. Nothing here imports a family of handlers.
 
-`context` describes the request's client and the possible answers; `services` has what all families
-get, and the interfaces of the rest of the broker. `authorization` checks permissions, `leadership`
-finds the replica that may serve a request, `controller_calls` forwards requests to the controller,
-`gather` combines several answers in one response. `topic_patterns` matches names with a client's
-regular expression, which `re2_syntax` parses.
+context              the request's client, and the answers that a handler may return
+services             what all handlers get, and the interfaces of the rest of the broker
+authorization        checks permissions
+gather               combines results that arrive one by one into one response
+byte_budget          limits the memory of responses and long polls
+leadership           finds the replica that may serve a request
+leader_confirmation  confirms a doubtful leadership before a read
+leader_watch         waits for leaders to change
+leader_calls         calls a partition's leader on any broker
+controller_calls     forwards requests to the controller
+topic_creation       creates topics automatically
+coordinator_topic    creates the coordinators' internal topics
+topic_patterns       matches names against a client's regular expression
+re2_syntax           parses such an expression
 """

@@ -1,4 +1,4 @@
-"""Permission checks: every handler calls them before it accesses a resource."""
+"""Checks permissions. Every handler calls these checks before it accesses a resource."""
 
 from __future__ import annotations
 
@@ -28,7 +28,8 @@ REFUSALS: Final[Mapping[ResourceKind, ErrorCode]] = {
 }
 PLACE: Final = "check of rights"
 NOT_ASKED = -(2**31)
-"""In place of authorized operations."""
+"""A response has this value in place of the authorized operations if the client did not request
+them."""
 
 _CLUSTER_OPERATIONS = (
     Operation.CREATE,
@@ -60,14 +61,16 @@ _GROUP_OPERATIONS = (
 
 @dataclass(slots=True)
 class Access:
-    """Asks the authorizer, and records refusals in the audit log. A check that fails denies."""
+    """This asks the authorizer, and records refusals in the audit log. If a check raises an
+    exception, access is denied."""
 
     authorizer: Authorizer
     audit: AuditLog
     boundary: Boundary
 
     def is_allowed(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
-        """For responses that omit resources without permission, and for authorized operations."""
+        """Check a permission without logging a refusal. Use this to filter lists, and to compute
+        authorized operations."""
         try:
             return self.authorizer.authorize(context, operation, resource)
         except Exception as error:
@@ -77,7 +80,8 @@ class Access:
     def is_any_allowed(
         self, context: RequestContext, operation: Operation, kind: ResourceKind
     ) -> bool:
-        """Is the operation allowed on some resource of this kind?"""
+        """Return whether the client may perform the operation on at least one resource of this
+        kind."""
         try:
             return self.authorizer.authorize_any(context, operation, kind)
         except Exception as error:
@@ -85,15 +89,16 @@ class Access:
             return False
 
     def may_access(self, context: RequestContext, operation: Operation, resource: Resource) -> bool:
-        """For a resource that the client names: a refusal is logged."""
+        """Check a permission on a resource that the client has named, and record a refusal in the
+        audit log."""
         allowed = self.is_allowed(context, operation, resource)
         if not allowed:
             self.audit.refused(context, operation, resource)
         return allowed
 
     def require(self, context: RequestContext, operation: Operation, *resources: Resource) -> None:
-        """Raise the last resource's KafkaError unless the operation is allowed on one of them. The
-        refusal is logged."""
+        """Raise KafkaError unless the operation is allowed on at least one of the resources. The
+        error and the audit log refer to the last one."""
         for each in resources:
             if self.is_allowed(context, operation, each):
                 return
@@ -101,17 +106,18 @@ class Access:
         raise refusal(operation, resources[-1])
 
     def operations_on_cluster(self, context: RequestContext) -> int:
-        """The allowed operations as a bit field (KIP-430); 0 if the caller may not describe it."""
+        """Return the client's allowed operations on the cluster as a bit field (KIP-430), or 0 if
+        it may not describe the cluster."""
         if not self.is_allowed(context, Operation.DESCRIBE, CLUSTER):
             return 0
         return self._bits(context, CLUSTER, _CLUSTER_OPERATIONS)
 
     def operations_on_topic(self, context: RequestContext, name: str) -> int:
-        """The same for a topic."""
+        """Return the client's allowed operations on a topic as a bit field (KIP-430)."""
         return self._bits(context, topic_resource(name), _TOPIC_OPERATIONS)
 
     def operations_on_group(self, context: RequestContext, group_id: str) -> int:
-        """The same for a group."""
+        """Return the client's allowed operations on a group as a bit field (KIP-430)."""
         return self._bits(context, group_resource(group_id), _GROUP_OPERATIONS)
 
     def _bits(
@@ -122,8 +128,9 @@ class Access:
 
 
 def refusal(operation: Operation, resource: Resource) -> KafkaError:
-    """The error of a client without permission."""
+    """Build the authorization error for a client that may not perform the operation on the
+    resource."""
     kind = resource.kind
-    # without its name: a client that uses the id may not know it
+    # Leave out the resource's name: a client that used the topic's id may not know it.
     text = f"{operation.name} on this {kind.name.lower()} is not allowed"
     return KafkaError(REFUSALS[kind], text)

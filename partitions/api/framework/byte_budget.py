@@ -1,38 +1,45 @@
-"""A memory budget that many connections share."""
+"""Implements a memory budget that many client connections share."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
 ADDRESS_PARTS = 2
-"""One address should use at most this part of the limit."""
+"""The fair share of one client address is the budget's limit divided by this number."""
 OVERDRAFT_PARTS = 4
-"""The overdraft allowed beyond a limit, as a part of it."""
+"""A limit may be overdrawn by itself divided by this number."""
 NOBODY = ""
 
 
 class ByteBudget:
-    """Counts used bytes by address, and notifies waiting callers when there is space.
+    """This counts the bytes in use for each client address, and notifies waiting callers when there
+    is space.
 
-    `take` never fails: an existing response must be sent. Callers check `available` before they
-    create a large one, so the overdraft is at most one item per caller; when it reaches a quarter
-    of the limit, no more should be created (`is_full`). The same holds for each address with half
-    of the limit, so that one address cannot block the others.
+    `take` never fails, because a response that exists must be sent. Callers check `available`
+    before they create a large one, so the overdraft is at most one item for each caller. When the
+    overdraft reaches a quarter of the limit, no more should be created (`is_full`). The same rules
+    apply to each address with half of the limit, so that one address cannot block the others. With
+    a limit of 80 MB:
+
+    |               is_short   is_full
+    | in total      80 MB      100 MB
+    | one address   40 MB      50 MB
     """
 
     __slots__ = ("_crowding", "_held", "_waiting", "limit", "used")
 
     def __init__(self, limit: int) -> None:
-        """`limit` in bytes."""
+        """Create an unused budget of `limit` bytes."""
         self.limit = limit
         self.used = 0
         self._held: dict[str, int] = {}
         self._crowding: set[str] = set()
-        """Addresses that have reached their part of the limit."""
+        """These client addresses have reached their share of the limit."""
         self._waiting: dict[int, tuple[str, Callable[[], None]]] = {}
 
     def available(self, address: str) -> int:
-        """The free bytes that `address` may take; negative if overdrawn."""
+        """Return how many bytes `address` may still take. The result is negative if the budget is
+        overdrawn."""
         free = self.limit - self.used
         if address not in self._crowding:
             return free
@@ -41,22 +48,22 @@ class ByteBudget:
 
     @property
     def is_contended(self) -> bool:
-        """Is there an address without space?"""
+        """Return whether the budget is used up, in total or for any one client address."""
         return self.used >= self.limit or bool(self._crowding)
 
     def is_short(self, address: str) -> bool:
-        """Is there no space for `address`?"""
+        """Return whether the budget is used up, in total or for `address`."""
         return self.used >= self.limit or address in self._crowding
 
     def is_full(self, address: str) -> bool:
-        """Is the overdraft exhausted, in total or for `address`?"""
+        """Return whether even the overdraft is used up, in total or for `address`."""
         if self.used >= self.limit + self.limit // OVERDRAFT_PARTS:
             return True
         share = self.limit // ADDRESS_PARTS
         return address in self._crowding and self._held[address] >= share + share // OVERDRAFT_PARTS
 
     def take(self, size: int, address: str = NOBODY) -> None:
-        """Use `size` bytes for `address`."""
+        """Charge `size` bytes to `address`, even if that overdraws the budget."""
         self.used += size
         if address:
             held = self._held[address] = self._held.get(address, 0) + size
@@ -88,10 +95,10 @@ class ByteBudget:
             callback()
 
     def watch(self, callback: Callable[[], None], address: str = NOBODY) -> Callable[[], None]:
-        """Run `callback` once when there is space again, also for `address`; returns a function
-        that forgets it.
+        """Run `callback` once when there is space again, in total and for `address`. Return a
+        function that cancels the watch.
 
-        `callback` runs inside `release`: it should only schedule work.
+        `callback` runs inside `release`, so it should only schedule work.
         """
         key = id(callback)
         self._waiting[key] = (address, callback)

@@ -1,9 +1,10 @@
-"""The context of a request, and the possible answers of a handler.
+"""Defines the context of a request, and the answers that a handler may return.
 
-A handler is a function `(services, context, request) -> Answer[R]`. The answer is a response `R`,
-an `EncodedBody`, a Pending of one of these, or None when the client expects no response
-(Produce with acks=0). To refuse the whole request it raises KafkaError; to end the
-connection, CloseConnection. A callback that goes on with the request later is `guarded`.
+A handler is a function `(services, context, request) ->
+Answer[R]`. The answer is a response `R`, an `EncodedBody`, a `Pending` of one of these, or None if
+the client expects no response (Produce with acks=0). A handler raises KafkaError to refuse the
+whole request, and CloseConnection to close the connection. Any callback that continues the request
+later must be wrapped in `guarded`.
 """
 
 from __future__ import annotations
@@ -17,12 +18,12 @@ from partitions.security import Principal
 from raftlog.types import Buffer
 
 R = TypeVar("R")
-"""The type of a response."""
+"""This is the type of a handler's response."""
 P = ParamSpec("P")
 
 
 class RequestContext(NamedTuple):
-    """A request's connection, client and time."""
+    """This tells a handler who sent a request, over which connection, in which version and when."""
 
     principal: Principal
     listener: str
@@ -32,16 +33,17 @@ class RequestContext(NamedTuple):
     api_version: int
     connection_id: int
     sequence: int
-    """Number of the request on its connection, from 0."""
+    """This numbers the requests of one connection, starting at 0."""
     received_us: int
-    """Monotonic time at which the request was decoded."""
+    """This is the monotonic time at which the request was decoded."""
     on_fault: Callable[[int, Exception], None]
-    """Takes the API key and an unexpected exception to the boundary, and closes the connection."""
+    """Call this with the API key and an unexpected exception. It reports the exception to the
+    process's `Boundary`, and closes the connection."""
 
 
 def guarded(context: RequestContext, callback: Callable[P, None]) -> Callable[P, None]:
-    """`callback`, for the engine, a coordinator or a timer to call. Its exception ends the
-    request's connection, and does not reach them."""
+    """Wrap a request's callback before giving it to the engine, a coordinator or a timer. An
+    exception in it then closes the request's connection, and does not reach the caller."""
     return partial(_run_guarded, context, callback)
 
 
@@ -53,17 +55,18 @@ def _run_guarded(context: RequestContext, callback: Callable[..., None], *args: 
 
 
 class EncodedBody(NamedTuple):
-    """An encoded response, without its size and correlation id."""
+    """This is a response that is already encoded, except for its size and correlation id."""
 
     tail: Buffer
-    """Everything after the correlation id (response header tags included)."""
+    """These are all bytes after the correlation id, including the tags of the response header."""
     errors: Sequence[int] = ()
-    """The error codes in the body (`wire.error_finder`)."""
+    """These are the error codes in the body, as `wire.error_finder` has found them."""
     throttle_at: int | None = None
-    """The position of `throttle_time_ms`, an int32; None if the version has none."""
+    """This is the position of the int32 `throttle_time_ms` in `tail`, or None if the version lacks
+    the field."""
 
     def throttled(self, throttle_ms: int) -> EncodedBody:
-        """The same response with another `throttle_time_ms`."""
+        """Return a copy of the encoded response with another `throttle_time_ms`."""
         at = self.throttle_at
         if at is None:
             return self
@@ -72,7 +75,8 @@ class EncodedBody(NamedTuple):
 
 
 class FailedResponse:
-    """The result of a Pending whose answer failed: a bug or a broken disk."""
+    """A `Pending` resolves to this if building its response raised an exception, because of a bug
+    or a broken disk."""
 
     __slots__ = ("error",)
 
@@ -81,13 +85,14 @@ class FailedResponse:
 
 
 class CancellablePending(Pending[R | FailedResponse]):
-    """A Pending with resources (timers, watches) to release when the client has left."""
+    """This is a pending response with resources, such as timers and watches, that are released if
+    the client disconnects."""
 
     __slots__ = ()
 
     def resolve_with(self, make: Callable[[], R]) -> None:
-        """Resolve with `make()`, or with FailedResponse if it raises: the caller gets no
-        exception."""
+        """Resolve with `make()`, or with a `FailedResponse` if that raises an exception. The
+        exception does not reach the caller."""
         body: R | FailedResponse
         try:
             body = make()
@@ -96,12 +101,14 @@ class CancellablePending(Pending[R | FailedResponse]):
         self.resolve(body)
 
     def cancel(self) -> None:
-        """The answer is no longer needed; must not resolve. May be called after it was resolved."""
+        """Give up the response, because nobody needs it any more. Overrides must not resolve it,
+        and may be called after it was resolved."""
         self.done = True
 
 
 class CloseConnection(Exception):
-    """Close the connection instead of answering; the text is one sentence for the log."""
+    """A handler raises this to close the connection instead of responding. The text is one sentence
+    for the log."""
 
 
 Answer: TypeAlias = R | EncodedBody | Pending[R] | CancellablePending[R] | None

@@ -1,6 +1,7 @@
-"""Forwards a request's items to the controller and copies its reply into the answers.
+"""Forwards a request's items, such as topics or ACLs, to the controller, and copies its reply into
+their results.
 
-All that they change is recorded in the audit log, also if the client does not wait for it.
+Every change is recorded in the audit log, even if the client does not wait for it.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ QUOTA_MESSAGE = (
 
 
 class Result(Protocol):
-    """A response, or its part for one item, with the usual two fields of an error."""
+    """This is a response, or its part for one item, that has an error code and an error message."""
 
     error_code: int
     error_message: str | None
@@ -34,11 +35,17 @@ class Result(Protocol):
 
 A = TypeVar("A", bound=Result)
 Show = Callable[[A, Mapping[str, Any]], None]
-"""Writes the values of a successful outcome into its answer."""
+"""Such a function copies the values that the controller returned for a successful item into the
+item's result."""
 
 
 class RequestItems(Generic[A]):
-    """The answers of a request, in order, and the items among them for the controller."""
+    """This collects the results of a request's items in order, and the items that go to the
+    controller.
+
+    `answers` has every result. `open`, `asked` and `subjects` are parallel lists with the result,
+    the arguments and the audit text of each forwarded item.
+    """
 
     __slots__ = ("answers", "asked", "open", "subjects")
 
@@ -49,8 +56,8 @@ class RequestItems(Generic[A]):
         self.subjects: list[str] = []
 
     def ask(self, answer: A, item: dict[str, Any], subject: str) -> None:
-        """Add an item for the controller. `subject` says in the audit log what it changes: it must
-        not contain secrets."""
+        """Add an item to forward to the controller. `subject` describes the change for the audit
+        log, and must not contain secrets."""
         self.answers.append(answer)
         self.subjects.append(subject)
         self.open.append(answer)
@@ -62,7 +69,8 @@ class RequestItems(Generic[A]):
         self.answers.append(answer)
 
     def refuse_after(self, allowed: int, code: ErrorCode, message: str) -> None:
-        """Refuse all items for the controller but the first `allowed`."""
+        """Keep the first `allowed` items that were to be forwarded, and refuse the others with this
+        error."""
         for answer in self.open[allowed:]:
             fail(answer, code, message)
         for some in (self.open, self.asked, self.subjects):
@@ -70,22 +78,25 @@ class RequestItems(Generic[A]):
 
 
 def fail(answer: Result, code: ErrorCode, message: str | None) -> None:
-    """Write an error into an answer."""
+    """Write an error code and message into a response, or into its part for one item."""
     answer.error_code = code.value
     answer.error_message = message
 
 
 class Mutations(NamedTuple):
-    """For requests that create or delete partitions, which the client's quota may limit."""
+    """This describes how a request that creates or deletes partitions counts against the client's
+    `controller_mutation_rate`."""
 
     partitions: Callable[[Mapping[str, Any]], int]
-    """The number of partitions of an item."""
+    """This function returns how many partitions one item creates or deletes."""
     strict_since: int
-    """The first version whose clients know THROTTLING_QUOTA_EXCEEDED. Others only have to wait."""
+    """From this version of the request, clients know THROTTLING_QUOTA_EXCEEDED. Older ones are only
+    delayed."""
 
 
 class ControllerCall(CancellablePending[R], Generic[A, R]):
-    """Resolves with `body` when the controller has replied, or at the time-out."""
+    """This is the pending response to a forwarded request. It resolves with `body` when the
+    controller has replied, or at the timeout."""
 
     __slots__ = ("_body", "_items", "_record", "_show", "_timeout")
 
@@ -106,7 +117,8 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
         self._timeout = timeouts.add(when_us, self._expire)
 
     def limit(self, ask: Callable[[], None], allowed: int) -> None:
-        """Only `ask` for the items that the client's quota allows."""
+        """Refuse all but the first `allowed` items for exceeding the client's quota, and call `ask`
+        to forward any that remain."""
         if self.done:
             return
         self._items.refuse_after(allowed, ErrorCode.THROTTLING_QUOTA_EXCEEDED, QUOTA_MESSAGE)
@@ -117,12 +129,14 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
             self.resolve(self._body)
 
     def cancel(self) -> None:
-        """The client has left; the controller may still carry out the request."""
+        """Stop waiting, because the client has disconnected. The controller may still carry out the
+        request."""
         self._timeout.cancel()
         self.done = True
 
     def replied(self, reply: ControllerReply) -> None:
-        """The controller has replied, maybe too late for the client."""
+        """Record the controller's reply in the audit log, and respond unless the request has timed
+        out or was cancelled."""
         self._timeout.cancel()
         self._record(reply)
         if self.done:
@@ -151,7 +165,8 @@ class ControllerCall(CancellablePending[R], Generic[A, R]):
 
 @dataclass(frozen=True, slots=True)
 class ControllerCalls:
-    """Calls the controller for clients, within their quotas."""
+    """This forwards clients' requests to the controller, within their quotas of created and deleted
+    partitions."""
 
     reactor: Reactor
     timeouts: Timeouts
@@ -171,7 +186,8 @@ class ControllerCalls:
         show: Show[A] | None = None,
         mutations: Mutations | None = None,
     ) -> Answer[R]:
-        """Answer with `body` when the controller has replied; at once if no item is forwarded."""
+        """Send `items` to the controller, and respond with `body` once their results are filled in.
+        If no item is to be forwarded, respond at once."""
         if not items.asked:
             return body
         is_trial = extra.get("validate_only")
@@ -184,8 +200,8 @@ class ControllerCalls:
                 self.audit.changed(context, zip(items.subjects, names, strict=False))
 
         def ask() -> None:
-            # New partitions have half of the time to elect leaders: the client, whose time-out
-            # started earlier, must still receive the response.
+            # New partitions get half of the remaining time to elect leaders. The client's timeout
+            # started earlier, and it must still receive the response.
             due_us = (self.reactor.now_us() + when_us) // 2
             replied = guarded(context, call.replied)
             self.controller.call(operation, {"items": items.asked, **extra}, replied, due_us)
@@ -202,12 +218,12 @@ class ControllerCalls:
         return call
 
     def mutation_quota(self, context: RequestContext) -> Allowance | None:
-        """The client's quota of created and deleted partitions, if it has one."""
+        """Return the client's quota of created and deleted partitions, or None if it has none."""
         if not self.quotas.active:
             return None
         limits = self.quotas.of(context.principal.name, context.client_id, self.reactor.now_us())
         return None if limits is None else limits.mutations
 
     def default_partitions(self) -> int:
-        """The number of partitions of a new topic for which the client gives none."""
+        """Return `num.partitions`, the size of a new topic for which the client specifies none."""
         return int(self.configs.of_broker()["num.partitions"].text or 1)

@@ -1,4 +1,4 @@
-"""Creation of the internal topics of coordinators, at the first request for one."""
+"""Creates the internal topics of the coordinators, when a coordinator is first requested."""
 
 from __future__ import annotations
 
@@ -14,12 +14,14 @@ from partitions.api.framework.topic_creation import TopicCreation, new_topic
 from partitions.internal_topics import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 KEEP_ALL = {"retention.ms": "-1", "retention.bytes": "-1"}
-"""For brokers of earlier releases, which do not compact these topics."""
+"""These settings disable retention, for brokers of earlier releases, which do not compact the
+coordinators' topics."""
 WAITING_MAX = 10_000
 
 
 class CoordinatorTopic:
-    """One of each kind per broker. Concurrent requests create the topic once."""
+    """This creates one internal topic of coordinators on demand, only once even for concurrent
+    requests."""
 
     def __init__(
         self,
@@ -30,7 +32,8 @@ class CoordinatorTopic:
         image: Callable[[], MetadataImage],
         calls: ControllerCalls,
     ) -> None:
-        """The names of the settings of its size begin with `prefix`."""
+        """`prefix` begins the names of the settings for the topic's size, such as `offsets.topic`.
+        `users` names what needs the topic, for the log."""
         self._name, self._prefix = name, prefix
         self._live = live
         self._image = image
@@ -43,7 +46,8 @@ class CoordinatorTopic:
         )
 
     def ensure(self, done: Callable[[], None]) -> None:
-        """Call `done` when the topic exists or could not be created: at once or later."""
+        """Create the topic if necessary, and call `done`, at once or later, when it exists or could
+        not be created."""
         exists = self._image().topic(self._name) is not None
         if exists or len(self._waiting) >= WAITING_MAX:
             done()
@@ -68,7 +72,8 @@ class CoordinatorTopic:
 
 
 class CoordinatorTopics(NamedTuple):
-    """All of them, in the order of FindCoordinator's key types."""
+    """This holds the creators of the three coordinator topics, in the order of FindCoordinator's
+    key types."""
 
     offsets: CoordinatorTopic
     transactions: CoordinatorTopic
@@ -78,7 +83,7 @@ class CoordinatorTopics(NamedTuple):
     def of(
         cls, live: LiveSettings, image: Callable[[], MetadataImage], calls: ControllerCalls
     ) -> CoordinatorTopics:
-        """Those of one broker."""
+        """Set up the creators of the three coordinator topics for one broker."""
         topic = partial(CoordinatorTopic, live=live, image=image, calls=calls)
         return cls(
             offsets=topic(CONSUMER_OFFSETS, "consumer groups", "offsets.topic"),

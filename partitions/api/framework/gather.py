@@ -1,8 +1,8 @@
-"""Combines several answers, which arrive one by one, in one response.
+"""Combines the results of a request's parts, which arrive one by one, into one response.
 
-The response body is built at the start, with REQUEST_TIMED_OUT in each part. An answer overwrites
-its part. The body is sent after the last answer or at the time-out; unfinished parts are correct
-then.
+The handler builds the whole response first, with REQUEST_TIMED_OUT or a similar error in each part.
+Each result overwrites its part. The response is sent after the last result or at the timeout, when
+the unfinished parts already have the right error.
 """
 
 from __future__ import annotations
@@ -14,24 +14,25 @@ from partitions.api.framework.context import Answer, CancellablePending, R, Requ
 from raftlog.timeouts import Timeout, Timeouts
 
 TIMEOUT_MS_MAX = 120_000
-"""Upper limit of a client's time-out."""
+"""A longer timeout in a client's request is reduced to this."""
 AT_ONCE_MS = 500
-"""The actual time-out of writes with a time-out of 0. Clients expect a result, since a Kafka broker
-writes before it checks the time. Here a commit has to come first."""
+"""This is the actual timeout of a write that requests a timeout of 0. Clients expect a result even
+then, because a Kafka broker writes before it checks the time, but here the commit has to come
+first."""
 
 
 def write_due_us(context: RequestContext, timeout_ms: int) -> int:
-    """The deadline of a write with the time-out `timeout_ms`."""
+    """Return the deadline for a write request whose client has set the timeout `timeout_ms`."""
     if timeout_ms <= 0:
         timeout_ms = AT_ONCE_MS
     return context.received_us + 1000 * min(timeout_ms, TIMEOUT_MS_MAX)
 
 
 class Gather(CancellablePending[R]):
-    """Counts parts: call `expect` per part, `start` once, and `arrived` per part, in any order.
+    """This is a pending response that counts its unfinished parts.
 
-    A part may arrive before `start`; a Gather that is never started (its handler failed) ignores
-    all parts.
+    Call `expect` and `arrived` once for each part, and `start` once. A part may arrive before
+    `start`. A Gather that is never started, because its handler failed, ignores all parts.
     """
 
     __slots__ = ("_finish", "_timeout", "_missing")
@@ -43,12 +44,12 @@ class Gather(CancellablePending[R]):
         self._missing = 0
 
     def expect(self) -> None:
-        """One more part will arrive."""
+        """Count one more part that the response has to wait for."""
         self._missing += 1
 
     def start(self, body: R, timeouts: Timeouts, when_us: int) -> Answer[R]:
-        """The answer: `body` if no part is missing, else this Pending, with a deadline at
-        `when_us`."""
+        """Return `body` if no part is missing. Otherwise return this object, which resolves with
+        `body` at the latest at `when_us`."""
         if self._missing == 0:
             return self.finish(body)
         self._finish = partial(self.finish, body)
@@ -56,18 +57,19 @@ class Gather(CancellablePending[R]):
         return self
 
     def arrived(self) -> None:
-        """One part is finished; call exactly once per part, after writing it."""
+        """Count one part as finished. Call this exactly once for each part, after writing its
+        result."""
         self._missing -= 1
         if self._missing == 0 and self._timeout is not None and not self.done:
             self._timeout.cancel()
             self._complete()
 
     def finish(self, body: R) -> R:
-        """The body to send; subclasses may complete it."""
+        """Return the response to send. Subclasses override this to complete it."""
         return body
 
     def cancel(self) -> None:
-        """Cancel the time-out; late parts are ignored."""
+        """Cancel the timeout, and ignore the parts that still arrive."""
         if self._timeout is not None:
             self._timeout.cancel()
         self._finish = None

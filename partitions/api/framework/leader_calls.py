@@ -1,4 +1,4 @@
-"""Calls to the leader of a partition, on whichever broker it is.
+"""Calls an operation on the leader of a partition, whichever broker that is.
 
 operation  [topic id, *arguments]  ->  [error, message, *results]
 """
@@ -19,14 +19,15 @@ from raftlog.types import ReplicaId
 
 BATCH_BYTES_MAX: Final = FRAME_BYTES_MAX - 1024
 APPEND: Final = tuple_of(topic_id=Id(16), partition=Int(0, 2**31 - 1), batch=Bytes(BATCH_BYTES_MAX))
-"""The arguments of an operation that appends a batch."""
+"""This is the schema of the arguments of an operation that appends a batch."""
 
 Reply = Callable[[Sequence[int] | KafkaError], None]
-"""It gets an operation's results, or its error."""
+"""Such a callback receives the results of an operation on a leader, or its error."""
 
 
 class LeaderOperation:
-    """Both ends of one operation. There are no retries: only the caller knows if they are safe."""
+    """This is both the caller and the server of one operation on partition leaders. It never
+    retries, because only its user knows whether that is safe."""
 
     def __init__(
         self,
@@ -39,8 +40,8 @@ class LeaderOperation:
         timeout_us: int,
         serve: Callable[..., None],
     ) -> None:
-        """`serve(reply, topic_id, *arguments)` runs on the leader, and may raise KafkaError instead
-        of replying. `results` names the numbers that it replies."""
+        """Register the operation. `serve(reply, topic_id, *arguments)` runs on the leader, and may
+        raise KafkaError instead of replying. `results` names the integers in its reply."""
         self._name = name
         self._rpc = rpc
         self._leadership = leadership
@@ -60,8 +61,8 @@ class LeaderOperation:
         return leader.node
 
     def call(self, topic: Topic, partition: int, arguments: Sequence[object], done: Reply) -> None:
-        """`done` is called once, at once or within the time limit. After an error, the operation
-        may still take effect."""
+        """Run the operation on the partition's leader, and call `done` once, immediately or within
+        the timeout. After an error, the operation may still take effect."""
 
         def answered(answer: RpcAnswer) -> None:
             failure = (ErrorCode.LEADER_NOT_AVAILABLE, answer.message)

@@ -1,12 +1,14 @@
-"""Reads from a leader without recent contact to a majority: it confirms its leadership first.
+"""Confirms the leadership of replicas that have not heard from a majority lately, before they serve
+a read.
 
-Such a leader may have been replaced without noticing: partitioned, or paused for a while. A client
+Such a leader may have been deposed without noticing, because it was partitioned or paused. A client
 that comes from the next leader would see the high watermark go back. `Partitions.unheard` finds
 these replicas by the clock, and costs nothing during normal operation.
 
-A few replicas ask their voters. Many first wait for the heartbeats between the brokers, which prove
-the same for all of them. Heartbeats are usually late because a broker is busy, and messages for
-hundreds of partitions in each request would keep them late for good.
+If there are few such replicas, each asks its voters. If there are many, they first wait for the
+heartbeats between the brokers, which prove the same for all of them. Heartbeats are usually late
+because a broker is busy, and messages for hundreds of partitions in each request would keep them
+late for good.
 """
 
 from __future__ import annotations
@@ -22,7 +24,8 @@ from raftlog.thresholds import threshold
 
 CONFIRMED_AT_ONCE_MAX = threshold(64, tiny=(4,))
 HEARTBEATS_US, LOOK_US = 1_000_000, 50_000
-"""More replicas wait at most so long for the heartbeats, and look for them at this interval."""
+"""More than `CONFIRMED_AT_ONCE_MAX` replicas wait up to `HEARTBEATS_US` for the brokers'
+heartbeats, and check for them every `LOOK_US`."""
 
 
 def confirm(
@@ -31,8 +34,8 @@ def confirm(
     replicas: list[Replica],
     on_done: Callable[[set[int]], None],
 ) -> None:
-    """`on_done` runs once, later, with the groups of the replicas that are not confirmed as
-    leaders. A leader without answers gives up after an election time-out."""
+    """Confirm that the replicas still lead. `on_done` runs once, later, with the Raft groups for
+    which that failed. A leader that gets no replies gives up after an election timeout."""
     if len(replicas) <= CONFIRMED_AT_ONCE_MAX:
         _ask_voters(replicas, set(), on_done)
     else:
@@ -81,7 +84,8 @@ def _ask_voters(
 
 
 def not_confirmed() -> KafkaError:
-    """The error for partitions whose leader is not confirmed."""
+    """Build the error for a partition whose leadership on this broker was not confirmed by a
+    majority."""
     return KafkaError(
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
         "a majority of the replicas does not confirm that this broker leads; refresh the metadata",

@@ -1,4 +1,4 @@
-"""Waits for changes of leaders."""
+"""Lets a handler wait until the leader of any partition changes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from raftlog.seams import Reactor, Timer
 
 
 class LeaderWatch:
-    """Runs a callback once: when leaders have changed, or at a deadline."""
+    """This runs a callback when any partition's leader changes, or at a deadline. The callback must
+    call `stop` or `until`, to cancel whichever of the two has not happened."""
 
     __slots__ = ("_forget", "_partitions", "_reactor", "_timer")
 
@@ -20,14 +21,17 @@ class LeaderWatch:
         self._timer: Timer | None = None
 
     def until(self, when_us: int, callback: Callable[[], None]) -> None:
-        """Run `callback` at the next change, at the latest at `when_us`. It is only kept meanwhile,
-        or every request would be a cycle for the garbage collector."""
+        """Run `callback` at the next change of leaders, at the latest at `when_us`.
+
+        The callback is referenced only during the wait, or every request would leave a cycle for
+        the garbage collector.
+        """
         self.stop()
         self._forget = self._partitions.leader_changes.add(callback)
         self._timer = self._reactor.call_at(when_us, callback)
 
     def stop(self) -> None:
-        """Stop waiting; no effect if it does not wait."""
+        """Cancel the watch and its timer, if there is one."""
         if self._forget is not None and self._timer is not None:
             self._forget()
             self._timer.cancel()

@@ -17,21 +17,23 @@ from raftlog.types import ReplicaId
 
 NO_EPOCH = -1
 KAFKAS_FIRST_EPOCH = 0
-"""Leader epochs are Raft terms, and begin at 1. Some clients send 0 whenever they know none, which
-works on Kafka until the first election. So it is never compared with a partition's epoch."""
+"""Some clients send the leader epoch 0 whenever they know none, which works on Kafka until the
+first election. Our epochs are Raft terms and begin at 1, so 0 is never compared with a partition's
+epoch."""
 UNCHECKED_EPOCHS = (NO_EPOCH, KAFKAS_FIRST_EPOCH)
 _E_co = TypeVar("_E_co", covariant=True)
 
 
 class NodeEndpoint(Protocol[_E_co]):
-    """The class of that name in one of the schemas."""
+    """This stands for the constructor of `NodeEndpoint`, of which several responses have their own
+    class."""
 
     def __call__(self, *, node_id: int, host: str, port: int, rack: str | None) -> _E_co: ...
 
 
 def asked_topic(image: MetadataImage, name: str, topic_id: bytes | None) -> Topic | None:
-    """The requested topic, by id in versions with ids (else `topic_id` is None); None if the name
-    is unknown. Raises KafkaError UNKNOWN_TOPIC_ID."""
+    """Look up a requested topic by id or, if `topic_id` is None, by name. An unknown name returns
+    None, and an unknown id raises UNKNOWN_TOPIC_ID."""
     if topic_id is None:
         return image.topic(name)
     topic = image.topics.get(topic_id)
@@ -41,21 +43,23 @@ def asked_topic(image: MetadataImage, name: str, topic_id: bytes | None) -> Topi
 
 
 class PartitionState(NamedTuple):
-    """A partition's state for descriptions."""
+    """This is a partition's state as Metadata and other descriptions report it to clients."""
 
     nodes: tuple[int, ...]
-    """Nodes of its replicas, the preferred leader first."""
+    """These are the brokers with a replica of the partition, the preferred leader first."""
     offline: frozenset[int]
-    """Nodes of replicas that are offline, on brokers that are down, or lost with a data directory
-    that their broker has replaced."""
+    """These brokers are down, or their replica is offline or was lost with a replaced data
+    directory."""
     leader: Leader | None
-    """None if there is no active leader, as far as known."""
+    """This is None if this broker knows no live leader of the partition."""
     in_sync: list[int]
-    """Kafka's `isr`. A replica that a reassignment adds enters when that is complete."""
+    """This is Kafka's `isr`. A replica that a reassignment adds is listed once the reassignment is
+    complete, or if it leads."""
 
 
 def endpoint(broker: BrokerImage, listener: str) -> AdvertisedListener | None:
-    """The broker's advertised address on the named listener."""
+    """Return the broker's advertised address on the named listener, or None if it lacks that
+    listener."""
     for candidate in broker.registration.listeners:
         if candidate.name == listener:
             return candidate
@@ -64,7 +68,8 @@ def endpoint(broker: BrokerImage, listener: str) -> AdvertisedListener | None:
 
 @dataclass(frozen=True, slots=True)
 class PartitionLeadership:
-    """The leaders and replicas of partitions, as clients are told about them."""
+    """This looks up the leaders and replicas of partitions, to serve clients and to direct them to
+    the right broker."""
 
     _node_id: int
     _image: Callable[[], MetadataImage]
@@ -73,12 +78,12 @@ class PartitionLeadership:
     def leading_replica(
         self, topic: Topic | None, number: int, known_epoch: int = NO_EPOCH
     ) -> Replica:
-        """This broker's replica of partition `number`, if it leads.
+        """Return this broker's replica of partition `number`, if it is the leader.
 
-        `known_epoch` is the leader epoch known to the client (KIP-320), or in UNCHECKED_EPOCHS.
-        Raises KafkaError UNKNOWN_TOPIC_OR_PARTITION, NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR
-        (this broker's replica is offline), FENCED_LEADER_EPOCH (the client is behind) or
-        UNKNOWN_LEADER_EPOCH (this broker is behind).
+        `known_epoch` is the leader epoch known to the client (KIP-320), or one of
+        `UNCHECKED_EPOCHS`. Raise KafkaError with UNKNOWN_TOPIC_OR_PARTITION,
+        NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR (this broker's replica is offline),
+        FENCED_LEADER_EPOCH (the client is behind) or UNKNOWN_LEADER_EPOCH (this broker is behind).
         """
         if topic is None or not 0 <= number < len(topic.partitions):
             raise _unknown(topic, number)
@@ -97,8 +102,8 @@ class PartitionLeadership:
     def readable_replica(
         self, topic: Topic | None, number: int, known_epoch: int = NO_EPOCH
     ) -> Replica:
-        """This broker's replica of partition `number`, if it leads or follows a known leader
-        (KIP-392). Raises the same errors as `leading_replica`."""
+        """Return this broker's replica of partition `number`, if it leads or follows a known leader
+        (KIP-392). Raise the same errors as `leading_replica`."""
         replica = None if topic is None else self._partitions.replica(topic.topic_id, number)
         epoch = None if replica is None or replica.is_leader else replica.followed_epoch
         if topic is None or replica is None or epoch is None:
@@ -110,9 +115,12 @@ class PartitionLeadership:
     def replica_in_rack(
         self, listener: str, rack: str, replica: Replica, offset: int
     ) -> int | None:
-        """The node from which a consumer in `rack` should read the partition that `replica` leads,
-        from `offset` on; None: this one. Like Kafka's RackAwareReplicaSelector: the leader if it is
-        in the rack, else the most up-to-date replica there, if there is one."""
+        """Return the broker from which a consumer in `rack` should read from `offset` on, or None
+        for this broker, whose `replica` leads.
+
+        Like Kafka's RackAwareReplicaSelector, choose the leader if it is in the rack, and otherwise
+        the most up-to-date replica there, if any.
+        """
         if not replica.log_start_offset <= offset <= replica.high_watermark:
             return None  # only the leader decides
         brokers = self._image().brokers
@@ -128,7 +136,8 @@ class PartitionLeadership:
         return None
 
     def current_leader(self, topic: Topic | None, number: int) -> Leader | None:
-        """The partition's leader, by this broker's own replica or by the leader table."""
+        """Return the partition's leader according to this broker's own replica, or else the leader
+        table. Return None if it is unknown."""
         if topic is None or not 0 <= number < len(topic.partitions):
             return None
         replica = self._partitions.replica(topic.topic_id, number)
@@ -137,19 +146,20 @@ class PartitionLeadership:
         return self._partitions.leader(topic.partitions[number].group)
 
     def is_live(self, broker: BrokerImage) -> bool:
-        """Is the broker connected to the controller, or to this broker? Followers and clients may
-        reach a broker that the controller does not reach."""
+        """Return whether the broker is connected to the controller or to this broker. Followers and
+        clients may reach a broker that the controller cannot."""
         return not broker.fenced or self._partitions.is_connected(broker.replica)
 
     def live_replicas(self) -> dict[int, ReplicaId]:
-        """The live brokers' replica ids, by node."""
+        """Return the replica id of each live broker, by broker id."""
         brokers = self._image().brokers.values()
         return {broker.node: broker.replica for broker in brokers if self.is_live(broker)}
 
     def partition_state(
         self, live: Mapping[int, ReplicaId], partition: Partition
     ) -> PartitionState:
-        """The state of a partition as known to this broker; `live` is from `live_replicas`."""
+        """Return the state of a partition as this broker knows it. `live` is the result of
+        `live_replicas`."""
         is_offline, group = self._partitions.is_offline, partition.group
         replicas = partition.replicas + partition.removing
         offline = frozenset(
@@ -173,7 +183,8 @@ class PartitionLeadership:
     def reachable(
         self, node: int, listener: str
     ) -> tuple[BrokerImage, AdvertisedListener] | tuple[None, None]:
-        """The live broker `node` and its address for clients of `listener`."""
+        """Return the broker `node` and its address on `listener`, or two Nones if it is not live or
+        lacks the listener."""
         broker = self._image().brokers.get(node)
         if broker is None or not self.is_live(broker):
             return None, None
@@ -183,7 +194,8 @@ class PartitionLeadership:
     def node_endpoints(
         self, make: NodeEndpoint[_E_co], listener: str, nodes: Iterable[int]
     ) -> list[_E_co]:
-        """The address (KIP-951) of each of these nodes that clients can reach."""
+        """Return the addresses of those `nodes` that clients can reach, for a response that names
+        new leaders (KIP-951)."""
         found = []
         for node in nodes:
             broker, address = self.reachable(node, listener)

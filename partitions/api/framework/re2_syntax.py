@@ -1,6 +1,7 @@
-"""Reads regular expressions in the syntax of RE2, as Kafka's library RE2/J does.
+"""Parses regular expressions in the syntax of RE2, as Kafka's library RE2/J does.
 
-They are only matched with known names, so a class is the set of its characters in their alphabet.
+The expressions are matched only against names that are known beforehand. So a character class is
+represented as the set of its characters within the alphabet of those names.
 """
 
 from __future__ import annotations
@@ -13,29 +14,30 @@ from dataclasses import dataclass, field
 from typing import Final
 
 ALPHABET: Final = frozenset(string.ascii_letters + string.digits + "._-")
-"""That of topics."""
+"""These are the characters that a topic's name may contain."""
 WORD: Final = ALPHABET - {".", "-"}
 REPETITIONS_MAX: Final = 1000
-"""In one pair of braces."""
+"""This is the largest count that a repetition such as `x{2,5}` may have."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Sequence:
-    """One item after the other."""
+    """This node of a regular expression matches its items one after the other."""
 
     items: list[Node]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Alternatives:
-    """Any of the items."""
+    """This node of a regular expression matches any one of its items."""
 
     items: list[Node]
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Repetition:
-    """An item several times; `most` is None without a limit."""
+    """This node of a regular expression matches its item `least` to `most` times. `most` is None if
+    there is no limit."""
 
     item: Node
     least: int
@@ -43,7 +45,8 @@ class Repetition:
 
 
 Node = frozenset[str] | str | Sequence | Alternatives | Repetition
-"""A set is one of its characters. A text is an assertion, by the letter of its escape: AzbB."""
+"""In a parsed expression, a set matches one of its characters. A string is an assertion, named by
+the letter of its escape: A, z, b or B."""
 
 _LETTERS: Final = frozenset(string.ascii_letters)
 _NONE: Final = frozenset[str]()
@@ -65,10 +68,10 @@ _POSIX: Final = {
     "xdigit": frozenset(string.hexdigits),
 }
 _SCRIPTS: Final = {"Latin": _LETTERS, "Common": _POSIX["ascii"] - _LETTERS}
-"""Their characters in ASCII."""
+"""This has the ASCII characters of the only two Unicode scripts that contain any."""
 _CATEGORY: Final = re.compile(r"C[cfos]?|L[lmotu]?|M[cen]?|N[dlo]?|P[cdefios]?|S[ckmo]?|Z[lps]?")
 _FOLDED: Final = {"\u017f": "s", "\u212a": "k"}
-"""Other characters that are a letter of ASCII if case is ignored."""
+"""These characters outside ASCII equal an ASCII letter if case is ignored."""
 _CONTROLS: Final = dict(zip("afnrtv", "\a\f\n\r\t\v", strict=True))
 _OPERATORS: Final = {"*": (0, None), "+": (1, None), "?": (0, 1)}
 
@@ -86,14 +89,16 @@ _CHARACTER: Final = re.compile(
 
 
 def parse(pattern: str, alphabet: frozenset[str] = ALPHABET) -> tuple[Node, set[frozenset[str]]]:
-    """The expression, and all sets of characters in it. Raises ValueError."""
+    """Parse a pattern, and return its tree and all character sets in it. Raise ValueError if it is
+    invalid."""
     parser = _Parser(pattern, alphabet)
     return parser.parse(), parser.sets
 
 
 @dataclass(slots=True)
 class _Group:
-    """A group whose end has not been read."""
+    """This is a parenthesized group of the pattern whose closing parenthesis has not been read
+    yet."""
 
     ignores_case: bool
     alternatives: list[list[Node]] = field(default_factory=lambda: [[]])
@@ -142,7 +147,7 @@ class _Parser:
         return ValueError(f"RE2's syntax does not have {self._text[self._at : self._at + 4]!r}")
 
     def _items(self) -> list[Node]:
-        """Read what is not a repetition."""
+        """Parse the next element of the pattern, which must not be a repetition operator."""
         if self._text[self._at] in "(|)":
             self._structure()
             return []

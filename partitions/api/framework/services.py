@@ -1,4 +1,5 @@
-"""What the handlers of all families need, and the interfaces of the broker's parts for them."""
+"""Defines what all API handlers get, and the interfaces through which they use the rest of the
+broker."""
 
 from __future__ import annotations
 
@@ -31,16 +32,18 @@ from raftlog.types import ReplicaId
 
 
 class ApiSettings:
-    """The broker's settings that are read with every request: `LiveSettings` is too slow."""
+    """This caches the broker settings that handlers read on every request, for which `LiveSettings`
+    is too slow."""
 
     def __init__(self, live: LiveSettings) -> None:
         self._live = live
         self.fetch_partitions_max = 10_000
-        """Partitions in one Fetch: limits the memory of a long poll (watches, targets)."""
+        """One Fetch may name at most this many partitions, which limits the memory of a long
+        poll."""
         self.refresh()
 
     def refresh(self) -> None:
-        """Dynamic settings have changed."""
+        """Read the cached settings again. Call this whenever dynamic settings have changed."""
         live = self._live
         self.auto_create_topics = live.switch("auto.create.topics.enable")
         self.delete_topics = live.switch("delete.topic.enable")
@@ -64,62 +67,67 @@ class ApiSettings:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BaseServices:
-    """What every family of handlers gets. Each adds what it uses, in its own `services`."""
+    """Every family of handlers gets these services, and adds what it needs in its own `services`
+    module."""
 
     reactor: Reactor
     timeouts: Timeouts
     image: Callable[[], MetadataImage]
-    """The newest image that this broker has."""
+    """This returns the newest metadata image that this broker has."""
     settings: ApiSettings
     access: Access
 
 
 class ItemOutcome(NamedTuple):
-    """The controller's result for one item of a request."""
+    """This is the controller's result for one item of a request, such as one topic."""
 
     error: ErrorCode
     message: str | None = None
     values: Mapping[str, Any] = {}
-    """Values of the item if `error` is NONE; the operation's description names them."""
+    """These are the values that the operation returns for a successful item. The operation's
+    description names them."""
 
 
 class ControllerReply(NamedTuple):
-    """The controller's answer to one call."""
+    """This is the controller's reply to one call, with a result for each item."""
 
     error: ErrorCode
-    """NONE, or why nothing was decided: NOT_CONTROLLER, REQUEST_TIMED_OUT, ..."""
+    """This is NONE, or the reason why the whole call has no result, such as NOT_CONTROLLER or
+    REQUEST_TIMED_OUT."""
     message: str | None = None
     items: tuple[ItemOutcome, ...] = ()
-    """One per item, in the order of the request; empty if `error` is set."""
+    """There is one result for each item, in the order of the request, or none if `error` is set."""
 
 
 class ProducerIdReply(NamedTuple):
-    """A new producer id, or the error."""
+    """This holds a newly allocated producer id, or the error that prevented the allocation."""
 
     error: ErrorCode
     producer_id: int = -1
 
 
 class QuorumReply(NamedTuple):
-    """A description of the metadata quorum, or the error."""
+    """This holds the controller's description of the metadata quorum, or an error."""
 
     error: ErrorCode
     message: str | None = None
     view: QuorumView | None = None
-    """None if `error` is set."""
+    """This describes the metadata quorum. It is None if `error` is set."""
 
 
 OnAllowed = Callable[[int], None]
 
 
 class ControllerRequests(Protocol):
-    """Requests to the controller, on whichever broker it runs."""
+    """Handlers use this interface to send requests to the controller, on whichever broker it
+    runs."""
 
     def node(self) -> int | None:
-        """The controller's node, if it is known."""
+        """Return the id of the broker that is the controller, or None if that is unknown."""
 
     def electing(self) -> Collection[str]:
-        """The new topics whose first leaders are not known here yet, for a few seconds at most."""
+        """Return the new topics whose first leaders this broker does not know yet. A topic stays in
+        the list for a few seconds at most."""
 
     def call(
         self,
@@ -130,118 +138,134 @@ class ControllerRequests(Protocol):
     ) -> None:
         """Send an operation to the controller.
 
-        `metadata.quorum.controller_operations` has the operations with `items`, and their
-        arguments. `on_done` runs exactly once, at once or within a
-        bounded time; if possible after this broker's image holds the decision, and every live
-        broker knows the leaders of new partitions. It waits for these until `due_us` at most (None:
-        for a default time).
+        `metadata.quorum.controller_operations` lists the operations with `items`, and their
+        arguments. `on_done` runs exactly once, immediately or within a bounded time. If possible,
+        it runs only after this broker's image holds the decision, and every live broker knows the
+        leaders of new partitions. The call waits for those two things until `due_us` at most, or
+        for a default time if that is None.
         """
 
     def use_mutations(
         self, user: str, client_id: str, counts: Sequence[int], strict: bool, on_done: OnAllowed
     ) -> None:
-        """Count partitions that a client wants to create or delete, one number for each topic
-        (`ClientQuotas.mutate`). `on_done` runs once, with the number of topics that are allowed."""
+        """Charge the partitions that a client wants to create or delete to its quota
+        (`ClientQuotas.mutate`).
+
+        `counts` has one number for each topic. `on_done` runs once, with the number of topics that
+        are allowed.
+        """
 
     def allocate_producer_id(self, on_done: Callable[[ProducerIdReply], None]) -> None:
-        """A new, unique producer id; `on_done` runs once, at once or later."""
+        """Allocate a producer id that is unique in the cluster. `on_done` runs once, immediately or
+        later."""
 
     def describe_quorum(self, on_done: Callable[[QuorumReply], None]) -> None:
-        """The metadata quorum as known to its leader; `on_done` runs once, at once or within a
-        bounded time."""
+        """Fetch the state of the metadata quorum from its leader. `on_done` runs once, immediately
+        or within a bounded time."""
 
 
 class Partitions(Protocol):
-    """Leaders and replicas of partitions, as known to this broker."""
+    """Handlers use this interface for what this broker knows about the leaders and replicas of
+    partitions."""
 
     def leader(self, group: int) -> Leader | None:
-        """The newest known leadership of a Raft group."""
+        """Return the newest known leader of a Raft group with its term, or None."""
 
     def leader_term(self, group: int) -> int:
-        """The term of the group's last known leader, also if that has resigned; 0 without one."""
+        """Return the term of the Raft group's last known leader, even if it has resigned, or 0 if
+        there was none."""
 
     def out_of_sync(self, group: int) -> tuple[int, ...]:
-        """The nodes that the group's leader has found to be behind."""
+        """Return the brokers whose replicas the Raft group's leader has reported as out of sync."""
 
     @property
     def leader_changes(self) -> ReplicaWatchers:
-        """Notified when results of `leader` have changed."""
+        """These watchers are notified whenever the leader of any partition changes."""
 
     @property
     def leaders_version(self) -> int:
-        """Changes with the results of `leader`, `out_of_sync`, `is_offline` and `is_connected`."""
+        """This number changes whenever a result of `leader`, `out_of_sync`, `is_offline` or
+        `is_connected` does."""
 
     @property
     def readers(self) -> ReadPool:
-        """Reads what is not in memory, and lets large reads take turns."""
+        """This pool reads records that are not in memory, and makes large reads share the event
+        loop."""
 
     @property
     def redundancy(self) -> Redundancy:
-        """Tells which replicas are behind, and which groups need a broker."""
+        """This reports which replicas are behind, and which Raft groups depend on a given
+        broker."""
 
     @property
     def has_space_to_follow(self) -> bool:
-        """Does the disk take the records of other leaders?"""
+        """Return whether the disk has enough free space to replicate the records of other
+        leaders."""
 
     @property
     def disk_backlog(self) -> WriteBacklog:
-        """Tells whether the disk is behind with writes."""
+        """This reports whether the disk has fallen behind with writes."""
 
     def replica(self, topic_id: bytes, partition: int) -> Replica | None:
-        """This broker's replica of a partition, or None."""
+        """Return this broker's replica of a partition, or None if it has none."""
 
     def is_offline(self, group: int, replica: ReplicaId | None = None) -> bool:
-        """Is the partition's replica on `replica` (None: on this broker) offline?"""
+        """Return whether the Raft group's replica on the broker `replica` is offline. None means
+        this broker."""
 
     def is_connected(self, replica: ReplicaId) -> bool:
-        """Is this broker connected to `replica`'s broker (or the same)?"""
+        """Return whether `replica` belongs to this broker, or to a broker that this one is
+        connected to."""
 
     def has_ended(self, replica: ReplicaId) -> bool:
-        """Is it known that the process of a broker that is not connected has ended?"""
+        """Return whether the process of a disconnected broker is known to have exited."""
 
     def unheard(self, groups: Iterable[int], now_us: int) -> set[int]:
-        """The groups led here that may have another leader by now, because there was no contact to
-        a majority for nearly an election time-out."""
+        """Return those of the Raft groups led by this broker that may have another leader by now,
+        because no majority was heard for nearly an election timeout."""
 
     def hand_over(
         self, leader: int, moves: Sequence[LeadershipTransfer], on_done: Callable[[Begun], None]
     ) -> None:
-        """Ask node `leader` to transfer leaderships, MOVES_PER_CALL_MAX at most.
+        """Ask the broker `leader` to transfer leaderships, at most `MOVES_PER_CALL_MAX` of them.
 
-        `on_done` runs once, at once or within a bounded time. A transfer that was started may still
-        fail: `leader(group)` shows the result.
+        `on_done` runs once, immediately or within a bounded time. A transfer that has started may
+        still fail; `leader(group)` shows the result.
         """
 
     def disk_usage(self) -> DiskUsage:
-        """Disk usage of this broker. Raises OSError if the file system cannot be read."""
+        """Return the disk usage of this broker. Raise OSError if the file system cannot be read."""
 
 
 class Configs(Protocol):
-    """The settings in force."""
+    """Handlers use this interface for the effective settings, and for this broker's tiering,
+    compaction, warnings and loggers."""
 
     def of_topic(self, name: str) -> Mapping[str, ConfigEntry]:
-        """The settings in force for a topic, by name (`metadata.settings.topic_entries`)."""
+        """Return a topic's effective settings, by name (`metadata.settings.topic_entries`)."""
 
     def of_group(self, group_id: str) -> Mapping[str, ConfigEntry]:
-        """The settings in force for a group, by name (`metadata.settings.group_entries`)."""
+        """Return a group's effective settings, by name (`metadata.settings.group_entries`)."""
 
     def of_broker(self) -> Mapping[str, ConfigEntry]:
-        """This broker's settings in force, by name (`metadata.settings.broker_entries`)."""
+        """Return this broker's effective settings, by name (`metadata.settings.broker_entries`)."""
 
     def tiering_problem(self) -> str | None:
-        """Why this broker cannot use the object store."""
+        """Return why this broker cannot use the object store, or None if nothing is wrong."""
 
     def tiers(self, topic_id: bytes) -> Mapping[int, PartitionTiers]:
-        """The state of a topic's tiered partitions that are led here, by number."""
+        """Return the state of the topic's tiered partitions that this broker leads, by partition
+        number."""
 
     def compactions(self, topic_id: bytes) -> Sequence[CompactedPartition]:
-        """The compaction of a topic's replicas on this broker."""
+        """Return the state of compaction of each of the topic's replicas on this broker."""
 
     def warnings(self) -> Sequence[HealthWarning]:
-        """What this broker finds wrong while it works."""
+        """Return the problems that this broker has noticed while running, for the health report."""
 
     def resume_tiering(self, topic: str, partition: int, stop_id: str) -> bool:
-        """End the stop of a partition that is led here; False unless it has this id."""
+        """Resume the stopped tiering of a partition that this broker leads. Return False unless
+        `stop_id` identifies its current stop."""
 
     def take_over(
         self,
@@ -253,8 +277,8 @@ class Configs(Protocol):
         """Make the cluster the owner of its objects in tiered storage."""
 
     def stored(self) -> ObjectStore | None:
-        """The object store at the cluster's URL, if it has one."""
+        """Return the object store of tiered storage, or None if the cluster has none configured."""
 
     @property
     def loggers(self) -> Loggers:
-        """The log levels of this process."""
+        """This gives access to the log levels of this process."""

@@ -1,4 +1,5 @@
-"""Creation of topics that requests need. Clients do not learn why it fails, so that is logged."""
+"""Creates topics automatically when requests need them. Clients do not learn why a creation fails,
+so the reason is logged."""
 
 from __future__ import annotations
 
@@ -18,11 +19,11 @@ from raftlog.boundary import boundary_of
 log = structlog.get_logger()
 
 BY_DEFAULT: Final = -1
-"""Partitions and replication factor: the controller's defaults."""
+"""As a number of partitions or a replication factor, this selects the controller's default."""
 MAKING_MAX: Final = 10_000
-"""Topics of one kind that are being created at one time, over all clients."""
+"""One `TopicCreation` has at most this many topics in progress at a time, over all clients."""
 REPEAT_US: Final = 60_000_000
-"""Interval between two log lines with the same reason."""
+"""A failed creation with the same error is logged again only after this interval."""
 
 
 def new_topic(
@@ -31,7 +32,7 @@ def new_topic(
     replication_factor: int = BY_DEFAULT,
     configs: Mapping[str, str] = MappingProxyType({}),
 ) -> dict[str, Any]:
-    """An argument of `TopicCreation.begin`."""
+    """Describe a topic to create, in the form that `TopicCreation.begin` takes."""
     return {
         "name": name,
         "partitions": partitions,
@@ -42,20 +43,22 @@ def new_topic(
 
 
 class TopicCreation:
-    """Lets the controller create topics of one kind. Concurrent requests create a topic once."""
+    """This asks the controller to create topics for one purpose, each only once even for concurrent
+    requests."""
 
     def __init__(self, calls: ControllerCalls, problem: str, **details: str) -> None:
-        """`problem` and `details` are logged when topics cannot be created."""
+        """`problem` and `details` are the message and the fields that are logged when a topic
+        cannot be created."""
         self._calls = calls
         self._problem = problem
         self._details = details
         self._making: set[str] = set()
         self._logged = ("", 0)
-        """The last reason, and when it was logged."""
+        """This is the last error that was logged, and the time at which it was logged."""
 
     @property
     def making(self) -> Collection[str]:
-        """The topics that are being created, or whose leaders not all brokers know yet."""
+        """These topics are being created, or their leaders are not known to all brokers yet."""
         return self._making
 
     def begin(
@@ -65,9 +68,13 @@ class TopicCreation:
         refused: Callable[[str, str], None] = lambda name, reason: None,
         done: Callable[[], None] = lambda: None,
     ) -> None:
-        """Create those of the topics that are not being created yet. `context`: the request that
-        names them, for its client's quota and the audit log. `refused` gets those that cannot be
-        created, and why. `done` is called when the topics exist or cannot be created."""
+        """Create the topics, except those that are already being created.
+
+        `context` is the request that names them, for its client's quota and the audit log.
+        `refused` is called with the name of each topic that the controller does not create, and the
+        reason. `done` is called when the controller has replied, or at once if nothing is sent to
+        it.
+        """
         topics = [topic for topic in topics if topic["name"] not in self._making]
         if (
             not topics
@@ -112,7 +119,8 @@ class TopicCreation:
         names: Sequence[str],
         outcomes: Sequence[ItemOutcome | ControllerReply],
     ) -> None:
-        """Write new topics to the audit log. Clients keep repeating requests for the others."""
+        """Record the created topics in the audit log. Failures are left out, because clients keep
+        repeating those requests."""
         made = [
             (f"topic:{name}", outcome.error.name)
             for name, outcome in zip(names, outcomes, strict=True)
@@ -121,7 +129,8 @@ class TopicCreation:
         self._calls.audit.changed(context, made)
 
     def _count_partitions(self, context: RequestContext, topics: Sequence[dict[str, Any]]) -> bool:
-        """Count the partitions of new topics for the client's quota; False if it has to wait."""
+        """Charge the new partitions to the client's quota. Return False, and charge nothing, if the
+        quota is exhausted."""
         quota = self._calls.mutation_quota(context)
         if quota is None:
             return True

@@ -1,11 +1,11 @@
-"""Matches the regular expressions of subscriptions with the names of topics, and others with ids.
+r"""Matches clients' regular expressions against topic names (for subscriptions) or other ids.
 
-As in RE2 there is no backtracking: an automaton reads each name once. Its states are made when a
-name first needs them, and repetitions are counted instead of written out. The steps for making
-states are limited, which limits time and memory, whatever the load of the broker is.
+As in RE2 there is no backtracking: an automaton reads each name once. Its states are built when a
+name first needs them, and repetitions are counted instead of written out. The steps for building
+states are limited, which bounds time and memory regardless of the broker's load.
 
-The library google-re2 is no substitute: it refuses expressions that Kafka accepts, such as
-`([a-z]{1,64}\\.){1,20}`, and has no limit for the time in which it compiles one.
+The library google-re2 is no substitute. It refuses expressions that Kafka accepts, such as
+`([a-z]{1,64}\.){1,20}`, and does not limit the time for compiling one.
 """
 
 from __future__ import annotations
@@ -25,27 +25,31 @@ from partitions.api.framework.re2_syntax import (
 from partitions.errors import ErrorCode, KafkaError
 
 PATTERN_CHARACTERS_MAX: Final = 8_000
-"""In UTF-8 they fit in a string of the group's records."""
+"""A pattern of this length still fits, in UTF-8, into a string of the group's stored records."""
 STEPS_MAX: Final = 50_000
-"""For all topics, besides what an ordinary pattern needs. A step takes a few microseconds."""
+"""Matching one pattern may take this many steps, plus `STEPS_PER_TOPIC` for each name. A step takes
+a few microseconds."""
 STEPS_PER_TOPIC: Final = 10
 ID_CHARACTERS_MAX: Final = 2_000_000
 ALPHABET_MAX: Final = 256
-"""The characters of all ids that are matched at once, and how many different ones."""
+"""The ids that are matched at once may have `ID_CHARACTERS_MAX` characters in total, and
+`ALPHABET_MAX` different ones."""
 _LOOKUPS_PER_STEP: Final = 8
 _EDGE: Final = ""
-"""In the place of a character: the start or the end of a name."""
+"""This pseudo-character stands for the start or the end of a name."""
 _MATCHED: Final = -1
-"""The position after the whole expression."""
+"""This is the position at the end of the whole expression, where a match is complete."""
 
 
 def matching(pattern: str, names: Collection[str]) -> list[str]:
-    """The topics that match as a whole. KafkaError: the pattern is not valid, or takes too long."""
+    """Return the topic names that match the pattern as a whole. Raise KafkaError if the pattern is
+    invalid or takes too long."""
     return _matching("subscribed_topic_regex", pattern, names, ALPHABET)
 
 
 def matching_ids(field: str, pattern: str, ids: Collection[str]) -> list[str]:
-    """The same for names that may have any characters. `field` has the pattern."""
+    """Return the ids, which may contain any characters, that match the pattern as a whole. `field`
+    names the request's field for error messages."""
     if sum(map(len, ids)) <= ID_CHARACTERS_MAX:
         alphabet = ALPHABET.union(*ids)
         if len(alphabet) <= ALPHABET_MAX:
@@ -69,13 +73,15 @@ def _matching(
 
 
 class _State(NamedTuple):
-    """All positions in the expression that the characters so far lead to."""
+    """A state of the automaton is the set of all positions in the expression that the characters so
+    far lead to."""
 
     positions: frozenset[int]
     previous: str
-    """A character that assertions cannot tell from the last one."""
+    """This stands for the last character read. It only shows whether that was a word character,
+    another one, or the name's start."""
     following: dict[str, int]
-    """The numbers of the next states that are known, by character."""
+    """This caches the number of the next state for each character seen so far."""
 
 
 class _Automaton:
@@ -85,12 +91,13 @@ class _Automaton:
         self._steps = steps
         self._alike = _representatives([WORD, *sets], alphabet)
         self._positions: list[tuple[Node, int, int]] = []
-        """A node, how many of its items or repetitions are done, and the position after it."""
+        """Each position is a node, the number of its items or repetitions already matched, and the
+        position that follows the node."""
         self._position_numbers: dict[tuple[Node, int, int], int] = {}
         self._moves: dict[tuple[int, str, str], list[int]] = {}
         start = frozenset([self._position(expression, 0, _MATCHED)])
         self._states = [_State(frozenset(), _EDGE, {}), _State(start, _EDGE, {})]
-        """From the first one, nothing matches."""
+        """State 0 is the dead state, from which nothing matches. State 1 is the start."""
         self._state_numbers: dict[tuple[frozenset[int], str], int] = {}
 
     def matches(self, name: str) -> bool:
@@ -127,7 +134,7 @@ class _Automaton:
         return number
 
     def _move(self, start: int, previous: str, character: str) -> list[int]:
-        """The positions that `character` leads to."""
+        """Return the positions that reading `character` leads to from the position `start`."""
         reached, seen, waiting = [], set(), [start]
         while waiting:
             position = waiting.pop()
@@ -150,7 +157,8 @@ class _Automaton:
     def _inside(
         self, node: Sequence | Alternatives | Repetition, done: int, after: int
     ) -> list[int]:
-        """The positions that follow without a character."""
+        """Return the positions that can be reached from a composite node without reading a
+        character."""
         if isinstance(node, Alternatives):
             return [self._position(item, 0, after) for item in node.items]
         if isinstance(node, Sequence):
@@ -177,7 +185,8 @@ class _Automaton:
 
 
 def _representatives(sets: list[frozenset[str]], alphabet: frozenset[str]) -> dict[str, str]:
-    """For each character, the first one that is in the same sets."""
+    """Map each character to the first one that belongs to exactly the same sets, so that the two
+    can share transitions."""
     first: dict[tuple[bool, ...], str] = {}
     found = {_EDGE: _EDGE}
     for character in sorted(alphabet):

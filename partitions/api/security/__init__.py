@@ -1,6 +1,7 @@
-"""APIs of security: authentication, SCRAM credentials, ACLs, and quotas of clients.
+"""The security APIs: `authentication`, SCRAM `credentials`, `acls`, client `quotas` and
+`delegation_tokens`.
 
-Each module serves the requests of one subject. What they change is in the metadata log, so the
-controller decides (`metadata.cluster.decisions`); what they show comes from this broker's image.
-The ACLs themselves are applied by `partitions.security`.
+What these requests change is stored in the metadata log, so the controller decides
+(`metadata.cluster.decisions`). What they show comes from this broker's metadata image.
+`partitions.security` enforces the ACLs. `services` defines what the handlers may use of the broker.
 """

@@ -1,7 +1,8 @@
-"""CreateAcls (30), DescribeAcls (29) and DeleteAcls (31).
+"""Handles CreateAcls (30), DescribeAcls (29) and DeleteAcls (31).
 
-The controller decides on changes, and an item that is listed twice is asked once. Without an
-authorizer all three answer SECURITY_DISABLED: ACLs that do not apply would be misleading.
+The controller decides on changes, and an item that is listed twice is forwarded once. Without an
+authorizer all three return SECURITY_DISABLED, because ACLs that are not enforced would be
+misleading.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ def _require_acls(services: SecurityServices) -> None:
 def create(
     services: SecurityServices, context: RequestContext, request: create_acls.CreateAclsRequest
 ) -> Answer[create_acls.CreateAclsResponse]:
-    """Add ACLs; those that exist already are no error."""
+    """Add the requested ACLs. An ACL that already exists is not an error."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     _require_acls(services)
     items = RequestItems[create_acls.AclCreationResult]()
@@ -60,7 +61,7 @@ def create(
 def refuse_create(
     context: RequestContext, request: create_acls.CreateAclsRequest, error: KafkaError
 ) -> create_acls.CreateAclsResponse:
-    """The error for every ACL."""
+    """Build a response in which every requested ACL has this error."""
     return create_acls.CreateAclsResponse(
         results=[
             create_acls.AclCreationResult(error_code=error.code.value, error_message=error.message)
@@ -70,7 +71,7 @@ def refuse_create(
 
 
 def _filter(request: describe_acls.DescribeAclsRequest | delete_acls.DeleteAclsFilter) -> AclFilter:
-    """The filter in a request; raises KafkaError."""
+    """Convert a request's ACL filter, or raise INVALID_REQUEST if it is malformed."""
     wanted = AclFilter(
         request.resource_type_filter,
         request.resource_name_filter,
@@ -88,7 +89,7 @@ def _filter(request: describe_acls.DescribeAclsRequest | delete_acls.DeleteAclsF
 def describe(
     services: SecurityServices, context: RequestContext, request: describe_acls.DescribeAclsRequest
 ) -> Answer[describe_acls.DescribeAclsResponse]:
-    """The ACLs that match a filter, by resource pattern."""
+    """List the ACLs that match the request's filter, grouped by resource pattern."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     _require_acls(services)
     found: dict[tuple[int, str, int], list[describe_acls.AclDescription]] = {}
@@ -158,7 +159,7 @@ def _show_removed(answer: delete_acls.DeleteAclsFilterResult, values: Mapping[st
 def refuse_delete(
     context: RequestContext, request: delete_acls.DeleteAclsRequest, error: KafkaError
 ) -> delete_acls.DeleteAclsResponse:
-    """The error for every filter."""
+    """Build a response in which every requested filter has this error."""
     return delete_acls.DeleteAclsResponse(
         filter_results=[
             delete_acls.DeleteAclsFilterResult(

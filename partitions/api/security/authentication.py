@@ -1,8 +1,10 @@
-"""SaslHandshake (17) and SaslAuthenticate (36): the messages of an authentication.
+"""Handles SaslHandshake (17) and SaslAuthenticate (36), which carry the messages of a SASL
+authentication.
 
 After version 0 of SaslHandshake, both sides send bare tokens: frames with a message of the
-mechanism, and no header. They are handled as SaslAuthenticate of the version `BARE`. A bare token
-cannot carry an error, so the client of a failed authentication only sees its connection closed.
+mechanism, and no header. They are handled as SaslAuthenticate of the pseudo-version `BARE`. A bare
+token cannot carry an error, so the client of a failed authentication only sees its connection
+closed.
 """
 
 from __future__ import annotations
@@ -26,27 +28,31 @@ from partitions.security.sasl.exchange import NotReady, SaslFailed
 from partitions.wire import sasl_authenticate, sasl_handshake
 
 REFUSED: Final = "authentication failed: the credentials are not accepted"
-"""The same text for all clients: it must not tell which users exist."""
+"""Every failed authentication gets this same message, so that it does not reveal which users
+exist."""
 LINGER_US: Final = 50_000
-"""Time for the client to read the error: some lose it if the connection is closed at once."""
+"""The connection stays open this long after an authentication error, because some clients lose the
+error if it is closed at once."""
 BARE: Final = -1
-"""The version in the context of a bare token."""
+"""A SASL message without a Kafka header has this pseudo-version in its `RequestContext`."""
 
 
 class BareToken(NamedTuple):
-    """A message of an authentication, in either direction."""
+    """This is a SASL message without a Kafka header, as both sides send it after version 0 of
+    SaslHandshake."""
 
     auth_bytes: bytes | None
-    """None: no frame is sent."""
+    """This is the SASL mechanism's message. If it is None, no frame is sent."""
     error_code: int = 0
-    """For the metrics."""
+    """This error code is only counted in the metrics, since a bare token cannot carry it."""
 
 
 _Reply = sasl_authenticate.SaslAuthenticateResponse | BareToken
 
 
 class _Refusal(CancellablePending[R]):
-    """An error after a delay, which slows down guessing; then the connection is closed."""
+    """This sends an authentication error after a delay, which slows down password guessing, and
+    then closes the connection."""
 
     __slots__ = ("_body", "_connection_id", "_reason", "_services", "_timeout")
 
@@ -75,13 +81,13 @@ class _Refusal(CancellablePending[R]):
         self._services.authentications.refuse(self._connection_id, self._reason)
 
     def cancel(self) -> None:
-        """The client has left."""
+        """Cancel the delayed error, because the client has disconnected."""
         self._timeout.cancel()
         self.done = True
 
 
 class _Check(CancellablePending[_Reply]):
-    """The answer to a message that is checked in a thread."""
+    """This is the pending response to a SASL message whose credentials are verified in a thread."""
 
     __slots__ = ("_context", "_refusal", "_services")
 
@@ -107,7 +113,7 @@ class _Check(CancellablePending[_Reply]):
             self._refusal.then(self.resolve)
 
     def cancel(self) -> None:
-        """The client has left."""
+        """Drop the response and any delayed error, because the client has disconnected."""
         self.done = True
         if self._refusal is not None:
             self._refusal.cancel()
@@ -118,7 +124,7 @@ def handshake(
     context: RequestContext,
     request: sasl_handshake.SaslHandshakeRequest,
 ) -> Answer[sasl_handshake.SaslHandshakeResponse]:
-    """The client chooses a mechanism."""
+    """Handle SaslHandshake, in which the client chooses a SASL mechanism."""
     authentication = _authentication(services, context)
     mechanisms = list(authentication.rules.mechanisms)
     try:
@@ -140,7 +146,8 @@ def authenticate(
     context: RequestContext,
     request: sasl_authenticate.SaslAuthenticateRequest,
 ) -> Answer[_Reply]:
-    """The next message of the mechanism."""
+    """Handle SaslAuthenticate, which passes the client's next message to the chosen SASL
+    mechanism."""
     _authentication(services, context)
     try:
         step = services.authentications.respond(context.connection_id, request.auth_bytes)
@@ -199,7 +206,8 @@ def _failure(code: ErrorCode, message: str) -> sasl_authenticate.SaslAuthenticat
 def refuse_authenticate(
     context: RequestContext, request: sasl_authenticate.SaslAuthenticateRequest, error: KafkaError
 ) -> _Reply:
-    """The error."""
+    """Build a SaslAuthenticate response with this error. For a bare token, which cannot carry one,
+    close the connection."""
     if context.api_version == BARE:
         raise CloseConnection(error.message)
     return _failure(error.code, error.message)

@@ -1,7 +1,9 @@
-"""DescribeUserScramCredentials (50) and AlterUserScramCredentials (51): the users of SCRAM.
+"""Handles DescribeUserScramCredentials (50) and AlterUserScramCredentials (51), which manage SCRAM
+users.
 
-Clients send salted passwords, from which one can authenticate. Only the keys that check
-authentication go on to the controller. Our own two requests copy these keys between clusters.
+Clients send salted passwords, which would be enough to authenticate. So only the derived keys that
+verify an authentication are forwarded to the controller. Our own ExportScramCredentials and
+ImportScramCredentials copy these keys between clusters.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ def alter(
     context: RequestContext,
     request: altering.AlterUserScramCredentialsRequest,
 ) -> Answer[altering.AlterUserScramCredentialsResponse]:
-    """Set and delete credentials; all changes of a user are made, or none."""
+    """Set and delete SCRAM credentials. Either all changes of a user are made, or none."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     items = RequestItems[altering.AlterUserScramCredentialsResult]()
     changes: dict[str, list[_Change]] = {}
@@ -60,7 +62,8 @@ def _changes(request: altering.AlterUserScramCredentialsRequest) -> list[_Change
 
 
 def _credential(change: _Change) -> list[object] | None:
-    """The keys to store, as the controller's operation has them; None for a deletion."""
+    """Derive the keys to store from a salted password, in the form that the controller takes.
+    Return None for a deletion."""
     if isinstance(change, altering.ScramCredentialDeletion):
         return None
     mechanism = _checked(change.mechanism, change.salt, change.salted_password)
@@ -87,7 +90,8 @@ def export_keys(
     context: RequestContext,
     request: exporting.ExportScramCredentialsRequest,
 ) -> exporting.ExportScramCredentialsResponse:
-    """ExportScramCredentials. No ACL grants it: the keys may fit other systems too."""
+    """Handle ExportScramCredentials, which returns all users' stored keys. Only a super user may,
+    because the keys may fit other systems too."""
     access = services.access
     access.require(context, Operation.ALTER, CLUSTER)
     if not access.authorizer.is_super_user(context):
@@ -109,7 +113,8 @@ def import_keys(
     context: RequestContext,
     request: importing.ImportScramCredentialsRequest,
 ) -> Answer[importing.ImportScramCredentialsResponse]:
-    """ImportScramCredentials; all credentials of a user are set, or none."""
+    """Handle ImportScramCredentials, which stores exported keys. Either all credentials of a user
+    are set, or none."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     items = RequestItems[importing.ImportedUser]()
     users: dict[str, dict[int, importing.ImportedCredential]] = {}
@@ -136,7 +141,8 @@ def describe(
     context: RequestContext,
     request: describing.DescribeUserScramCredentialsRequest,
 ) -> Answer[describing.DescribeUserScramCredentialsResponse]:
-    """The mechanisms of some users, or of all; never their keys."""
+    """List the mechanisms and iteration counts of the named users, or of all. Keys are never
+    shown."""
     services.access.require(context, Operation.DESCRIBE, CLUSTER)
     known: dict[str, list[describing.CredentialInfo]] = {}
     for (user, mechanism), keys in sorted(services.image().credentials.items()):
@@ -169,7 +175,7 @@ def _described(
 def refuse_alter(
     context: RequestContext, request: altering.AlterUserScramCredentialsRequest, error: KafkaError
 ) -> altering.AlterUserScramCredentialsResponse:
-    """The error for every user."""
+    """Build a response in which every named user has this error."""
     users = dict.fromkeys([each.name for each in _changes(request)])
     return altering.AlterUserScramCredentialsResponse(
         results=[

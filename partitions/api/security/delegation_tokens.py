@@ -1,4 +1,5 @@
-"""The APIs of delegation tokens (38 to 41), answered as by a Kafka without a key for them."""
+"""Handles the APIs of delegation tokens (38 to 41) like a Kafka broker on which tokens are
+disabled."""
 
 from __future__ import annotations
 
@@ -24,7 +25,8 @@ _Request = (
 
 
 def handle(services: SecurityServices, context: RequestContext, request: _Request) -> NoReturn:
-    """Like Kafka, it first asks whether the client could have a token."""
+    """Refuse any request about delegation tokens. As in Kafka, an anonymous client gets a different
+    error."""
     if context.principal == ANONYMOUS:
         text = "delegation tokens are for clients that have authenticated"
         raise KafkaError(ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, text)
@@ -34,7 +36,8 @@ def handle(services: SecurityServices, context: RequestContext, request: _Reques
 def refuse_create(
     context: RequestContext, request: create.CreateDelegationTokenRequest, error: KafkaError
 ) -> create.CreateDelegationTokenResponse:
-    """Java's client makes principals of the names, also beside an error."""
+    """Build an error response that still has principal names, because Java's client parses them
+    even after an error."""
     owner = request.owner_principal_name
     return create.CreateDelegationTokenResponse(
         error_code=error.code.value,
@@ -51,14 +54,14 @@ def refuse_create(
 def refuse_renew(
     context: RequestContext, request: renew.RenewDelegationTokenRequest, error: KafkaError
 ) -> renew.RenewDelegationTokenResponse:
-    """The error, without a time."""
+    """Build a RenewDelegationToken response with this error and no expiry time."""
     return renew.RenewDelegationTokenResponse(error_code=error.code.value, expiry_timestamp=NO_TIME)
 
 
 def refuse_expire(
     context: RequestContext, request: expire.ExpireDelegationTokenRequest, error: KafkaError
 ) -> expire.ExpireDelegationTokenResponse:
-    """The error, without a time."""
+    """Build an ExpireDelegationToken response with this error and no expiry time."""
     return expire.ExpireDelegationTokenResponse(
         error_code=error.code.value, expiry_timestamp=NO_TIME
     )

@@ -1,4 +1,5 @@
-"""DescribeClientQuotas (48) and AlterClientQuotas (49): the controller decides on changes."""
+"""Handles DescribeClientQuotas (48) and AlterClientQuotas (49). Changes are forwarded to the
+controller."""
 
 from __future__ import annotations
 
@@ -18,9 +19,9 @@ from partitions.wire import alter_client_quotas as altering
 from partitions.wire import describe_client_quotas as describing
 
 ENTITY_TYPES: Final[Mapping[str, int]] = {"user": 0, "client-id": 1, "ip": 2}
-"""Kafka's names of the fields of `QuotaEntity`, and their positions."""
+"""This maps Kafka's names of entity types to the positions of their fields in `QuotaEntity`."""
 EXACT, DEFAULT, ANY = 0, 1, 2
-"""The values of `match_type`. ANY includes the default."""
+"""These are the values of a filter's `match_type`. ANY also matches the default entity."""
 
 
 def alter(
@@ -55,13 +56,14 @@ def _listed(entry: altering.RequestEntryData) -> frozenset[tuple[str, str | None
 
 
 def _shown(entity: QuotaEntity) -> str:
-    """The entity in the audit log."""
+    """Format a quota's entity for the audit log, such as `user=alice,client-id=<default>`."""
     parts = zip(ENTITY_TYPES, entity, strict=True)
     return ",".join([f"{kind}={name or '<default>'}" for kind, name in parts if name is not None])
 
 
 def _entity(components: Iterable[altering.EntityData]) -> QuotaEntity:
-    """The entity of a request; a null name is the default."""
+    """Convert a request's entity to a `QuotaEntity`. A null name means the default, and becomes an
+    empty string."""
     names: list[str | None] = [None] * len(ENTITY_TYPES)
     for component in components:
         at = _position(component.entity_type)
@@ -86,7 +88,7 @@ def describe(
     context: RequestContext,
     request: describing.DescribeClientQuotasRequest,
 ) -> Answer[describing.DescribeClientQuotasResponse]:
-    """The quotas of all entities that match the filter."""
+    """List the quotas of all entities that match the request's filter."""
     services.access.require(context, Operation.DESCRIBE_CONFIGS, CLUSTER)
     wanted = _filter(request.components)
     found: dict[QuotaEntity, list[describing.ValueData]] = {}
@@ -108,7 +110,8 @@ def _order(quota: tuple[tuple[QuotaEntity, str], str]) -> tuple[list[tuple[bool,
 
 
 def _filter(components: Iterable[describing.ComponentData]) -> dict[int, str | None]:
-    """By position in the entity: the name, "" for the default, or None for any."""
+    """Map each filtered position of `QuotaEntity` to the name to match: "" for the default, or None
+    for any name."""
     wanted: dict[int, str | None] = {}
     for component in components:
         at = _position(component.entity_type, ErrorCode.UNSUPPORTED_VERSION)
@@ -127,7 +130,8 @@ def _filter(components: Iterable[describing.ComponentData]) -> dict[int, str | N
 
 
 def _matches(entity: QuotaEntity, wanted: Mapping[int, str | None], *, strict: bool) -> bool:
-    """`strict`: the entity has no components but those of the filter."""
+    """Return whether the entity matches the filter. With `strict`, it must have no components
+    beyond those of the filter."""
     for at, name in enumerate(entity):
         if at not in wanted:
             if strict and name is not None:
@@ -148,7 +152,7 @@ def _components(entity: QuotaEntity) -> list[describing.EntityData]:
 def refuse_alter(
     context: RequestContext, request: altering.AlterClientQuotasRequest, error: KafkaError
 ) -> altering.AlterClientQuotasResponse:
-    """The error for every entity."""
+    """Build a response in which every requested entity has this error."""
     return altering.AlterClientQuotasResponse(
         entries=[
             altering.ResponseEntryData(
@@ -162,7 +166,7 @@ def refuse_alter(
 def refuse_describe(
     context: RequestContext, request: describing.DescribeClientQuotasRequest, error: KafkaError
 ) -> describing.DescribeClientQuotasResponse:
-    """The error without quotas."""
+    """Build a response with this error and a null list of quotas."""
     return describing.DescribeClientQuotasResponse(
         error_code=error.code.value, error_message=error.message, entries=None
     )

@@ -1,4 +1,5 @@
-"""What the handlers of authentication, credentials, ACLs and quotas use of the broker."""
+"""Defines what the handlers of authentication, credentials, ACLs and quotas may use of the
+broker."""
 
 from __future__ import annotations
 
@@ -11,7 +12,8 @@ from partitions.security.sasl.authentications import Authentications
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SecurityServices(BaseServices):
-    """The authentications of connections; all else is kept by the controller."""
+    """This gives security handlers the connections' authentication state, and the controller, which
+    stores everything else."""
 
     authentications: Authentications
     calls: ControllerCalls

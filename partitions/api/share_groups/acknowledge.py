@@ -1,4 +1,5 @@
-"""ShareAcknowledge (key 79): members end the deliveries of records."""
+"""Handles ShareAcknowledge (79), with which members of share groups accept, release or reject
+records, or renew their locks."""
 
 from __future__ import annotations
 
@@ -20,7 +21,7 @@ from partitions.wire import share_fetch
 
 MEMBER_ID_CHARACTERS_MAX = 36
 TIMEOUT_US = 10_000_000
-"""For the write of the new state."""
+"""A request waits this long for the acknowledged state to become durable."""
 _HINTED = (ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.FENCED_LEADER_EPOCH)
 
 _Request = acks.ShareAcknowledgeRequest | share_fetch.ShareFetchRequest
@@ -29,7 +30,8 @@ OnError = Callable[[KafkaError | None], None]
 
 
 class _Answers(Gather[acks.ShareAcknowledgeResponse]):
-    """The answers of all partitions."""
+    """This collects the partitions' results of a ShareAcknowledge, and adds the addresses of the
+    leaders that they name."""
 
     __slots__ = ("_context", "_services")
 
@@ -50,7 +52,7 @@ class _Answers(Gather[acks.ShareAcknowledgeResponse]):
 def handle(
     services: ShareServices, context: RequestContext, request: acks.ShareAcknowledgeRequest
 ) -> Answer[acks.ShareAcknowledgeResponse]:
-    """Answer when the new states are durable."""
+    """Apply the member's acknowledgements, and respond once the records' new states are durable."""
     name = check_member(services, context, request)
     if request.share_session_epoch == FIRST_EPOCH:
         text = "there is nothing to acknowledge at the start of a session"
@@ -75,8 +77,11 @@ def handle(
 
 
 def check_member(services: ShareServices, context: RequestContext, request: _Request) -> Name:
-    """Check the member's group, id and right to read, and that it acknowledges records of each
-    partition once: otherwise the request could take minutes."""
+    """Validate the group id, the member id and the permission to read, and return both ids.
+
+    A partition may have acknowledgements only once in a request, which could otherwise take
+    minutes.
+    """
     group_id, member_id = request.group_id, request.member_id
     services.access.require(context, Operation.READ, group_resource(group_id or ""))
     if not group_id:
@@ -99,7 +104,8 @@ def check_member(services: ShareServices, context: RequestContext, request: _Req
 def leader_of(
     services: ShareServices, context: RequestContext, topic_id: bytes, number: int
 ) -> Replica:
-    """The partition's leader, if it is here and the client may read it. Raises KafkaError."""
+    """Return the partition's leader replica. Raise KafkaError unless it is on this broker and the
+    client may read the topic."""
     topic = asked_topic(services.image(), "", topic_id)
     assert topic is not None
     services.access.require(context, Operation.READ, topic_resource(topic.name))
@@ -115,7 +121,8 @@ def acknowledge(
     part: acks.AcknowledgePartition | share_fetch.FetchPartition,
     done: OnError,
 ) -> None:
-    """Call `done` when a partition's acknowledgements are durable, or with the error."""
+    """Apply one partition's acknowledgements, and call `done` with None once they are durable, or
+    with the error."""
 
     def written(error: ErrorCode) -> None:
         failed = KafkaError(error, "it is unknown whether the acknowledgements were stored")
@@ -134,7 +141,8 @@ def acknowledge(
 
 
 def _acknowledgements(batches: Iterable[_Batch], renews: bool) -> list[Acknowledgement]:
-    """Raises KafkaError unless they are in order and do not overlap."""
+    """Convert a partition's acknowledgement batches. Raise KafkaError unless they are in order and
+    do not overlap."""
     found, after = [], 0
     for batch in batches:
         if not after <= batch.first_offset <= batch.last_offset or not batch.acknowledge_types:
@@ -168,7 +176,8 @@ def fail(
     part: acks.PartitionData | share_fetch.PartitionData,
     error: KafkaError,
 ) -> None:
-    """Set the error, and the leader if the client has asked another broker (KIP-951)."""
+    """Write an error into a partition's result, with the current leader if the client has asked the
+    wrong broker (KIP-951)."""
     part.error_code, part.error_message = error.code.value, error.message
     if error.code in _HINTED:
         topic = services.image().topics.get(topic_id)

@@ -1,4 +1,5 @@
-"""Joins the parts of batches that are too large for one call between brokers."""
+"""Reassembles batches that were sent in parts, because they are too large for one call between
+brokers."""
 
 from __future__ import annotations
 
@@ -17,18 +18,19 @@ class _Begun(NamedTuple):
 
 
 class BatchParts:
-    """The batches of which a broker has received only the first parts."""
+    """This buffers the batches of which a broker has received only the first parts."""
 
     def __init__(self, reactor: Reactor, bytes_max: int, timeout_us: int) -> None:
-        """A batch is forgotten if its next part does not come within `timeout_us`."""
+        """A batch is dropped if its next part does not arrive within `timeout_us`. All batches
+        together may have `bytes_max` bytes."""
         self._reactor = reactor
         self._bytes_max = bytes_max
         self._timeout_us = timeout_us
         self._begun: dict[Hashable, _Begun] = {}
 
     def add(self, name: Hashable, size: int, position: int, part: bytes) -> bytes | None:
-        """Return the batch if this is its last part. After a KafkaError, the sender has to begin
-        again."""
+        """Add the part at `position` of a batch of `size` bytes. Return the whole batch if that
+        completes it, and otherwise None. After a KafkaError, the sender must start over."""
         before = self._forget(name)
         data = before.data if before is not None and position else bytearray()
         if len(data) != position or position + len(part) > size:

@@ -1,10 +1,10 @@
-"""The topics of dead letters: which one is allowed, and writing to its leader.
+"""Decides whether a topic may receive a share group's dead letters, and writes them to its leader.
 
     write_dead_letters      [topic id, partition, batch]                        ->  [error, message]
     write_dead_letter_part  [topic id, partition, checksum, size, place, part]  ->  [error, message]
 
-The leader handles the batch like one of a producer, but takes any size. A batch that is too large
-for one call is sent in parts, one after the other.
+The leader handles the batch like a producer's, but does not apply `max.message.bytes`. A batch that
+is too large for one call is sent in parts, one after the other.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ _PART = tuple_of(
 
 
 class DeadLetterAccess:
-    """One per broker. Implements `partitions.coordinators.groups.share.dead_letters`'s
-    DeadLetterTopics."""
+    """This gives a broker's share groups access to their dead-letter topics. It implements
+    `DeadLetterTopics` of `partitions.coordinators.groups.share.dead_letters`."""
 
     def __init__(
         self,
@@ -88,7 +88,11 @@ class DeadLetterAccess:
         )
 
     def find(self, topic: str, source: Replica) -> DeadLetterDestination:
-        """The partition with the number of the source's, modulo their number, as in Kafka."""
+        """Return the partition of `topic` that gets the dead letters of `source`, or raise
+        KafkaError if the topic cannot take them.
+
+        As in Kafka, it is the source's partition number modulo the topic's number of partitions.
+        """
         self._check_name(topic, source)
         found = self._services.image().topic(topic)
         if found is None:
@@ -102,8 +106,12 @@ class DeadLetterAccess:
         )
 
     def _demands(self, topic: str) -> Demands:
-        """A delay topic also demands what the topics behind it do. It keeps a dead letter that is
-        too large for them, but cannot hold one that it could never deliver."""
+        """Return what the topic requires of dead letters. A delay topic adds the requirements of
+        its targets.
+
+        A delay topic keeps a dead letter that is too large for its targets, but cannot hold one
+        that it could never deliver.
+        """
         image, chain = self._services.image(), [self._configs.of_topic(topic)]
         while (target := target_of(image, image.topic_config(topic))) is not None:
             topic = target.name
@@ -132,7 +140,8 @@ class DeadLetterAccess:
         raise KafkaError(ErrorCode.INVALID_CONFIG, text)
 
     def _missing(self, topic: str) -> KafkaError:
-        """The error; begins to create the topic if brokers may do that."""
+        """Return the error for a missing dead-letter topic, and start to create the topic if the
+        settings allow that."""
         code = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
         if not self._services.settings.create_dead_letters:
             return KafkaError(code, f"there is no topic {topic}: create it with {ENABLED}=true")
@@ -143,7 +152,8 @@ class DeadLetterAccess:
     # --- writing
 
     def write(self, destination: DeadLetterDestination, batch: bytes, done: OnWritten) -> None:
-        """Ask the leader to write it."""
+        """Send a batch of dead letters to the destination's leader, and call `done` with None once
+        it is committed, or with the error."""
 
         def answered(result: Sequence[int] | KafkaError) -> None:
             done(result if isinstance(result, KafkaError) else None)

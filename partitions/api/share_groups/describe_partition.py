@@ -1,7 +1,8 @@
-"""DescribeSharePartition, our own request behind `quorate queue list`.
+"""Handles DescribeSharePartition, our own request behind `quorate queue list`.
 
-Only the partition's leader knows both where the log begins and what is in flight. It looks at the
-stored state without taking it over, so that no group begins because somebody has asked.
+Only the partition's leader knows both where the log begins and which records are in flight. It
+reads the share group's stored state without taking it over, so that a mere query does not fix a
+group's start offset.
 """
 
 from __future__ import annotations
@@ -23,7 +24,8 @@ TIMEOUT_US = 10_000_000
 def handle(
     services: ShareServices, context: RequestContext, request: schema.DescribeSharePartitionRequest
 ) -> Answer[schema.DescribeSharePartitionResponse]:
-    """A group that has not begun counts from offset 0."""
+    """Count the offsets that a share group has yet to process in a partition, and those deleted
+    before it did. A group that has not started counts from offset 0."""
     services.access.require(context, Operation.DESCRIBE, group_resource(request.group_id))
     services.access.require(context, Operation.DESCRIBE, topic_resource(request.topic))
     image, leader = services.image(), services.share_groups

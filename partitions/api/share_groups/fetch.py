@@ -1,8 +1,10 @@
-"""ShareFetch (key 78): records for one member of a share group, and its acknowledgements.
+"""Handles ShareFetch (78), which stores the acknowledgements of a share group's member, and
+acquires records for it.
 
-The leader locks the records before the response is sent. If the client has left meanwhile, they are
-released with its session. A response comes as soon as there are records, whatever `min_bytes` says,
-or as soon as acknowledgements are durable: a worker may wait for them.
+The leader locks the records before the response is sent. If the client has disconnected meanwhile,
+they are released with its session. The response is sent as soon as there are any records,
+regardless of `min_bytes`, or as soon as the acknowledgements are durable, because a worker may be
+waiting for that.
 """
 
 from __future__ import annotations
@@ -44,10 +46,11 @@ from partitions.wire import share_fetch
 from raftlog.timeouts import Timeout, Timeouts
 
 RECORD_LIMIT = 1
-"""Value of share_acquire_mode: `max_records` is strict."""
+"""With this value of `share_acquire_mode`, `max_records` is a strict limit."""
 WAIT_MS_MAX = 300_000
 RESPONSE_BYTES_MAX = 4 * 1024 * 1024
-"""Records are read and locked in one pass of the loop."""
+"""This limits a ShareFetch response, because all its records are read and locked in one iteration
+of the event loop."""
 _Request = share_fetch.ShareFetchRequest
 _Response = share_fetch.ShareFetchResponse
 _Fetched = _Response | CancellablePending[_Response]
@@ -58,7 +61,8 @@ _Parts = list[tuple[TopicIdPartition, _Part]]
 def handle(
     services: ShareServices, context: RequestContext, request: _Request
 ) -> Answer[_Response]:
-    """Acknowledge, then answer with records, or wait for them."""
+    """Handle ShareFetch: store the acknowledgements first, then respond with records or wait for
+    some."""
     name = check_member(services, context, request)
     _check(services, request)
     try:
@@ -111,7 +115,7 @@ def _session(
 
 
 def _acknowledged(request: _Request) -> list[tuple[bytes, share_fetch.FetchPartition]]:
-    """The partitions with acknowledgements."""
+    """Return the request's partitions that carry acknowledgements, each with its topic id."""
     parts = [(topic.topic_id, part) for topic in request.topics for part in topic.partitions]
     return [each for each in parts if each[1].acknowledgement_batches]
 
@@ -119,7 +123,8 @@ def _acknowledged(request: _Request) -> list[tuple[bytes, share_fetch.FetchParti
 def _later(
     services: ShareServices, context: RequestContext, request: _Request, error: KafkaError
 ) -> Answer[_Response]:
-    """The error after the time of a long poll: the client will ask again at once."""
+    """Return the error only after the request's `max_wait`, because the client will retry at
+    once."""
     gather: Gather[_Response] = Gather()
     gather.expect()
     until_us = context.received_us + 1000 * _wait_ms(request)
@@ -130,7 +135,8 @@ def _later(
 
 
 class _Acknowledging(CancellablePending[_Response]):
-    """Fetches when the acknowledgements are durable: the time of new locks begins then."""
+    """This is a ShareFetch that waits for its acknowledgements to become durable. It fetches only
+    afterwards, so that the wait does not shorten the new records' locks."""
 
     __slots__ = ("_fetch", "_missing", "_pending", "_results", "_timeout")
 
@@ -143,13 +149,14 @@ class _Acknowledging(CancellablePending[_Response]):
         self._pending: CancellablePending[_Response] | None = None
 
     def expect(self, topic_partition: TopicIdPartition) -> None:
-        """The acknowledgements of a partition."""
+        """Wait for one more partition's acknowledgements, which count as timed out until their
+        result arrives."""
         text = "it is unknown whether the acknowledgements were stored"
         self._results[topic_partition] = KafkaError(ErrorCode.REQUEST_TIMED_OUT, text)
         self._missing += 1
 
     def acknowledged(self, topic_partition: TopicIdPartition, error: KafkaError | None) -> None:
-        """Their result."""
+        """Record the result of a partition's acknowledgements, and fetch if it was the last one."""
         self._results[topic_partition] = error
         self._missing -= 1
         if not self._missing and self._timeout is not None:
@@ -157,7 +164,8 @@ class _Acknowledging(CancellablePending[_Response]):
             self._go_on()
 
     def begin(self, context: RequestContext, timeouts: Timeouts, until_us: int) -> None:
-        """Everything is expected. Some may have arrived."""
+        """Start to wait, after `expect` was called for every partition. If all results have
+        arrived, fetch at once."""
         if self._missing:
             self._timeout = timeouts.add(until_us, guarded(context, self._go_on))
         else:
@@ -196,7 +204,8 @@ class _Acknowledging(CancellablePending[_Response]):
         return body
 
     def cancel(self) -> None:
-        """The client has left: its acknowledgements are stored anyway."""
+        """Stop waiting, because the client has disconnected. Its acknowledgements are stored
+        anyway."""
         self.done = True
         if self._timeout is not None:
             self._timeout.cancel()
@@ -211,7 +220,8 @@ def _acknowledge(
     name: Name,
     fetch: Callable[[], _Fetched],
 ) -> Answer[_Response]:
-    """The response to both; `fetch` makes one without acknowledgements."""
+    """Store the request's acknowledgements, then call `fetch`, and add the acknowledgements'
+    results to its response."""
     parts = _acknowledged(request)
     if not parts:
         return fetch()
@@ -229,7 +239,8 @@ def _acknowledge(
 
 
 class _Target:
-    """A partition of the session."""
+    """This holds one partition of a share session, with its leader replica and the group's state,
+    or an error."""
 
     __slots__ = ("error", "led", "replica", "topic_partition")
 
@@ -241,13 +252,15 @@ class _Target:
 
     @property
     def window(self) -> SharePartition | None:
-        """The group's records, if they can be read."""
+        """Return the share group's delivery state for this partition, or None if it cannot be read
+        now."""
         led = self.led
         return None if self.error or led is None or led.closed is not None else led.partition
 
 
 class SharePlan:
-    """The partitions of a session, which can be read repeatedly."""
+    """This is a ShareFetch resolved into its session's partitions, which a long poll can read
+    repeatedly."""
 
     def __init__(
         self,
@@ -270,7 +283,8 @@ class SharePlan:
         self.targets = [
             _Target(topic_partition) for topic_partition in partitions[first:] + partitions[:first]
         ]
-        """Each request begins with another one."""
+        """The order of the partitions rotates with the session epoch, so that each gets its turn to
+        be read first."""
         self.refresh()
 
     def refresh(self) -> None:
@@ -286,7 +300,8 @@ class SharePlan:
                 target.error = error.with_traceback(None)
 
     def watch(self, changed: Callable[[], None]) -> list[Callable[[], None]]:
-        """Call `changed` once when there may be new records, or old ones again."""
+        """Call `changed` once, when new records may have arrived, or earlier ones may be available
+        again."""
         found: list[Callable[[], None]] = []
         for target in self.targets:
             if target.replica is not None and target.led is not None:
@@ -294,15 +309,19 @@ class SharePlan:
         return found
 
     def doubtful(self, now_us: int) -> list[Replica]:
-        """None: a leader that was replaced delivers records that others get, too. Only its
-        acknowledgements have to fail, and they do."""
+        """Return no replicas, because a ShareFetch needs no confirmed leadership.
+
+        A deposed leader only delivers records that other members get too. Its acknowledgements must
+        fail, and they do.
+        """
         return []
 
     def refuse(self, groups: set[int]) -> None:
-        """See `doubtful`."""
+        """Do nothing, because `doubtful` never names a replica."""
 
     def read(self) -> tuple[_Parts, int, bool]:
-        """(partitions with records or an error, bytes of records, is there an error)."""
+        """Acquire records. Return the partitions with records or an error, the bytes of the
+        records, and whether there is an error."""
         answers: _Parts = []
         total, left, failed = 0, self._max_records, False
         bytes_left = min(self._max_bytes, self._services.response_budget.available(self.address))
@@ -320,7 +339,8 @@ class SharePlan:
         return answers, total, failed
 
     def _admitted(self) -> tuple[list[_Target], IfIsolated | None]:
-        """Return the partitions in the order of reading, and how to read them, if at all."""
+        """Return the partitions in the order of reading, and how to treat records that must be
+        delivered in isolation. None means that the member gets no records now."""
         windows = {each: window for each in self.targets if (window := each.window) is not None}
         how = isolation.admitted(self._member_id, list(windows.values()))
         if how is not IfIsolated.TAKE:
@@ -361,7 +381,7 @@ class SharePlan:
         return part
 
     def body(self, answers: _Parts) -> _Response:
-        """The response. Partitions without news are left out."""
+        """Build the ShareFetch response, which has only the partitions with records or an error."""
         nodes = dict.fromkeys([part.current_leader.leader_id for _, part in answers])
         leadership, listener = self._services.leadership, self._context.listener
         found = leadership.node_endpoints(share_fetch.NodeEndpoint, listener, nodes)
@@ -414,5 +434,5 @@ def _response(
 
 
 def refuse(context: RequestContext, request: _Request, error: KafkaError) -> _Response:
-    """One error for everything."""
+    """Build a ShareFetch response that has only this top-level error."""
     return _Response(error_code=error.code.value, error_message=error.message)

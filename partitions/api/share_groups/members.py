@@ -1,5 +1,5 @@
-"""ShareGroupHeartbeat (76) and ShareGroupDescribe (77): members of share groups, and the partitions
-that they read."""
+"""Handles ShareGroupHeartbeat (76) and ShareGroupDescribe (77), which deal with the members of
+share groups and their assignments."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ from partitions.wire import share_group_heartbeat as beats
 def heartbeat(
     services: GroupServices, context: RequestContext, request: beats.ShareGroupHeartbeatRequest
 ) -> Answer[beats.ShareGroupHeartbeatResponse]:
-    """Members need not give up partitions before others get them, so they say nothing of that."""
+    """Handle ShareGroupHeartbeat. Members report no owned partitions, since they need not give one
+    up before another member gets it."""
     group_id, names, epoch = request.group_id, request.subscribed_topic_names, request.member_epoch
     require_access(services, context, group_id, names or ())
     refuse_faults(

@@ -1,8 +1,9 @@
-"""DescribeShareGroupOffsets (90), AlterShareGroupOffsets (91) and DeleteShareGroupOffsets (92): how
-far share groups are, for operators.
+"""Handles DescribeShareGroupOffsets (90), AlterShareGroupOffsets (91) and DeleteShareGroupOffsets
+(92), with which operators see and change the progress of share groups.
 
-The states are with their coordinators, which may be any brokers. Offsets only change while the
-group has no members. For the lag, the partitions' leaders are asked where they end.
+Each partition's state is kept by its share coordinator, which may be any broker. Offsets can be
+changed only while the group has no members. To compute the lag, the partitions' leaders are asked
+for their high watermarks.
 """
 
 from __future__ import annotations
@@ -34,7 +35,8 @@ from partitions.wire import describe_share_group_offsets as describing
 TIMEOUT_US = 10_000_000
 PARTITIONS_MAX = 10_000
 ASKED_AT_ONCE_MAX = 10
-"""Groups of one request. Every coordinator is asked about each of them."""
+"""At most this many groups of one request are queried at a time, because every share coordinator is
+asked about each of them."""
 NO_TOPIC_ID = bytes(16)
 _Group = describing.DescribeShareGroupOffsetsResponseGroup
 _Topic = describing.DescribeShareGroupOffsetsResponseTopic
@@ -45,7 +47,7 @@ _Result = (
 )
 States = dict[ShareKey, ShareProgress]
 Ends = dict[int, int]
-"""Leaders have told these high watermarks, by Raft group."""
+"""This maps each partition's Raft group to the high watermark that its leader has reported."""
 
 
 # --- describe
@@ -56,7 +58,8 @@ def describe(
     context: RequestContext,
     request: describing.DescribeShareGroupOffsetsRequest,
 ) -> Answer[describing.DescribeShareGroupOffsetsResponse]:
-    """The requested partitions of each group, or all that it has read."""
+    """Report each group's start offset and lag in the requested partitions, or in all that it has
+    read."""
     gather: Gather[describing.DescribeShareGroupOffsetsResponse] = Gather()
     groups, waiting = [], deque[Callable[[], None]]()
 
@@ -76,7 +79,7 @@ def describe(
     def finish(
         wanted: _Wanted, group: _Group, error: ErrorCode, states: States, ends: Ends
     ) -> None:
-        """Describe one group, then ask for one of those that wait."""
+        """Fill in one group's result, then start the query for the next waiting group."""
         group.error_code = error.value
         if error is ErrorCode.NONE:
             describe_topics = _all_topics if wanted.topics is None else _named_topics
@@ -105,7 +108,8 @@ def describe(
 
 
 def _by_leader(services: ShareServices, states: States) -> dict[int, list[int]]:
-    """Return the partitions' Raft groups by their leaders, if those are connected."""
+    """Return the partitions' Raft groups by the broker that leads them, leaving out leaders that
+    are not connected."""
     image, by_node = services.image(), dict[int, list[int]]()
     for key in states:
         topic = image.topics.get(key.topic_id)
@@ -170,6 +174,8 @@ def _topic(
         if 0 <= number < len(topic.partitions):
             group = topic.partitions[number].group
             end = max(end, ends.get(group, UNKNOWN))
+            # If the partition was rewound since the state was stored, the progress shrinks to what
+            # has survived.
             reached = services.groups.rewinds.corrected(group, max(epoch, 0), start + done)
             start, done = min(start, reached), max(0, reached - start)
         lag = -1 if end == UNKNOWN or start == NO_OFFSET else max(0, end - start - done)
@@ -180,7 +186,7 @@ def _topic(
 def refuse_describe(
     context: RequestContext, request: describing.DescribeShareGroupOffsetsRequest, error: KafkaError
 ) -> describing.DescribeShareGroupOffsetsResponse:
-    """The error for every group."""
+    """Build a response in which every requested group has this error."""
     return describing.DescribeShareGroupOffsetsResponse(
         groups=[
             _Group(
@@ -197,8 +203,11 @@ def refuse_describe(
 
 
 class _Change(Generic[R]):
-    """A request that changes states. It begins when their topic exists, and when the image is
-    current: a topic's name may stand for a new one, or for more partitions."""
+    """This serves a request that alters or deletes a share group's offsets.
+
+    It starts only when `__share_group_state` exists and the metadata is up to date, because a topic
+    may have been created again under the same name, or have grown.
+    """
 
     def __init__(self, services: ShareServices, context: RequestContext, group_id: str) -> None:
         self._services = services
@@ -208,7 +217,8 @@ class _Change(Generic[R]):
         self._gather.expect()
 
     def prepare(self, begin: Done, error: ErrorCode = ErrorCode.NONE) -> None:
-        """Call `begin`; with an error if nothing can be changed."""
+        """Call `begin` once the state topic exists and the metadata is current, or with an error
+        code if nothing can be changed."""
         services = self._services
 
         def caught_up(sure: bool) -> None:
@@ -223,13 +233,18 @@ class _Change(Generic[R]):
             services.share_state_topic.ensure(lambda: services.catch_up(go_on))
 
     def answer(self, body: R) -> Answer[R]:
-        """`body`, when it has all its parts."""
+        """Return `body` as the response, once all its parts have their results or at the
+        timeout."""
         due_us = self._context.received_us + TIMEOUT_US
         return self._gather.start(body, self._services.timeouts, due_us)
 
     def expect(self, answer: _Result, place: str) -> Done:
-        """One more part of the response, for the topic or partition `place`. The result sets its
-        error and is audited, also if the request has timed out."""
+        """Return the callback for the result of one topic or partition, which `place` names for the
+        audit log.
+
+        The callback sets the error code of `answer`, and writes to the audit log even if the
+        request has timed out.
+        """
         subject = f"offset:{self._group_id} {place}"
 
         def told(error: ErrorCode) -> None:
@@ -241,7 +256,8 @@ class _Change(Generic[R]):
         return told
 
     def write(self, change: Callable[[Done], None], done: Done) -> None:
-        """Repeat `change` while its coordinator is not ready, as in a topic that is new."""
+        """Run `change` if the group is still empty. Retry while the share coordinator is not ready,
+        as happens when its topic is new."""
         reactor = self._services.reactor
 
         def written(error: ErrorCode) -> None:
@@ -264,7 +280,8 @@ def alter(
     context: RequestContext,
     request: altering.AlterShareGroupOffsetsRequest,
 ) -> Answer[altering.AlterShareGroupOffsetsResponse]:
-    """The group continues at these offsets. It is created if there is none."""
+    """Set the offsets at which the share group continues. The group is created if it does not
+    exist."""
     group_id = request.group_id
     coordinator = find_coordinator(services, context, group_id, Operation.READ)
     _check_empty(coordinator, group_id)
@@ -320,7 +337,8 @@ def _check_empty(coordinator: GroupCoordinator, group_id: str) -> None:
 def _readable(
     services: ShareServices, context: RequestContext, name: str
 ) -> tuple[Topic | None, ErrorCode]:
-    """The topic, or the error."""
+    """Return the topic if it exists and the client may read it. The error code applies only if the
+    topic is None."""
     if error := topic_fault(services, context, name):
         return None, error
     return services.image().topic(name), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -331,7 +349,8 @@ def delete(
     context: RequestContext,
     request: deleting.DeleteShareGroupOffsetsRequest,
 ) -> Answer[deleting.DeleteShareGroupOffsetsResponse]:
-    """The group forgets these topics: if it reads them again, it begins as a new one."""
+    """Delete the share group's state for the named topics. If it reads them again, it starts like a
+    new group."""
     coordinator = find_coordinator(services, context, request.group_id, Operation.DELETE)
     if coordinator.get(request.group_id, ShareGroupKind) is None:
         raise ShareGroupKind.missing(request.group_id)

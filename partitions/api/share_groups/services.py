@@ -1,4 +1,4 @@
-"""What the handlers of share groups use of the broker."""
+"""Defines what the handlers of share groups may use of the broker."""
 
 from __future__ import annotations
 
@@ -16,7 +16,8 @@ from partitions.storage.readers.pool import ReadPool
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ShareServices(GroupServices):
-    """Members also read from the partitions that this broker leads."""
+    """This adds to `GroupServices` what share groups need to read from the partitions that this
+    broker leads."""
 
     partitions: Partitions
     leadership: PartitionLeadership

@@ -1,7 +1,9 @@
-"""Share sessions: which partitions a member of a share group reads from this broker.
+"""Implements share sessions, which record the partitions that a member of a share group reads from
+this broker.
 
-As in Kafka, they belong to a member, and every request has the next epoch. A session ends with the
-last epoch, or with its connection; then others get the member's records.
+As in Kafka, a session belongs to a member, and every request has the next epoch. A session is
+closed by the final epoch (-1) or with its connection. The records that the member has acquired are
+then released to the other members.
 """
 
 from __future__ import annotations
@@ -17,26 +19,26 @@ from partitions.errors import ErrorCode, KafkaError
 FIRST_EPOCH, FINAL_EPOCH = 0, -1
 EPOCH_MAX: Final = 2**31 - 1
 PARTITIONS_MAX: Final = 50_000
-"""Partitions of all sessions."""
+"""All share sessions of a broker together hold at most this many partitions."""
 
 TopicIdPartition = tuple[bytes, int]
-"""Topic id and number of a partition."""
+"""A partition is identified by its topic id and its number."""
 Name = tuple[str, str]
-"""Group id and member id."""
+"""A share session is identified by its group id and member id."""
 
 
 class ShareSession:
-    """The session of one member."""
+    """This is the share session of one member: its connection, its epoch and its partitions."""
 
     def __init__(self, name: Name, connection: int) -> None:
         self.name = name
         self.connection = connection
         self.epoch = FIRST_EPOCH
-        """The epoch of the last request."""
+        """This is the session epoch of the member's last request."""
         self.partitions: dict[TopicIdPartition, None] = {}
 
     def update(self, request: wire.share_fetch.ShareFetchRequest) -> None:
-        """Add and remove partitions."""
+        """Add and remove the session's partitions as the request specifies."""
         for topic in request.topics:
             for part in topic.partitions:
                 self.partitions[topic.topic_id, part.partition_index] = None
@@ -46,22 +48,22 @@ class ShareSession:
 
 
 class ShareSessions:
-    """All share sessions of a broker."""
+    """This holds all share sessions of a broker, by member and by connection."""
 
     def __init__(self) -> None:
         self._sessions: dict[Name, ShareSession] = {}
         self._of_connection: dict[int, dict[Name, None]] = {}
         self._members: Counter[str] = Counter()
-        """Sessions by group."""
+        """This counts the sessions of each share group."""
         self.partitions = 0
-        """The number in all sessions."""
+        """This counts the partitions of all share sessions."""
 
     def __len__(self) -> int:
         return len(self._sessions)
 
     def begin(self, name: Name, connection: int, sessions_max: int) -> ShareSession:
-        """A new session, which replaces the member's old one. Raises KafkaError
-        SHARE_SESSION_LIMIT_REACHED."""
+        """Open a session, replacing the member's old one. Raise SHARE_SESSION_LIMIT_REACHED if the
+        broker has `sessions_max` already."""
         self._remove(name)
         if len(self._sessions) >= sessions_max:
             text = f"{sessions_max} members of share groups read from this broker"
@@ -72,7 +74,8 @@ class ShareSessions:
         return session
 
     def of(self, name: Name, epoch: int) -> ShareSession:
-        """The session of a request with its next epoch or the final one. Raises KafkaError."""
+        """Return the member's session, and advance its epoch. Raise KafkaError if there is none, or
+        if `epoch` is neither the next nor the final one."""
         session = self._sessions.get(name)
         if session is None:
             text = f"member {name[1]} has no share session here"
@@ -91,8 +94,8 @@ class ShareSessions:
         request: wire.share_fetch.ShareFetchRequest,
         partitions_max: int,
     ) -> None:
-        """Change the session's partitions. Raises KafkaError INVALID_REQUEST if there are too
-        many."""
+        """Change the session's partitions. If that exceeds a limit, drop the session and raise
+        INVALID_REQUEST."""
         before = len(session.partitions)
         session.update(request)
         self.partitions += len(session.partitions) - before
@@ -113,7 +116,8 @@ class ShareSessions:
         return session
 
     def end(self, name: Name, leader: ShareLeader) -> None:
-        """End a session; others get the member's records."""
+        """Close a member's session, and release the records that it has acquired to the other
+        members."""
         session = self._remove(name)
         if session is None:
             return
@@ -126,6 +130,6 @@ class ShareSessions:
             leader.rest(group_id)
 
     def disconnected(self, connection: int, leader: ShareLeader) -> None:
-        """End the sessions of a connection."""
+        """Close all share sessions of a connection that has been closed."""
         for name in list(self._of_connection.get(connection, ())):
             self.end(name, leader)

@@ -1,7 +1,7 @@
-"""The requests by which Kafka's brokers keep the state of share groups (83 to 87).
+"""Refuses the requests with which Kafka's brokers store the state of share groups (83 to 87).
 
-Ours have their own protocol for that, so these are always refused. They are advertised because
-tools take a broker without them for one before Kafka 4.1.
+Our brokers have their own protocol for that. The requests are advertised anyway, because tools take
+a broker without them for one older than Kafka 4.1.
 """
 
 from __future__ import annotations
@@ -25,13 +25,14 @@ _Request = (
 
 
 def handle(services: ShareServices, context: RequestContext, request: _Request) -> NoReturn:
-    """Also a client with the permission of a broker is none."""
+    """Refuse the request, even if the client has a broker's permission (CLUSTER_ACTION)."""
     services.access.require(context, Operation.CLUSTER_ACTION, CLUSTER)
     raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, "only for brokers")
 
 
 def refuse(context: RequestContext, request: _Request, error: KafkaError) -> wire.Response:
-    """The error for every partition. The five responses only differ in fields that stay empty."""
+    """Build a response in which every partition has this error. It serves all five APIs, whose
+    responses differ only in fields that stay empty."""
     schema = request.SCHEMA
     classes = message_classes(schema.name)
     (results,) = schema.structs[schema.response]

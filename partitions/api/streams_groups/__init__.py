@@ -1,5 +1,7 @@
-"""Groups of Kafka Streams: their members, and the topics that the broker creates for them.
+"""The APIs of streams groups, which manage the members and tasks of Kafka Streams applications.
 
-The handlers translate between Kafka's messages and `partitions.coordinators.groups.streams`, which
-decides. Offsets are those of consumer groups (`partitions.api.consumer_groups`).
+`heartbeat` and `describe` translate between Kafka's messages and
+`partitions.coordinators.groups.streams`, which decides. `internal_topics` creates the topics that
+an application needs, and `services` defines what the handlers may use of the broker. Offsets are
+committed as in consumer groups (`partitions.api.consumer_groups`).
 """

@@ -1,5 +1,5 @@
-"""StreamsGroupDescribe (89): the topology and the members of streams groups, for operators; and
-StreamsGroupTopologyDescriptionUpdate (93)."""
+"""Handles StreamsGroupDescribe (89), which shows operators the topology and members of streams
+groups, and refuses StreamsGroupTopologyDescriptionUpdate (93)."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ from partitions.wire import streams_group_topology_description_update as updates
 
 ASSIGNOR = "sticky"
 NOT_STORED = 1
-"""The status of a description of the topology. Kafka only has them with a plug-in (KIP-1331)."""
+"""This status means that no description of the topology is stored. Kafka also stores them only with
+a plug-in (KIP-1331)."""
 
 
 def handle(
@@ -29,7 +30,7 @@ def handle(
     context: RequestContext,
     request: described.StreamsGroupDescribeRequest,
 ) -> described.StreamsGroupDescribeResponse:
-    """Each group, or its error."""
+    """Describe each requested streams group, or give it an error."""
     response = DESCRIPTIONS.handle(services, context, request)
     for group in response.groups:
         if request.include_topology_description and not group.error_code:
@@ -42,7 +43,8 @@ def update(
     context: RequestContext,
     request: updates.StreamsGroupTopologyDescriptionUpdateRequest,
 ) -> updates.StreamsGroupTopologyDescriptionUpdateResponse:
-    """Members only send a description when a heartbeat asks for one, and none does."""
+    """Refuse a description of a topology. Members send one only when a heartbeat response requests
+    it, which ours never do."""
     services.access.require(context, Operation.READ, group_resource(request.group_id))
     raise KafkaError(ErrorCode.UNSUPPORTED_VERSION, "descriptions of topologies are not stored")
 
@@ -74,7 +76,8 @@ def _topology(image: MetadataImage, topology: Topology) -> described.Topology:
 def _internal_topics(
     image: MetadataImage, topics: Iterable[InternalTopic]
 ) -> list[described.TopicInfo]:
-    """With their present numbers of partitions, if they exist."""
+    """Describe a topology's internal topics, using the actual number of partitions for those that
+    exist."""
     found = []
     for topic in sorted(topics):
         existing = image.topic(topic.name)

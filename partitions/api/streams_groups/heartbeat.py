@@ -1,4 +1,5 @@
-"""StreamsGroupHeartbeat (88): members of streams groups, and their tasks."""
+"""Handles StreamsGroupHeartbeat (88), with which members join streams groups and get their
+tasks."""
 
 from __future__ import annotations
 
@@ -43,15 +44,16 @@ from partitions.internal_topics import INTERNAL_TOPICS
 from partitions.wire import streams_group_heartbeat as beats
 
 TASK_OFFSETS_MS = 60_000
-"""How often members report the offsets of their tasks: Kafka's default."""
+"""Members report the offsets of their tasks at this interval, which is Kafka's default."""
 RECOVERY_LAG = 10_000
-"""The lag up to which members count a task as warmed up: Kafka's default."""
+"""Members count a task as warmed up if its lag is at most this, which is Kafka's default."""
 
 
 def handle(
     services: StreamsServices, context: RequestContext, request: beats.StreamsGroupHeartbeatRequest
 ) -> Answer[beats.StreamsGroupHeartbeatResponse]:
-    """Answered at once if nothing has changed."""
+    """Validate a heartbeat and pass it to the group's coordinator. Respond at once if it changes
+    nothing."""
     _check(request)
     topology = None if request.topology is None else _topology(request.topology)
     topics = topology.topics if topology else ()
@@ -86,7 +88,8 @@ def _check(request: beats.StreamsGroupHeartbeatRequest) -> None:
 
 
 def _topology(asked: beats.Topology) -> Topology:
-    """Raises KafkaError if it has names that no topic can have, or expressions, like Kafka."""
+    """Convert a request's topology. Like Kafka, raise KafkaError if it has regular expressions, or
+    invalid or internal topic names."""
     parts = [_subtopology(part) for part in asked.subtopologies]
     topology = Topology(asked.epoch, tuple(sorted(parts)))
     if any(part.source_patterns for part in parts):
@@ -161,7 +164,8 @@ def _heartbeat(
 
 
 def _tasks(request: beats.StreamsGroupHeartbeatRequest) -> Tasks | None:
-    """What the member has; None if it does not say so. One that joins has nothing."""
+    """Return the tasks that the member reports owning, or None if it reports nothing. A joining
+    member owns none."""
     if request.active_tasks is None:
         return NOTHING if request.member_epoch == JOINS else None
     by_role = {
@@ -191,8 +195,11 @@ def _fill(
     response: beats.StreamsGroupHeartbeatResponse,
     answer: StreamsAnswer,
 ) -> None:
-    """Missing topics are created now: the group remembers the topology that needs them. `seen`:
-    the image that the answer follows from."""
+    """Fill in the heartbeat response, and start to create the missing internal topics.
+
+    That happens only now, when the group has stored the topology that needs them. `seen` is the
+    metadata image from which `answer` was computed.
+    """
     created = ""
     if answer.missing:
         created = services.streams_topics.create(context, seen, answer.missing)

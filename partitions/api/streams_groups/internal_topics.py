@@ -14,18 +14,20 @@ from partitions.coordinators.groups.streams.topology import InternalTopic
 from partitions.security import CLUSTER, Operation, topic_resource
 
 AGAIN_US = 10_000_000
-"""A topic that could not be created is tried again after this time."""
+"""The creation of an internal topic is not retried until this long after it has failed."""
 SHOWN = 3
-"""Topics that an answer names."""
+"""A heartbeat's status message names at most this many topics."""
 
 
 class StreamsTopics:
-    """One per broker."""
+    """This creates the internal topics of streams applications for one broker, and remembers recent
+    failures."""
 
     def __init__(self, services: GroupServices, calls: ControllerCalls) -> None:
         self._services = services
         self._refused: dict[str, tuple[str, int]] = {}
-        """Topics that could not be created: why, and when to try again."""
+        """This maps each topic whose creation has failed to the reason and the time of the next
+        attempt."""
         self._creation = TopicCreation(
             calls, "cannot create a topic that a streams application needs"
         )
@@ -36,11 +38,13 @@ class StreamsTopics:
         seen: MetadataImage,
         topics: Sequence[InternalTopic],
     ) -> str:
-        """Have the controller create these topics with the permissions of the client. The result is
-        what to tell it: empty, or why some are not created.
+        """Start to create the topics with the client's permissions. Return text for the heartbeat's
+        status: empty, or why some are not created.
 
-        Their sizes follow from those of the source topics in `seen`, and stay for good. If a
-        current image has other topics, the next heartbeat asks again."""
+        The topics' sizes follow from those of the source topics in the image `seen`, and are
+        permanent. So if the topics have changed in the current metadata, nothing is created, and
+        the next heartbeat tries again.
+        """
         services = self._services
         if not services.access.is_allowed(context, Operation.CREATE, CLUSTER):
             denied = [

@@ -1,4 +1,4 @@
-"""What the handlers of streams groups use of the broker."""
+"""Defines what the handlers of streams groups may use of the broker."""
 
 from __future__ import annotations
 
@@ -10,6 +10,6 @@ from partitions.api.streams_groups.internal_topics import StreamsTopics
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StreamsServices(GroupServices):
-    """Streams applications also have topics created."""
+    """This adds the creation of streams applications' internal topics to `GroupServices`."""
 
     streams_topics: StreamsTopics

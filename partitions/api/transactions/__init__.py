@@ -1,7 +1,14 @@
-"""Requests of transactional producers, and those that show or end transactions.
+"""The APIs of transactional producers, and those with which operators inspect or abort
+transactions.
 
-The transaction's coordinator (`partitions.coordinators.transactions`) has the rules. Records and
-offsets are in other families: `data.produce`, `consumer_groups.offset_commit`.
+The transaction coordinator (`partitions.coordinators.transactions`) has the rules. A transaction's
+records and offsets are written by `data.produce` and `consumer_groups.offset_commit`.
 
-Start reading at `init_producer_id`.
+    init_producer_id  InitProducerId; start reading here
+    partitions        AddPartitionsToTxn and AddOffsetsToTxn
+    end_txn           EndTxn
+    write_markers     WriteTxnMarkers
+    describe          DescribeTransactions and ListTransactions
+    errors            translates error codes for older clients
+    services          what the handlers may use of the broker
 """

@@ -1,4 +1,5 @@
-"""DescribeTransactions (65) and ListTransactions (66): the transactional ids coordinated here."""
+"""Handles DescribeTransactions (65) and ListTransactions (66), for the transactional ids that this
+broker coordinates."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ from partitions.errors import ErrorCode, KafkaError
 from partitions.security import Operation, topic_resource, transaction_resource
 
 UNUSED_STATES = ("Dead", "PrepareEpochFence")
-"""Kafka's states that no transactional id has here."""
+"""These states of Kafka are valid in a filter, but no transactional id ever has them here."""
 
 
 def describe(
@@ -22,7 +23,7 @@ def describe(
     context: RequestContext,
     request: wire.describe_transactions.DescribeTransactionsRequest,
 ) -> wire.describe_transactions.DescribeTransactionsResponse:
-    """The state of each requested id."""
+    """Describe the state, the producer and the partitions of each requested transactional id."""
     states = []
     for name in dict.fromkeys(request.transactional_ids):
         try:
@@ -76,7 +77,7 @@ def refuse_describe(
     request: wire.describe_transactions.DescribeTransactionsRequest,
     error: KafkaError,
 ) -> wire.describe_transactions.DescribeTransactionsResponse:
-    """The error for every id."""
+    """Build a response in which every requested transactional id has this error."""
     names = request.transactional_ids
     return wire.describe_transactions.DescribeTransactionsResponse(
         transaction_states=[_failed(n, error) for n in names]
@@ -88,7 +89,8 @@ def list_transactions(
     context: RequestContext,
     request: wire.list_transactions.ListTransactionsRequest,
 ) -> wire.list_transactions.ListTransactionsResponse:
-    """The ids that match every filter."""
+    """List the transactional ids that match all of the request's filters, and that the client may
+    describe."""
     by_label = {status.label: status for status in TransactionStatus}
     states = {by_label[label] for label in request.state_filters if label in by_label}
     found = [
@@ -118,7 +120,8 @@ def _matching(
 ) -> Iterator[tuple[str, Transaction]]:
     producers, open_ms = set(request.producer_id_filters), request.duration_filter
     if producers and services.transactions.by_state()[CoordinatorState.FAILED]:
-        # The transactions of a producer that is left out would look as if nobody ended them.
+        # An incomplete list would make the open transactions of a missing producer look as if they
+        # were hanging.
         raise KafkaError(
             ErrorCode.COORDINATOR_NOT_AVAILABLE, "a coordinator could not load its log"
         )

@@ -1,4 +1,5 @@
-"""EndTxn (26): commit or abort. Answered when the decision is committed."""
+"""Handles EndTxn (26), which commits or aborts a transaction. It responds once the decision is
+durable in the coordinator's log."""
 
 from __future__ import annotations
 
@@ -15,14 +16,15 @@ from partitions.wire import end_txn as schema
 TIMEOUT_US = 5_000_000
 FENCED_VERSION, ABORTABLE_VERSION = 2, 4
 EPOCH_VERSION = 5
-"""First version whose response has the next transaction's epoch (KIP-890)."""
+"""From this version, an EndTxn response has the producer epoch for the next transaction
+(KIP-890)."""
 _Response = schema.EndTxnResponse
 
 
 def handle(
     services: TransactionServices, context: RequestContext, request: schema.EndTxnRequest
 ) -> Answer[_Response]:
-    """End the producer's transaction."""
+    """Commit or abort the producer's transaction."""
     name = request.transactional_id
     services.access.require(context, Operation.WRITE, transaction_resource(name))
     coordinator = services.transactions.find(name)

@@ -1,19 +1,24 @@
-"""Error codes of transactions for clients of different ages."""
+"""Translates the error codes of transactions into those that a client's version of a request
+knows."""
 
 from __future__ import annotations
 
 from partitions.errors import ErrorCode
 
 OPEN = ErrorCode.COORDINATOR_NOT_AVAILABLE
-"""The answer if there is no result in time, as in Kafka: clients repeat the request, and learn how
-it ended. After REQUEST_TIMED_OUT, librdkafka would abort a transaction that may be committed."""
+"""As in Kafka, a transactional request without a result in time gets this error, so that the client
+retries and learns the outcome. After REQUEST_TIMED_OUT, librdkafka would abort a transaction that
+may be committed."""
 
 
 def shown(
     error: ErrorCode, version: int, abortable_since: int, fenced_since: int = 99
 ) -> ErrorCode:
-    """The code for a request of `version`. Older clients know neither PRODUCER_FENCED nor
-    TRANSACTION_ABORTABLE; the API has them since the given versions."""
+    """Return the error code to send for a request of `version`.
+
+    The API has TRANSACTION_ABORTABLE from the version `abortable_since`, and PRODUCER_FENCED from
+    `fenced_since`. Earlier versions get older codes instead.
+    """
     if error is ErrorCode.PRODUCER_FENCED and version < fenced_since:
         return ErrorCode.INVALID_PRODUCER_EPOCH
     if error is ErrorCode.TRANSACTION_ABORTABLE and version < abortable_since:

@@ -1,6 +1,6 @@
-"""InitProducerId (key 22): a producer's id and epoch.
+"""Handles InitProducerId (22), which gives a producer its id and epoch.
 
-A producer with a transactional id gets them from its coordinator. That excludes earlier producers
+A producer with a transactional id gets them from its coordinator. That fences earlier producers
 with the same transactional id, and aborts their open transaction.
 """
 
@@ -18,12 +18,13 @@ from partitions.wire import init_producer_id as schema
 NO_PRODUCER = -1
 FIRST_EPOCH = 0
 FENCED_VERSION = 4
-"""First version with PRODUCER_FENCED."""
+"""From this version of InitProducerId, clients know PRODUCER_FENCED."""
 _Response = schema.InitProducerIdResponse
 
 
 class _Allocation(CancellablePending[_Response]):
-    """Waits for a producer id. If the client leaves, one of 2**63 ids is lost."""
+    """This is an InitProducerId response that waits for the id. If the client disconnects, one of
+    2**63 ids is wasted."""
 
     __slots__ = ("_version",)
 
@@ -32,11 +33,13 @@ class _Allocation(CancellablePending[_Response]):
         self._version = version
 
     def allocated(self, reply: ProducerIdReply) -> None:
-        """The callback of `allocate_producer_id`."""
+        """Respond with a newly allocated producer id and epoch 0. This is the callback of
+        `allocate_producer_id`."""
         self.answered(reply.error, Producer(reply.producer_id, FIRST_EPOCH))
 
     def answered(self, error: ErrorCode, producer: Producer) -> None:
-        """The callback of a transaction's coordinator."""
+        """Respond with the producer's id and epoch, or with the error. This is the transaction
+        coordinator's callback."""
         if error is not ErrorCode.NONE:
             self.resolve(_failed(shown(error, self._version, 5, FENCED_VERSION)))
             return
@@ -48,10 +51,10 @@ class _Allocation(CancellablePending[_Response]):
 def handle(
     services: TransactionServices, context: RequestContext, request: schema.InitProducerIdRequest
 ) -> Answer[_Response]:
-    """A new id with epoch 0, or the next epoch of a transactional id.
+    """Return a new producer id with epoch 0, or the next epoch of a transactional id.
 
-    A client without transactions that names its old id and epoch (KIP-360, version 3 on) gets a new
-    id too: that is as safe as a higher epoch.
+    A non-transactional client that names its old id and epoch (KIP-360, from version 3) also gets a
+    new id, which is as safe as a higher epoch.
     """
     allocation = _Allocation(context.api_version)
     name, timeout_ms = request.transactional_id, request.transaction_timeout
@@ -86,5 +89,6 @@ def _failed(code: ErrorCode) -> _Response:
 def refuse(
     context: RequestContext, request: schema.InitProducerIdRequest, error: KafkaError
 ) -> _Response:
-    """The error code; the response has no field for the text."""
+    """Build an InitProducerId response with the error's code. The response has no field for the
+    message."""
     return _failed(error.code)

@@ -1,4 +1,5 @@
-"""AddPartitionsToTxn (24) and AddOffsetsToTxn (25): what a transaction is going to write to."""
+"""Handles AddPartitionsToTxn (24) and AddOffsetsToTxn (25), which register the partitions that a
+transaction is going to write to."""
 
 from __future__ import annotations
 
@@ -23,12 +24,14 @@ from partitions.wire import add_partitions_to_txn as adding
 
 TIMEOUT_US = 5_000_000
 FENCED_VERSION = 2
-"""First version of both with PRODUCER_FENCED."""
+"""From this version of AddPartitionsToTxn and AddOffsetsToTxn, clients know PRODUCER_FENCED."""
 ABORTABLE_VERSION = 4
 ADDING_ABORTABLE_VERSION = 5
-"""The first versions of AddOffsetsToTxn and of AddPartitionsToTxn with TRANSACTION_ABORTABLE."""
+"""Clients know TRANSACTION_ABORTABLE from version 4 of AddOffsetsToTxn, and from version 5 of
+AddPartitionsToTxn."""
 BROKERS_VERSION = 4
-"""From here on, AddPartitionsToTxn has several transactions, and is meant for Kafka's brokers."""
+"""From this version, AddPartitionsToTxn has several transactions, and is meant for Kafka's
+brokers."""
 
 
 def add(
@@ -36,7 +39,8 @@ def add(
     context: RequestContext,
     request: adding.AddPartitionsToTxnRequest,
 ) -> Answer[adding.AddPartitionsToTxnResponse]:
-    """Add the partitions of each transaction: all, or none if there is an error with one."""
+    """Add the requested partitions to each transaction. If one partition has an error, none of that
+    transaction's is added."""
     gather: Gather[adding.AddPartitionsToTxnResponse] = Gather()
     if context.api_version >= BROKERS_VERSION:
         services.access.require(context, Operation.CLUSTER_ACTION, CLUSTER)
@@ -68,7 +72,8 @@ def _add(
     wanted: adding.AddPartitionsToTxnTransaction,
     gather: Gather[adding.AddPartitionsToTxnResponse],
 ) -> list[adding.AddPartitionsToTxnTopicResult]:
-    """The results of one transaction, which are final when `gather` is complete."""
+    """Start to add one transaction's partitions, and return their results, which are final when
+    `gather` completes."""
     name, version = wanted.transactional_id, context.api_version
     try:
         coordinator = services.transactions.find(name)
@@ -131,7 +136,7 @@ def _results(
 def refuse_add(
     context: RequestContext, request: adding.AddPartitionsToTxnRequest, error: KafkaError
 ) -> adding.AddPartitionsToTxnResponse:
-    """The error for every partition, or in later versions for the request."""
+    """Build a response with this error in every partition or, from version 4, at the top level."""
     code = shown(error.code, context.api_version, ADDING_ABORTABLE_VERSION, FENCED_VERSION)
     results = _results(request.v3_and_below_topics, lambda partition: code)
     return adding.AddPartitionsToTxnResponse(
@@ -144,7 +149,8 @@ def add_offsets(
     context: RequestContext,
     request: wire.add_offsets_to_txn.AddOffsetsToTxnRequest,
 ) -> Answer[wire.add_offsets_to_txn.AddOffsetsToTxnResponse]:
-    """Add a consumer group, whose offsets the transaction is going to commit."""
+    """Add a consumer group's partition of `__consumer_offsets` to the transaction, which is going
+    to commit the group's offsets."""
     name = request.transactional_id
     services.access.require(context, Operation.WRITE, transaction_resource(name))
     services.access.require(context, Operation.READ, group_resource(request.group_id))
@@ -172,6 +178,7 @@ def add_offsets(
             done(error.code)
 
     gather.expect()
-    # A producer looks for the group's coordinator after this, and there may be no consumer yet.
+    # The topic may not exist yet: there may be no consumer, and the producer looks for the group's
+    # coordinator only after this request.
     services.offsets_topic.ensure(guarded(context, add_partition))
     return gather.start(body, services.timeouts, context.received_us + TIMEOUT_US)

@@ -1,4 +1,4 @@
-"""What the handlers of transactions use of the broker."""
+"""Defines what the handlers of transactions may use of the broker."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from partitions.coordinators.transactions.markers import MarkerWriter
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TransactionServices(BaseServices):
-    """The coordinators, and the markers of the partitions that this broker leads."""
+    """This gives transaction handlers the coordinators, and writes markers to the partitions that
+    this broker leads."""
 
     controller: ControllerRequests
     transactions: TransactionCoordinators

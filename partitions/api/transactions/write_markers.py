@@ -1,7 +1,7 @@
-"""WriteTxnMarkers (27): ends transactions in the partitions that this broker leads.
+"""Handles WriteTxnMarkers (27), which ends transactions in the partitions that this broker leads.
 
-Brokers have a request of their own for that (`coordinators.transactions.markers`). Kafka's tools
-use this one to abort a transaction that hangs: one that no coordinator knows of.
+Our brokers have their own request for that (`coordinators.transactions.markers`). Kafka's tools use
+this one to abort a hanging transaction, which no coordinator knows of.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ TIMEOUT_US = 10_000_000
 def handle(
     services: TransactionServices, context: RequestContext, request: schema.WriteTxnMarkersRequest
 ) -> Answer[schema.WriteTxnMarkersResponse]:
-    """Write a marker to each partition; answered when all are committed."""
+    """Write a commit or abort marker to each partition, and respond once all are committed."""
     services.access.require(context, Operation.ALTER, CLUSTER)
     gather: Gather[schema.WriteTxnMarkersResponse] = Gather()
     body = _body(request, ErrorCode.REQUEST_TIMED_OUT)
@@ -78,5 +78,5 @@ def _body(
 def refuse(
     context: RequestContext, request: schema.WriteTxnMarkersRequest, error: KafkaError
 ) -> schema.WriteTxnMarkersResponse:
-    """The error for every partition."""
+    """Build a response in which every requested partition has this error."""
     return _body(request, error.code)
