@@ -362,7 +362,8 @@ class Client:
         async def attempt() -> None:
             led: dict[Address, list[K]] = {}
             brokers = await look_up([routes[key] for key in missing])
-            lacking = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, "the response lacks it")
+            text = "the response lacks the requested partition or group"
+            lacking = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, text)
             for key, broker in zip(missing, brokers, strict=True):
                 if isinstance(broker, ClientError):
                     found[key] = broker

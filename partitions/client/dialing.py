@@ -35,7 +35,7 @@ def dial(address: Address, limit_s: float) -> socket.socket:
     Raises OSError, for example TimeoutError, also for an invalid name or port.
     """
     if not 0 < address.port <= PORT_MAX:
-        raise OSError(f"no port: {address.port}")
+        raise OSError(f"invalid port {address.port}: it must be from 1 to {PORT_MAX}")
     found = resolve(address.host, limit_s)
     deadline = time.monotonic() + limit_s
     failure = OSError("its name has no address")

@@ -88,7 +88,7 @@ async def append(
             if answer.end >= piece.end and answer.log_start >= min(piece.log_start, piece.end):
                 continue
             if is_stuck:
-                text = f"the log stays at offset {answer.end}"
+                text = f"the import makes no progress: the log still ends at offset {answer.end}"
                 found[partition] = ClientError.of(ErrorCode.UNKNOWN_SERVER_ERROR, text)
             else:
                 go_on(partition, piece, min(answer.end, piece.end))
@@ -186,7 +186,7 @@ async def open_topics(client: Client, names: Iterable[str]) -> None:
         running = await client.brokers()
         behind = {node: running[node] for node in behind if node in running and told[node]}
         if behind and network.now_s() >= give_up_s:
-            text = f"the topics are open, but broker {min(behind)} does not say so yet"
+            text = f"the import has ended, but broker {min(behind)} may still refuse producers"
             raise ClientError.of(ErrorCode.REQUEST_TIMED_OUT, text)
         if behind:
             await network.sleep(client.retry.backoff_s)

@@ -196,7 +196,8 @@ class DelayPartition:
             raise KafkaError(
                 ErrorCode.POLICY_VIOLATION,
                 f"{replica.topic}-{replica.partition} keeps {count} records that its target has "
-                f"refused, and takes new ones below {KEPT_MAX}: `quorate delay retry` or `drop`",
+                f"refused, and accepts new records only while it keeps fewer than {KEPT_MAX}: "
+                "use `quorate delay retry` or `drop`",
             )
         past_is_served = (
             writer is PartitionWriter.DELIVERY

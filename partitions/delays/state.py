@@ -173,7 +173,9 @@ class LeaderState:
         """Store the rows of refused records, and remove the rows of the offsets in `accepted`."""
         kept = self.kept
         if len(kept.rows) >= ROWS_MAX and any(row.offset not in kept.rows for row in refused):
-            text = f"it keeps {len(kept.rows)} refused records already: retry or drop them"
+            text = (
+                f"the partition keeps {len(kept.rows)} refused records already: retry or drop them"
+            )
             raise KafkaError(ErrorCode.POLICY_VIOLATION, text)
         kept.change(refused, accepted)
 

@@ -49,7 +49,10 @@ def fetch(url: str) -> bytes:
             parts.append(part)
             size += len(part)
             if size > ANSWER_BYTES_MAX or time.monotonic() > deadline:
-                raise ValueError(f"more than {ANSWER_BYTES_MAX} bytes, or {FETCH_S:g} s")
+                raise ValueError(
+                    f"the response has more than {ANSWER_BYTES_MAX} bytes, "
+                    f"or takes longer than {FETCH_S:g} s"
+                )
     return b"".join(parts)
 
 

@@ -95,8 +95,8 @@ def run_broker(settings: BrokerSettings) -> None:
     root = Path(settings.text("log.dirs"))
     if not root.is_dir():
         raise Misconfigured(
-            f"log.dirs {root}: there is no such directory. Is its disk mounted? A new broker's "
-            "is made by `quorate storage format`"
+            f"log.dirs {root}: there is no such directory. Is its disk mounted? For a new broker, "
+            "create the directory with `quorate storage format`"
         )
     try:
         properties = read_properties(OsFileSystem(root))
