@@ -1,14 +1,19 @@
-"""The store's API on trio, with its two implementations.
+"""This package runs the key-value store on trio, and implements its public API.
 
-`store` is the interface. `opening` runs a member in this process (`member`), on the first start
-after `bootstrap`; `peers` has the addresses of the others. `client` connects to members in other
-processes (`client_connections` is the server side). `leases`, `locks` and `views` only use the
-interface. `releases` tells an early release of a lock from its loss. `blocks` explains mistakes
-with `with`, and `options` has the types of what the APIs for threads and asyncio pass on.
-
-`snapshots` saves and restores files. `calls` makes callbacks awaitable, `background` runs tasks
-beside a block. `threads` runs a store for programs without trio, which `signals` lets end while it
-opens.
+- `store` is the interface, and `auth` has its methods for users and roles. `leases`, `locks`,
+  `views` and `events` build on it. `view_copies` is the dict that a view returns, and `releases`
+  tells an early release of a lock from its loss.
+- `opening` runs a member in this process, for which `member` implements the interface. `bootstrap`
+  handles the first start, and `peers` tracks the other members' addresses.
+- `client` implements the interface for members in other processes, and `dialling` picks one of
+  them. `client_connections` has both ends of those connections, and `protection` their secrets and
+  TLS.
+- `etcd` is the port for clients of etcd's API.
+- `snapshots` saves and restores files, and `copying` copies into a running store.
+- `threads` runs a store for programs without trio, and `options` has the types of their options.
+  `signals` lets such a program exit while its store is still opening.
+- `calls` makes callbacks awaitable, and `background` runs tasks beside a `with` block.
+- `blocks` explains mistakes with `with`, and `green_threads` refuses gevent and eventlet.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""The methods of `Store` for users and roles, and the threads that check passwords."""
+"""This module has the methods of `Store` for users and roles, and the threads that check
+passwords."""
 
 from __future__ import annotations
 
@@ -21,11 +22,15 @@ Access = Literal["read", "write", "readwrite"]
 
 
 class AuthMethods(ABC):
-    """Users, roles and permissions, as in etcd. While authentication is enabled, clients need the
-    role `root` for these. Errors are PermissionDenied, and AuthRefused for impossible changes."""
+    """These methods manage users, roles and permissions, as in etcd.
+
+    While authentication is enabled, clients need the role `root` for them, and otherwise get
+    PermissionDenied. An impossible change raises AuthRefused.
+    """
 
     async def enable_auth(self) -> None:
-        """From now on, clients need a user. The user `root` has to exist, with the role `root`."""
+        """Require clients to authenticate from now on. The user `root` must exist, and have the
+        role `root`."""
         await self._write(ChangeAuth(changes.ENABLE))
 
     async def disable_auth(self) -> None:
@@ -33,22 +38,23 @@ class AuthMethods(ABC):
         await self._write(ChangeAuth(changes.DISABLE))
 
     async def auth_enabled(self) -> bool:
-        """Whether clients need a user."""
+        """Return whether clients have to authenticate."""
         return bool((await self._describe(permissions.STATUS, ""))[0])
 
     # --- users
 
     async def add_user(self, name: str, password: str | None) -> None:
-        """Add a user without roles. With None for the password, only a certificate logs it in."""
+        """Add a user without roles. If the password is None, the user can only authenticate with a
+        certificate."""
         hashed = None if password is None else await _hashed(password)
         await self._write(ChangeAuth(changes.ADD_USER, checked_name(name), password=hashed))
 
     async def remove_user(self, name: str) -> None:
-        """Remove a user, which ends its authenticated sessions."""
+        """Remove a user. Clients that have authenticated as that user lose their access."""
         await self._write(ChangeAuth(changes.REMOVE_USER, checked_name(name)))
 
     async def set_password(self, name: str, password: str) -> None:
-        """Change a user's password, which ends the sessions that used the former one."""
+        """Change a user's password. Clients that used the former one have to authenticate again."""
         hashed = await _hashed(password)
         change = ChangeAuth(changes.SET_PASSWORD, checked_name(name), password=hashed)
         if (await self._write(change))[1] is False:
@@ -63,7 +69,7 @@ class AuthMethods(ABC):
         await self._write(ChangeAuth(changes.REVOKE_ROLE, checked_name(user), checked_name(role)))
 
     async def users(self) -> list[str]:
-        """The names of all users, sorted."""
+        """Return the names of all users, sorted."""
         return list(await self._describe(permissions.USERS, ""))
 
     # --- roles
@@ -73,11 +79,12 @@ class AuthMethods(ABC):
         await self._write(ChangeAuth(changes.ADD_ROLE, role=checked_name(name)))
 
     async def remove_role(self, name: str) -> None:
-        """Remove a role, also from its users."""
+        """Remove a role, and revoke it from all users that have it."""
         await self._write(ChangeAuth(changes.REMOVE_ROLE, role=checked_name(name)))
 
     async def roles(self, user: str | None = None) -> list[str]:
-        """The names of all roles, or of those of a user, sorted. Users may ask for their own."""
+        """Return the sorted names of all roles, or of one user's roles. Users may list their own
+        roles without being root."""
         if user is None:
             return list(await self._describe(permissions.ROLES, ""))
         return list(await self._describe(permissions.ROLES_OF_USER, checked_name(user)))
@@ -92,8 +99,8 @@ class AuthMethods(ABC):
         start: Key | None = None,
         end: Key | None = None,
     ) -> None:
-        """Let a role read or write a key, all with a prefix, or those from `start` to before `end`.
-        This replaces its permission for the same range."""
+        """Let a role read or write one key, all keys with a prefix, or those from `start` to before
+        `end`. This replaces the role's earlier permission for the same range."""
         if access not in ACCESSES:
             raise ValueError(f"access is one of {', '.join(ACCESSES)}, not {access!r}")
         change = _of_range(changes.GRANT_PERMISSION, role, key, prefix, start, end)
@@ -112,21 +119,22 @@ class AuthMethods(ABC):
         await self._write(_of_range(changes.REVOKE_PERMISSION, role, key, prefix, start, end))
 
     async def permissions(self, role: str) -> list[Permission]:
-        """The permissions of a role, by their first key. Users may ask for those of their own."""
+        """Return a role's permissions, sorted by their first key. Users may list the permissions of
+        their own roles without being root."""
         found = await self._describe(permissions.GRANTS_OF_ROLE, checked_name(role))
         return [Permission(ACCESSES[access], key, end) for key, end, access in found]
 
     @abstractmethod
     async def _write(self, operation: Operation) -> tuple[int, Any]:
-        """Apply a write; returns the revision, and the operation's answer."""
+        """Apply a write, and return the revision and the operation's answer."""
 
     @abstractmethod
     async def _describe(self, what: int, name: str) -> Any:
-        """The current result of `KeyPermissions.describe`."""
+        """Return the result of `KeyPermissions.describe` for the store's current state."""
 
 
 def checked_name(name: str) -> str:
-    """The name of a user or role. Raises InvalidRequest."""
+    """Validate the name of a user or role, and return it. Raises InvalidRequest."""
     try:
         arguments.text("a name", name).encode()
     except UnicodeEncodeError:
@@ -137,7 +145,8 @@ def checked_name(name: str) -> str:
 
 
 def password_bytes(password: str) -> bytes:
-    """Bytes that the environment could not decode stay as they were."""
+    """Encode a password as UTF-8. Bytes of an environment variable that Python could not decode are
+    restored as they were."""
     return password.encode(errors="surrogateescape")
 
 
@@ -149,7 +158,7 @@ def _of_range(action: int, role: str, *where: Key | None) -> ChangeAuth:
 
 
 async def _hashed(password: str) -> bytes:
-    """The caller computes the hash: a new password is never sent."""
+    """Hash a new password in the calling process, so that the password itself is never sent."""
     if not arguments.text("a password", password):
         raise InvalidRequest("a password must not be empty")
     given = password_bytes(password)
@@ -158,7 +167,8 @@ async def _hashed(password: str) -> bytes:
 
 
 def hash_in_threads(member: StoreMember) -> None:
-    """Let the member compute hashes in threads that the disk does not need."""
+    """Make the member hash passwords in separate threads, so that hashing does not take threads
+    from the disk."""
     loop = trio.lowlevel.current_trio_token()
 
     def run(job: Callable[[], object], done: Callable[[BaseException | None], None]) -> None:

@@ -1,4 +1,5 @@
-"""Runs tasks beside a block, without wrapping its exceptions in groups."""
+"""This module runs background tasks beside a `with` block, without wrapping the block's exceptions
+in exception groups as a nursery would."""
 
 from __future__ import annotations
 
@@ -19,11 +20,12 @@ class _Background:
         self.begun = trio.Event()
         self.ended = trio.Event()
         self.failure: Exception | None = None
-        """Of `begin` as it was raised; of a task after that, as Closed."""
+        """This is the exception of `begin`, unchanged, or the later failure of a task, wrapped in
+        Closed."""
         self.nursery: trio.Nursery
         self.scope = trio.CancelScope()
-        """Cancels the tasks. It exists before their nursery, because the block may be cancelled
-        early."""
+        """This scope cancels the tasks. It exists before their nursery does, because the block may
+        be cancelled early."""
         self.block = trio.CancelScope()
 
     async def run(self) -> None:
@@ -45,7 +47,7 @@ class _Background:
             self.block.cancel()
 
     def failed(self) -> Exception | None:
-        """The error for the block, if the tasks have ended before it."""
+        """Return the error to raise in the block if the tasks have stopped first, or None."""
         return (self.failure or Closed("the store has ended")) if self.ended.is_set() else None
 
     async def end(self) -> None:
@@ -59,10 +61,10 @@ async def background(
     begin: Callable[[trio.Nursery], Awaitable[None]],
     on_failure: Callable[[Closed], None] = lambda error: None,
 ) -> AsyncIterator[trio.Nursery]:
-    """Run the block once `begin` has started its tasks; end them with it.
+    """Run the `with` block once `begin` has started its tasks, and cancel them when it ends.
 
-    Exceptions of `begin` are raised unchanged. When a task fails later, the block is cancelled, and
-    Closed is raised from that failure, unless it is a Closed itself. `on_failure` gets it at once.
+    Exceptions of `begin` are raised unchanged. If a task fails later, the block is cancelled, and
+    the failure is raised as a Closed. `on_failure` gets that error at once.
     """
     tasks = _Background(begin, on_failure)
     trio.lowlevel.spawn_system_task(tasks.run)
@@ -80,7 +82,7 @@ async def background(
 
 
 def closed_by(failure: BaseException) -> Closed:
-    """The error for the calls of a store that `failure` has ended."""
+    """Wrap the failure that has stopped a store in a Closed, which its calls then raise."""
     if isinstance(failure, Closed):
         return failure
     closed = Closed(f"the store has ended: {_text(failure)}")
@@ -97,7 +99,7 @@ def _text(failure: BaseException) -> str:
 
 
 def _only(error: Exception) -> Exception:
-    """The exception in a nursery's group, if it is the only one."""
+    """Unwrap an exception group that has a single exception."""
     while isinstance(error, ExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     return error

@@ -1,5 +1,5 @@
-"""Errors for the common mistakes with a store's `with` blocks: using one twice, and using the API
-for another event loop than the program's."""
+"""This module gives clear errors for two common mistakes with a store's `with` blocks: entering one
+twice, and using the API of another event loop than the program's."""
 
 from __future__ import annotations
 
@@ -15,7 +15,8 @@ T = TypeVar("T")
 
 
 class _SingleUse:
-    """Wraps a context manager of `contextlib`, which raises AttributeError at its second use."""
+    """This wraps a context manager of `contextlib`, and explains its second use, which would
+    otherwise raise AttributeError."""
 
     def __init__(self, inner: Any, name: str) -> None:
         self._inner = inner
@@ -32,7 +33,7 @@ class _SingleUse:
         return self._inner
 
     def __call__(self, function: Any) -> Any:
-        """As a decorator, it makes a new block for each call."""
+        """Decorate a function, so that each of its calls runs in a new block."""
         return self._inner(function)
 
 
@@ -52,7 +53,7 @@ class _AsyncBlock(_SingleUse):
         )
 
     def __exit__(self, *raised: object) -> None:
-        """Python only calls `__enter__` if this exists."""
+        """Do nothing. Python only calls `__enter__` if this method exists."""
 
     async def __aenter__(self) -> Any:
         return await self._use().__aenter__()
@@ -62,7 +63,8 @@ class _AsyncBlock(_SingleUse):
 
 
 def block(make: Callable[P, AbstractContextManager[T]]) -> Callable[P, AbstractContextManager[T]]:
-    """Let the results of `make` explain that they cannot be entered twice."""
+    """Decorate a function that returns a context manager, so that entering its result twice raises
+    a clear error."""
 
     @wraps(make)
     def made(*arguments: P.args, **options: P.kwargs) -> AbstractContextManager[T]:
@@ -74,7 +76,8 @@ def block(make: Callable[P, AbstractContextManager[T]]) -> Callable[P, AbstractC
 def async_block(
     make: Callable[P, AbstractAsyncContextManager[T]],
 ) -> Callable[P, AbstractAsyncContextManager[T]]:
-    """The same as `block`, for `async with`."""
+    """Decorate a function that returns an asynchronous context manager, so that entering its result
+    twice, or with a plain `with`, raises a clear error."""
 
     @wraps(make)
     def made(*arguments: P.args, **options: P.kwargs) -> AbstractAsyncContextManager[T]:
@@ -84,7 +87,8 @@ def async_block(
 
 
 def require_trio(name: str) -> None:
-    """Raise RuntimeError unless trio runs the caller, which is the function with this name."""
+    """Raise RuntimeError unless the caller runs on trio. `name` is the calling function, for the
+    message."""
     try:
         trio.lowlevel.current_task()
     except RuntimeError:

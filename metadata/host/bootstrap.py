@@ -1,4 +1,5 @@
-"""The first start of a member: it connects to the others, and creates or joins the store."""
+"""This module handles a member's first start: it connects to the other members, and creates or
+joins the store. `metadata.store.bootstrap` has the rules."""
 
 from __future__ import annotations
 
@@ -57,14 +58,16 @@ from raftlog.types import ReplicaId
 log = get_logger()
 
 FILE_NAME: Final = "founding"
-"""The file with the directory's id and the addresses that belong to it, until there is a store."""
+"""Until the member has a store, this file keeps its directory id, and the addresses for which that
+id was generated."""
 PAUSE_MIN_S: Final = 0.05
 PAUSE_MAX_S: Final = 1.0
-"""Maximum pause between two rounds."""
+"""A new member pauses at most this long between two rounds of introductions."""
 PATIENCE_S: Final = 2.0
-"""Members may start at different times: a warning is logged after this time, and then..."""
+"""A new member logs a warning after it has waited this long for the others, which may start at
+different times."""
 REMINDER_S: Final = 30.0
-"""...repeated at this interval."""
+"""The warning about missing members is repeated at this interval."""
 
 
 async def ensure_bootstrapped(
@@ -74,9 +77,9 @@ async def ensure_bootstrapped(
     protection: Protection,
     listen: tuple[str, int],
 ) -> None:
-    """Return once `directory` belongs to a member of a store. There is no time-out.
+    """Return once `directory` belongs to a member of a store. There is no timeout.
 
-    Raises MemberLost, NotAMember, and Misconfigured.
+    Raises MemberLost, NotAMember and Misconfigured.
     """
     fs = OsFileSystem(directory)
     if fs.exists(PROPERTIES):
@@ -87,6 +90,8 @@ async def ensure_bootstrapped(
         addresses = sorted({normal(address), *map(normal, peers)}, key=split)
         me = New(normal(address), _directory_id(fs, addresses), tuple(addresses))
         store = await _NewMember(me, protection, listen).meet()
+        # The properties are what makes this directory a member, so they come after the addresses.
+        # If the process crashes before that, it introduces itself again with the id in FILE_NAME.
         write_addresses(fs, usable_addresses(store.members, {}))
         write_properties(fs, _properties(store, me.directory))
         fs.unlink(FILE_NAME)
@@ -103,7 +108,8 @@ def _properties(store: Bootstrapped, directory: bytes) -> Properties:
 
 
 def _directory_id(fs: OsFileSystem, addresses: list[str]) -> bytes:
-    """The stored id for the same addresses, or a new one. Durable."""
+    """Return the stored directory id if it was generated for the same addresses. Otherwise generate
+    a new one, and store it durably."""
     text = " ".join(addresses).encode()
     if fs.exists(FILE_NAME):
         file = fs.open(FILE_NAME)
@@ -119,7 +125,7 @@ def _directory_id(fs: OsFileSystem, addresses: list[str]) -> bytes:
 
 
 class _NewMember:
-    """A new member, which has no store yet."""
+    """This exchanges introductions on behalf of a member that has no store yet."""
 
     def __init__(self, me: New, protection: Protection, listen: tuple[str, int]) -> None:
         self._protection = protection
@@ -127,12 +133,13 @@ class _NewMember:
         self._me = me
         self._others = [address for address in me.addresses if address != me.address]
         self._answers: dict[str, Introduction | str] = {}
-        """The answers of this round, by address."""
+        """This has the answers of the current round of introductions, by address."""
         self._heard: set[bytes] = set()
-        """Directories of members that have sent an introduction."""
+        """The members with these directory ids have introduced themselves to this one."""
         self._news = trio.Event()
         self._members: dict[int, Guest] = {}
-        """The other sides of accepted connections, which all have to be members."""
+        """This has what the handshake proved about each accepted connection. Only members may use
+        them."""
         self._connections: StoreConnections
         self._guests: StoreGuests
 

@@ -1,4 +1,5 @@
-"""Awaitable callbacks of a store, with one wake-up per call and no cancel scope."""
+"""This module makes the store's callbacks awaitable on trio, with one wake-up per call and no
+cancel scope."""
 
 from __future__ import annotations
 
@@ -11,7 +12,7 @@ from raftlog.seams import Reactor
 
 
 class AwaitedCall:
-    """A callback that resumes the task that waits for it."""
+    """This is a callback that stores its result, and resumes the task that waits for it."""
 
     __slots__ = ("ended", "error", "task", "told", "value")
 
@@ -21,38 +22,41 @@ class AwaitedCall:
         self.error: Exception | None = None
         self.task: Task | None = None
         self.ended = False
-        """True once the caller has stopped waiting."""
+        """This becomes True once the caller has stopped waiting."""
 
     def __call__(self, value: Any = None, error: Exception | None = None) -> None:
         self.told, self.value, self.error = True, value, error
         self.resume()
 
     def resume(self) -> None:
-        """End the wait, with or without an answer."""
+        """Wake the waiting task, whether or not an answer has arrived."""
         task, self.task = self.task, None
         if task is not None:
             reschedule(task)
 
     def abort(self, raise_cancel: object) -> Abort:
-        """The waiting task is cancelled."""
+        """Let trio cancel the waiting task."""
         self.task = None
         return Abort.SUCCEEDED
 
 
 class AwaitedCalls:
-    """The pending calls of one store: each ends with its answer or after the time-out."""
+    """This tracks the pending calls of one store, and wakes each caller on its answer or
+    timeout."""
 
     def __init__(self, reactor: Reactor, timeout_us: int) -> None:
         self._reactor = reactor
         self._timeout_us = timeout_us
         self._open: dict[AwaitedCall, int] = {}
-        """With their deadlines. These are in order, so only the first needs a timer."""
+        """This maps the pending calls to their deadlines. Those are in order, so only the first
+        needs a timer."""
         self._has_timer = False
         self._error: Closed | None = None
-        """The error of all further calls, once the store is closed."""
+        """Once the store is closed, all further calls raise this error."""
 
     async def wait(self, call: AwaitedCall) -> bool:
-        """Wait for a call. True when it was answered; False after the time-out."""
+        """Wait for a call, and return True if it was answered, or False if it timed out. If the
+        answer is an error, raise it."""
         if call.told:
             await checkpoint()
             if call.error is not None:
@@ -86,12 +90,13 @@ class AwaitedCalls:
             call.resume()
 
     def check_open(self) -> None:
-        """Raise what has ended the store, if it has ended."""
+        """Raise the error that has closed the store, if it is closed."""
         if self._error is not None:
             raise self._error.with_traceback(None)
 
     def end(self, error: Closed) -> None:
-        """End all pending and further calls with this error, unless an earlier one has."""
+        """Fail all pending and future calls with this error. If the store was closed before, the
+        first error stays."""
         self._error = self._error or error
         for call in list(self._open):
             call(error=self._error)

@@ -1,7 +1,9 @@
-"""A client of a running store: `async with metadata.connect("host:port", ...) as store`.
+"""This module is the client of a running store: `async with quorate.store.connect("host:port") as
+store`.
 
-It connects to any member. When the connection breaks, it connects to the next member and repeats
-unanswered requests: writes with the same session and number, watches from the last revision seen.
+The client connects to any member. When the connection breaks, it connects to the next member, and
+repeats its unanswered requests. Writes keep their session and number, and watches resume from the
+last revision that they have seen.
 """
 
 from __future__ import annotations
@@ -50,24 +52,27 @@ RETRY_MAX_S: Final = 1.0
 REPLY_US: Final = WAIT_US + 1_000_000
 LOOK_S: Final = 1.0
 SILENT_S: Final = 2.0
-"""A member that does not answer for this long is replaced by another one."""
+"""The client leaves a member that does not answer for this long, and connects to another."""
 SHORT_LEASE_S: Final = 10
-"""While a shorter lease is kept alive, both times shrink with it."""
+"""While the client keeps a lease alive that is shorter than this, LOOK_S and SILENT_S shrink in
+proportion."""
 SILENT_FACTOR_MAX: Final = 32
-"""On a slow link, the answer may be behind a large request or response, which leaving repeats."""
+"""SILENT_S grows by up to this factor. On a slow link, the answer may be stuck behind a large
+request or response, which a reconnect would only repeat."""
 PARTS_MAX: Final = 8
-"""Parts of large answers that are asked for at the same time."""
+"""The client requests at most this many parts of large answers at a time."""
 READS_MAX: Final = 3
-"""A read begins so often, if connections break during its answer."""
+"""A read is attempted this many times if connections break during its answer."""
 
 
 class _Sender:
-    """Sends the writes of a `StoreSession` over the current connection."""
+    """This sends the writes of a `StoreSession` over the current connection, and retries them on
+    the next."""
 
     def __init__(self, store: RemoteStore) -> None:
         self._store = store
         self._open: dict[tuple[int, int], int] = {}
-        """How often each pending write was sent."""
+        """This counts how often each pending write was sent."""
 
     def submit(
         self, key: tuple[int, int], write: bytes, on_answer: Callable[[Written, bool], None]
@@ -100,7 +105,8 @@ class _Sender:
 
 
 class RemoteStore(Store):
-    """The implementation of `Store` for `metadata.connect`."""
+    """This implements `Store` as a client of members in other processes. `quorate.store.connect`
+    creates it."""
 
     def __init__(
         self,
@@ -124,22 +130,25 @@ class RemoteStore(Store):
         self._calls = AwaitedCalls(reactor, int(timeout_s * 1e6))
         self._session = StoreSession(_Sender(self), reactor.random)
         self.connection = 0
-        """Number of the current connection; 0: there is none."""
+        """This is the number of the current connection, or 0 if there is none."""
         self.cluster_id: object = None
-        """What the member that was reached last has said. A broker names its cluster."""
+        """This is the store's id, as the last member that was reached has reported it. A broker
+        reports the id of its cluster."""
         self._waiting: list[Callable[[], None]] = []
         self._watches = 0
         self._ttls = Counter[int]()
-        """The number of leases that are kept alive, by their time-to-live."""
+        """This counts the leases that the client keeps alive, by their time-to-live."""
         self._saving = 0
-        """Stale snapshots that are being read: the member needs no leader for them."""
+        """This counts the stale snapshots that are being read. Meanwhile, the client stays with a
+        member that has no leader."""
         self._parts = trio.Semaphore(PARTS_MAX)
         self._silence = Patience(SILENT_FACTOR_MAX)
         self.problem = "no member could be reached yet"
         self.is_secret_wrong = False
-        """The last attempt to connect has failed, and a member has refused the secret."""
+        """This is True if the last attempt to connect has failed, and a member has refused the
+        secret."""
         self.on_unreachable: Callable[[], None] = lambda: None
-        """Called when no address is reachable, once per interruption."""
+        """This is called once per outage when no address is reachable."""
 
     # --- connecting
 
@@ -166,8 +175,9 @@ class RemoteStore(Store):
             await trio.sleep(min(backoff.next(), RETRY_MAX_S * self._haste()))
 
     def _recognize(self, hello: dict[str, Any], address: str) -> None:
-        """Raise UnrelatedStore before anything is sent to one. Members of earlier releases do not
-        say whether it was restored."""
+        """Raise UnrelatedStore if the member belongs to a different store that was not restored,
+        before any request is sent to it. Members of earlier releases do not report whether their
+        store was restored, and are accepted."""
         found = hello.get("cluster")
         is_other = found and self.cluster_id and found != self.cluster_id
         if is_other and hello.get("restored") is False:
@@ -186,7 +196,8 @@ class RemoteStore(Store):
             self._ttls -= Counter([ttl])
 
     def _haste(self) -> float:
-        """A factor for waits, so that another member is reached before a lease is lost."""
+        """Return a factor of at most 1 that shortens waits, so that another member is reached
+        before the shortest lease is lost."""
         return min([SHORT_LEASE_S, *self._ttls]) / SHORT_LEASE_S
 
     def _has_space_for_watch(self) -> bool:
@@ -210,9 +221,10 @@ class RemoteStore(Store):
         self.connection = 0
 
     async def _why_leave(self) -> str:
-        """The reason to connect to another member, or "".
+        """Return why the client should connect to another member, or "" to stay.
 
-        A stopped member keeps its connections, and so does one that is cut off from the others.
+        An open connection proves nothing: a frozen member keeps its connections, and so does one
+        that is cut off from the others.
         """
         if not len(self._rpc):
             self._silence.succeeded()
@@ -250,8 +262,8 @@ class RemoteStore(Store):
             self._waiting.append(callback)
 
     def call(self, operation: str, arguments: Any, on_answer: Callable[[RpcAnswer], None]) -> bool:
-        """Send a request to the member; False without a connection, which `on_answer` gets as an
-        error."""
+        """Send a request to the connected member. Without a connection, return False, and pass an
+        error to `on_answer`."""
         connected = bool(self.connection)
         self._request(operation, arguments, on_answer)
         return connected
@@ -267,8 +279,8 @@ class RemoteStore(Store):
         return await self.answer(self.question(operation, arguments))
 
     def question(self, operation: str, arguments: Any, *, once: bool = False) -> AwaitedCall:
-        """Send a request, and unless `once` again on every new connection, while the caller waits
-        for the `answer`."""
+        """Send a request, and return the call to pass to `answer`. Unless `once` is set, the
+        request is retried, also on new connections, while the caller waits."""
         call = AwaitedCall()
 
         def answered(answer: RpcAnswer) -> None:
@@ -289,8 +301,8 @@ class RemoteStore(Store):
         return call
 
     async def answer(self, call: AwaitedCall) -> Any:
-        """Wait for the answer to a `question`. After a cancellation or a time-out it can be awaited
-        again."""
+        """Wait for the answer to a `question`. After a cancellation or a timeout, the same call can
+        be awaited again."""
         if not await self._calls.wait(call):
             raise Unavailable(self._late("the request was not sent, or not answered"))
         return call.value
@@ -317,6 +329,8 @@ class RemoteStore(Store):
                 raise errors.TooLarge(
                     "so many keys cannot be sorted: read them in key order, or use a limit"
                 )
+            # A member of an earlier release truncates large answers. Read the rest at the same
+            # revision, so that the result is consistent.
             rest = wanted._replace(
                 key=rows[-1][0] + b"\0",
                 limit=max(0, wanted.limit - len(rows)),
@@ -344,7 +358,7 @@ class RemoteStore(Store):
             ) from error
 
     async def _whole(self, result: Any) -> Any:
-        """The result with all its parts, if it has some. Each has its own time-out."""
+        """Fetch the parts of a large result, and return it whole. Each part has its own timeout."""
         if type(result) is not dict:
             return result
         assembly, last = Assembly(), False
@@ -408,7 +422,7 @@ class RemoteStore(Store):
 
 
 class _Watch:
-    """One watch, which is restarted on every connection."""
+    """This is the client's side of one watch, which it restarts on every new connection."""
 
     def __init__(self, store: RemoteStore, number: int, key: bytes, end: bytes | None) -> None:
         self.number = number
@@ -417,10 +431,10 @@ class _Watch:
         self._connection = 0
         self._seen = 0
         self._asked: AwaitedCall | None = None
-        """The pending poll for changes. The member sends each change once, so the answer is kept
-        for the next caller."""
+        """This is the pending poll for changes. The member sends each change only once, so the
+        answer is kept for the next caller if this one is cancelled."""
         self._parts: list[Changes] = []
-        """Received parts of a revision that is incomplete."""
+        """These parts of the changes have arrived, and are held back until the last part does."""
 
     async def begin(self, after: int) -> None:
         """Start the watch at the connected member, for changes after that revision."""
@@ -433,7 +447,8 @@ class _Watch:
         self._connection, self._asked = connection, None
 
     def request_progress(self) -> None:
-        """Members of earlier releases refuse this, and answer at the end of the poll."""
+        """Ask the member to answer the pending poll now. Members of earlier releases refuse this,
+        and answer when the poll times out."""
         self._store.call("progress", self.number, lambda answer: None)
 
     async def fetch(self) -> tuple[int, list[Changes]]:
@@ -472,13 +487,15 @@ async def connect(
     user: str = "",
     password: str = "",
 ) -> AsyncIterator[RemoteStore]:
-    """Connect to a running store. The addresses of some members are enough; one text may list
-    several, separated by commas.
+    """Connect to a running store, for the duration of an `async with` block.
 
-    `secret` is that of the members, if they have one. With `tls`, their certificates must have the
+    The addresses of some members are enough. One string may list several, separated by commas.
+    `timeout` limits each call, in seconds.
+
+    `secret` is the members' secret, if they have one. With `tls`, their certificates must have the
     host names in `addresses`. Raises Misconfigured if a file of `tls` cannot be used.
 
-    `user` and `password` are sent when a member asks for them. If they are wrong, calls raise
+    `user` and `password` are sent when a member requires them. If they are wrong, calls raise
     LoginFailed.
     """
     require_trio("connect")

@@ -1,6 +1,7 @@
-"""Connections of a store's clients, on the port where its members meet.
+"""This module handles the connections of a store's clients, on the same port that its members use.
 
-Each side starts with a frame of MAGIC and a CBOR map. After that, they exchange frames of `Rpc`.
+Each side first sends a hello, which is a frame of MAGIC and a CBOR map. After that, they exchange
+frames of `Rpc`.
 """
 
 from __future__ import annotations
@@ -46,19 +47,21 @@ log = get_logger()
 
 MAGIC: Final = b"quorate-store"
 VERSION: Final = 2
-"""Version of the protocol. Version 2 added reads by age, and changes in parts."""
+"""This is the version of the clients' protocol. Version 2 added reads with a maximum age, and
+changes in parts."""
 PLACE: Final = "connection store"
-"""Where exceptions are counted that belong to no single request."""
+"""Unexpected exceptions that belong to no single request are counted under this label."""
 HELLO_S: Final = 3.0
 ANSWER_S: Final = 1.0
-"""Time limit of a single request with its own connection, once that is made."""
+"""`ask_once` waits this long for its answer, once it has connected."""
 GUESTS_MAX: Final = 1_000
 STRANGERS_MAX: Final = 128
-"""Maximum connections that have not sent their first frame yet."""
+"""At most this many connections may be open without having sent their first frame."""
 PENDING_BYTES_MAX: Final = 64 * 1024 * 1024
-"""Maximum buffered output of a client that does not read..."""
+"""At most this much output is buffered for one client that does not read."""
 ALL_PENDING_BYTES_MAX: Final = 128 * 1024 * 1024
-"""...and of all clients: above it, connections with more than an equal share are closed."""
+"""Once the buffered output of all clients exceeds this, connections with more than an equal share
+are closed."""
 UNACKNOWLEDGED_S: Final = 10.0
 """A connection is closed when the other side's kernel acknowledges nothing for this long."""
 
@@ -70,8 +73,8 @@ def encode_hello(**fields: Any) -> bytes:
 
 
 def decode_hello(body: bytes, secret: bytes) -> dict[str, Any]:
-    """The fields of a first frame. PeerFault if it is malformed, of a newer version, or if only one
-    of the two sides has a secret."""
+    """Decode the first frame of a connection. Raises PeerFault if it is malformed or of another
+    version, or if only one of the two sides has a secret."""
     fields = _fields(body)
     problem = other_secret(secret, fields.get("nonce", b""))
     if problem is not None:
@@ -94,8 +97,8 @@ def _fields(body: bytes) -> dict[str, Any]:
 async def dial(
     connector: Connector, host: str, port: int, protection: Protection, patience: int = 1
 ) -> tuple[socket.socket, dict[str, Any]]:
-    """Connect to a member; returns the socket, and the fields of its hello. Raises PeerFault, with
-    a sentence that begins with the address."""
+    """Connect to a member, and return the socket and the fields of the member's hello. Raises
+    PeerFault, with a message that begins with the address."""
     ways = [protection.dialling is not None, *([] if protection.required else [False])]
     for tls in ways:
         sock = await connector.connect(host, port, patience)
@@ -140,18 +143,19 @@ def _problem(error: Exception, sock: socket.socket, tls: bool) -> str:
 
 
 class StoreConnections:
-    """Streams by number. Their `Rpc` uses the number as the node id."""
+    """This numbers the open connections of the clients' protocol. Its `Rpc` uses those numbers as
+    node ids."""
 
     def __init__(self, run_pass: RunPass, protection: Protection) -> None:
         self.protection = protection
         self._run_pass = run_pass
         self.connector = Connector()
         self.patience: dict[str, Patience] = defaultdict(Patience)
-        """For `ask_once`, by address."""
+        """This has, for each address, the factor by which `ask_once` stretches its timeouts."""
         self._streams: dict[int, Stream] = {}
         self._last = 0
         self.rpc: Rpc
-        """To be set before the first connection."""
+        """The owner must set this before the first connection."""
 
     def __len__(self) -> int:
         return len(self._streams)
@@ -179,7 +183,7 @@ class StoreConnections:
     async def run(
         self, sock: socket.socket, begun: Callable[[int], None] = lambda number: None
     ) -> int:
-        """Exchange frames until either side closes the connection; returns its number."""
+        """Exchange frames until either side closes the connection, and then return its number."""
         system.limit_unacknowledged(sock, UNACKNOWLEDGED_S)
         self._last += 1
         number, stream = self._last, Stream(sock, max_pending_bytes=PENDING_BYTES_MAX)
@@ -207,7 +211,8 @@ async def ask_once(
     arguments: Any,
     answer: CborSchema = ANYTHING,
 ) -> RpcAnswer:
-    """Connect to a member for a single request. UNREACHABLE has the reason as its message."""
+    """Connect to a member for a single request, and return the answer. An UNREACHABLE answer has
+    the reason as its message."""
     answers = list[RpcAnswer]()
     patience, began = connections.patience[address], trio.current_time()
     try:
@@ -239,7 +244,8 @@ async def ask_once(
 
 
 class StoreGuests:
-    """The server side of clients' connections; implements `raftlog.host.mesh.Guests`."""
+    """This accepts and authenticates clients' connections. It implements
+    `raftlog.host.mesh.Guests`."""
 
     magic = MAGIC
 
@@ -252,7 +258,7 @@ class StoreGuests:
         begun: Callable[[int, Guest], None],
         boundary: Boundary,
     ) -> None:
-        """`begun` and `ended` are called with the numbers of connections."""
+        """`begun` and `ended` are called with a connection's number when it opens and closes."""
         self._boundary = boundary
         self._begun = begun
         self.connections = connections
@@ -261,7 +267,8 @@ class StoreGuests:
         self.complaints = complaints
 
     async def meet(self, plain: socket.socket, other: Callable[[], None] = lambda: None) -> None:
-        """Serve a connection that was just accepted. `other` is called if it is no client's."""
+        """Serve a connection that was just accepted. If it speaks another protocol than the
+        clients', call `other` and close it."""
         sock, hello, peer = plain, b"", peer_of(plain)
         try:
             with trio.move_on_after(HELLO_S):
@@ -334,7 +341,8 @@ def _says(hello: bytes, field: str) -> bool:
 
 
 def guests_max(most: int = GUESTS_MAX) -> int:
-    """The maximum number of clients: half of the process's file descriptors."""
+    """Return how many clients may connect: `most`, or half of the process's limit on file
+    descriptors if that is less."""
     files, _ = getrlimit(RLIMIT_NOFILE)
     return most if files == RLIM_INFINITY else min(most, files // 2)
 
@@ -375,7 +383,8 @@ async def serve_connections(
     most: int,
     lines: Complaints,
 ) -> NoReturn:
-    """Accept connections and `serve` each of them, up to a maximum at the same time."""
+    """Accept connections, and `serve` each of them. Connections beyond `most` at a time are
+    closed."""
     listener.setblocking(False)
 
     async def run(sock: socket.socket) -> None:
@@ -395,7 +404,7 @@ async def serve_connections(
 
 
 def peer_of(sock: socket.socket) -> str:
-    """The other side, as `host:port`."""
+    """Return the remote address of a socket as `host:port`, or "gone:0" if it is disconnected."""
     try:
         host, port, *_ = sock.getpeername()
     except OSError:

@@ -1,7 +1,8 @@
-"""Copies a running store into memory, and from there into another running store.
+"""This module copies a running store into memory, and from there into another running store.
 
-The brokers' store cannot be bootstrapped from a snapshot as a store of its own can, so this writes
-what the snapshot has: keys, leases, users and roles. Revisions and versions are the new store's.
+Unlike an embedded store, the brokers' store cannot be created from a snapshot. So this writes the
+snapshot's keys, leases, users and roles with ordinary requests. The keys get new revisions and
+versions.
 """
 
 from __future__ import annotations
@@ -27,13 +28,14 @@ TRANSACTION_BYTES: Final = 256 * 1024
 
 
 async def snapshot_of(store: Store) -> bytes:
-    """The content of a snapshot file, which a majority has confirmed. Raises StoreError."""
+    """Return the content of a snapshot file of the store, which a majority has confirmed. Raises
+    StoreError."""
     await store._read(Range(b"\0", count_only=True), 0)
     return b"".join([part async for part in snapshots.sealed(store._snapshot(False))])
 
 
 async def without_users(saved: StoreMachine) -> bytes:
-    """The content of a snapshot file that has no users and roles. They are removed from `saved`."""
+    """Remove the users and roles from `saved`, and return it as the content of a snapshot file."""
 
     async def parts() -> AsyncIterator[bytes]:
         for part in saved.snapshot():
@@ -44,9 +46,12 @@ async def without_users(saved: StoreMachine) -> bytes:
 
 
 async def load(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:
-    """Add what `store` lacks. `differs` gets a sentence about what it has with other values, which
-    stays. The same again goes on after an interruption. `enable_auth` comes afterwards, because it
-    may lock the caller out. Raises StoreError."""
+    """Add the saved leases, keys, roles and users that `store` lacks. Raises StoreError.
+
+    Nothing is overwritten: `differs` gets a sentence about whatever exists with other values. After
+    an interruption, call this again to continue. Call `enable_auth` only afterwards, because it may
+    lock the caller out.
+    """
     present = {each.id for each in await store.leases()}
     for lease, ttl in saved.keys.leases.captured():
         if lease not in present:
@@ -76,7 +81,8 @@ def _transactions(rows: Iterable[KeyValue]) -> Iterator[list[KeyValue]]:
 
 
 async def _added(store: Store, rows: list[KeyValue]) -> bool:
-    """False if one of the keys exists, or if the store refuses them together."""
+    """Add the keys in one transaction. Return False if one of them exists, or if the store refuses
+    the transaction."""
     with suppress(Refused):
         absent = [values.created(row.key) == 0 for row in rows]
         puts = [values.put(row.key, row.value, row.lease) for row in rows]
@@ -85,7 +91,8 @@ async def _added(store: Store, rows: list[KeyValue]) -> bool:
 
 
 async def _is_there(store: Store, row: KeyValue) -> bool:
-    """Add one key unless it exists, or its lease has expired meanwhile. Is it as it was saved?"""
+    """Add one key, unless it exists or its lease has expired meanwhile. Return False if the key
+    exists with another value, or was created concurrently."""
     there = await store.get(row.key)
     if there is not None:
         return there.value == row.value
@@ -96,7 +103,8 @@ async def _is_there(store: Store, row: KeyValue) -> bool:
 
 
 async def _load_roles(store: Store, auth: Auth, differs: Callable[[str], None]) -> None:
-    """A role that is there only gets more if all that it has is in the copy too."""
+    """Copy the saved roles. An existing role only gains permissions if all its current ones are in
+    the saved role too."""
     roles = await store.roles()
     for role, grants in auth.roles.items():
         if role not in roles:
@@ -112,7 +120,8 @@ async def _load_roles(store: Store, auth: Auth, differs: Callable[[str], None]) 
 
 
 async def _load_users(store: Store, auth: Auth, differs: Callable[[str], None]) -> None:
-    """Another user of the same name keeps the password, and gets no roles."""
+    """Copy the saved users. A different user with the same name keeps its password, and gets no
+    roles."""
     present = await _accounts(store)
     for user, account in auth.users.items():
         if user not in present:
@@ -125,7 +134,8 @@ async def _load_users(store: Store, auth: Auth, differs: Callable[[str], None]) 
 
 
 async def enable_auth(store: Store, saved: StoreMachine, differs: Callable[[str], None]) -> None:
-    """After `load`, ask clients for authentication if the saved store did. Raises StoreError."""
+    """Enable authentication if the saved store had it, and the user root is the saved one. Call
+    this after `load`. Raises StoreError."""
     if saved.auth.enabled and not await store.auth_enabled():
         root = (await _accounts(store)).get(changes.ROOT)
         if root is not None and _is_copy(root, saved.auth.users[changes.ROOT]):
@@ -135,11 +145,12 @@ async def enable_auth(store: Store, saved: StoreMachine, differs: Callable[[str]
 
 
 async def _accounts(store: Store) -> Mapping[str, StoreAccount]:
-    """Only a snapshot has the hashes of passwords."""
+    """Read the store's users from a snapshot, because no other request returns password hashes."""
     return snapshots.read(await snapshot_of(store)).auth.users if await store.users() else {}
 
 
 def _is_copy(present: StoreAccount, saved: StoreAccount) -> bool:
-    """A hash has a random salt, so nobody else has the same. A user without one is whoever has the
-    certificate with that name."""
+    """Return whether an existing user is a copy of the saved one. A hash has a random salt, so
+    no other user has the same. A user without a password is whoever has a certificate with that
+    name."""
     return present.password == saved.password and {*present.roles} <= {*saved.roles}

@@ -1,7 +1,7 @@
-"""Connects a client to the first member that responds.
+"""This module connects a client to the first member that responds.
 
-A member that is frozen or cut off does not refuse, and waiting for its time-out would cost the
-client its leases. So attempts overlap, as in Happy Eyeballs (RFC 8305).
+A member that is frozen or cut off does not refuse connections, and waiting for the timeout would
+cost the client its leases. So attempts overlap, as in Happy Eyeballs (RFC 8305).
 """
 
 from __future__ import annotations
@@ -21,11 +21,12 @@ HEAD_START_S: Final = 0.25
 
 Address = tuple[str, int]
 Reached = tuple[Address, socket.socket, dict[str, Any]]
-"""A member, the connection to it, and the fields of its hello."""
+"""This is a member's address, the socket that is connected to it, and the fields of its hello."""
 
 
 class Dialling:
-    """One attempt at each address, in their order. Its `with` statement closes the connection."""
+    """This tries each address once, in order, and keeps the first connection that succeeds. Leaving
+    its `with` statement closes that connection."""
 
     def __init__(
         self, connections: StoreConnections, addresses: Sequence[Address], patience: int
@@ -36,9 +37,9 @@ class Dialling:
         self._reached: Reached | None = None
         self.quickest_failure_s = inf
         self.is_forming = False
-        """Whether a member has responded that has no store yet."""
+        """This is True if a member has responded that has no store yet."""
         self.is_secret_wrong = False
-        """Whether a member has another secret than this client."""
+        """This is True if a member has a different secret than this client."""
 
     def __enter__(self) -> Dialling:
         return self
@@ -49,7 +50,7 @@ class Dialling:
 
     @property
     def problem(self) -> str:
-        """Why no member was reached."""
+        """Return why no member was reached, with a reason for each address."""
         return ", ".join(self._problems.values())
 
     async def first(self) -> Reached | None:

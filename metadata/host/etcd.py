@@ -1,4 +1,5 @@
-"""The port for clients of etcd's API. The first bytes tell gRPC and JSON apart."""
+"""This module serves the port for clients of etcd's API. A connection's first bytes decide whether
+it speaks gRPC or JSON."""
 
 from __future__ import annotations
 
@@ -51,43 +52,44 @@ log = get_logger()
 
 LOOPBACK: Final = "127.0.0.1"
 HTTP2: Final = b"PRI"
-"""The first bytes of an HTTP/2 connection. No method of HTTP/1.1 begins with them."""
+"""An HTTP/2 connection begins with these bytes, and no method of HTTP/1.1 does."""
 CHECK_US: Final = 250_000
 FIRST_BYTES_US: Final = 10_000_000
 """A client that has not begun to speak a protocol after this time is disconnected."""
 MONITORS_MAX: Final = 64
-"""Maximum connections to a port for metrics."""
+"""A port for metrics accepts at most this many connections at a time."""
 PLACE: Final = "connection etcd"
-"""Where exceptions are counted that belong to no single call."""
+"""Unexpected exceptions that belong to no single call are counted under this label."""
 IDLE_S: Final = 30
-"""The kernel checks whether a client still exists after this much silence."""
+"""After this much silence, the kernel sends TCP keep-alives to see whether the client still
+exists."""
 
 
 class TransportConnection(Protocol):
-    """A transport's side of a connection."""
+    """This is the protocol state of one connection, for gRPC or for the JSON gateway."""
 
     common_name: str
 
     @property
     def queued_bytes(self) -> int:
-        """Responses that the client has not taken yet."""
+        """Return the size of the responses that the client has not read yet."""
 
     @property
     def has_begun(self) -> bool:
-        """Whether the client has sent its first request or settings."""
+        """Return whether the client has sent its first request, or its HTTP/2 settings."""
 
     def receive(self, view: memoryview) -> tuple[int, int]:
-        """Handle received bytes, as `raftlog.host.stream.Consume`."""
+        """Handle received bytes, with the contract of `raftlog.host.stream.Consume`."""
 
     def sent(self, size: int) -> None:
-        """The kernel has taken `size` bytes."""
+        """Record that the kernel has accepted `size` bytes of output."""
 
     def lost(self) -> None:
-        """The connection is gone."""
+        """Abort the calls of a connection that was closed."""
 
 
 class ServedEtcdApi(NamedTuple):
-    """What is served on the port."""
+    """This lists the gRPC methods, JSON routes, pages and health probes that a port serves."""
 
     paths: Mapping[str, Method]
     routes: Mapping[str, Method]
@@ -97,7 +99,7 @@ class ServedEtcdApi(NamedTuple):
 
 
 def api_of(member: StoreMember, cluster_id: str, url: str) -> ServedEtcdApi:
-    """The API of one member, which its clients reach at `url`."""
+    """Assemble etcd's API for one member, which its clients reach at `url`."""
     monitoring = monitoring_of(member, cluster_id)
     watches = WatchService(member.backend)
     methods = methods_of(member.backend, ClientUrls(member, url), watches)
@@ -106,7 +108,7 @@ def api_of(member: StoreMember, cluster_id: str, url: str) -> ServedEtcdApi:
 
 
 def monitoring_of(member: StoreMember, cluster_id: str) -> ServedEtcdApi:
-    """Only the metrics and probes."""
+    """Assemble an API that has only the member's metrics and health probes."""
     member.backend = member.backend or EtcdBackend(member, cluster_id)
     return ServedEtcdApi({}, {}, pages_of(member.backend), probes_of(member.backend))
 
@@ -114,7 +116,8 @@ def monitoring_of(member: StoreMember, cluster_id: str) -> ServedEtcdApi:
 async def start_metrics(
     nursery: trio.Nursery, member: StoreMember, host: RaftHost, address: str | int
 ) -> str:
-    """Serve them in the background, as `Store.serve_metrics`; returns the URL."""
+    """Serve a member's metrics and health probes in the background, and return the URL. This
+    implements `Store.serve_metrics`."""
     name, number = _to_bind(address)
     listener, mesh = await listen(name or LOOPBACK, number), host.mesh
     assert mesh is not None
@@ -138,7 +141,8 @@ async def start(
     tls: Tls | bool,
     advertise: str,
 ) -> str:
-    """Serve the API of one member in the background, as `Store.serve_etcd`; returns the URL."""
+    """Serve etcd's API for one member in the background, and return the URL. This implements
+    `Store.serve_etcd`."""
     name, port = _to_bind(address)
     if not isinstance(tls, Tls | bool | None):
         raise wrong_type("tls", "True, False or a metadata.Tls", tls)
@@ -172,13 +176,16 @@ async def start(
 
 
 def _to_bind(address: str | int) -> tuple[str, int]:
-    """Host and port. Raises InvalidAddress."""
+    """Parse an address or a port number into the host and port to bind. Raises InvalidAddress."""
     return split(f":{address}" if isinstance(address, int) else address, to_bind=True)
 
 
 def url_of(listener: socket.socket, member: StoreMember, name: str, tls: TlsContext | None) -> str:
-    """The URL for clients. It keeps the `name` that was bound, because certificates have names. A
-    listener on all interfaces is reached where the member is."""
+    """Return the URL at which clients reach a listener.
+
+    A host name that was bound is kept, because certificates contain names. For a listener on all
+    interfaces, the URL has the host of the member's own address.
+    """
     host, port, *_ = listener.getsockname()
     if is_name(name):
         host = name
@@ -199,7 +206,8 @@ async def serve_etcd(
     tls: TlsContext | None = None,
     connections_max: int = sys.maxsize,
 ) -> NoReturn:
-    """Serve the API of one member until cancelled. The list of members gives clients `url`."""
+    """Serve etcd's API for one member until cancelled. `url` is advertised to clients in the list
+    of members."""
     hash_in_threads(member)
     port = EtcdPort(api_of(member, cluster_id, url), member, run_pass, complaints, tls)
     with listener:
@@ -207,7 +215,8 @@ async def serve_etcd(
 
 
 class EtcdPort:
-    """The connections of all clients."""
+    """This serves all connections of one port for etcd's API, and bounds the memory of their
+    responses."""
 
     def __init__(
         self,
@@ -252,7 +261,8 @@ class EtcdPort:
         raise AssertionError("only a cancellation ends this")
 
     def _send_last_responses(self) -> None:
-        """The reactor may have ended already, so the output is flushed here."""
+        """Send the watches' last responses before the port closes. The reactor may have stopped
+        already, so the output is flushed here."""
         flushes: list[Callable[[], None]] = []
         self._call_soon = flushes.append
         if self._api.watches is not None:
@@ -297,7 +307,7 @@ class EtcdPort:
             client.lost()
 
     def connection(self, client: _Client, first: bytes) -> TransportConnection:
-        """The transport for a client that begins with these bytes."""
+        """Create the gRPC or JSON transport for a client, depending on its first bytes."""
         api, soon = self._api, partial(self._soon, client)
         if first == HTTP2:
             return GrpcConnection(api.paths, client.write, soon, client.finish)
@@ -316,7 +326,8 @@ class EtcdPort:
             client.stream.close()
 
     def has_too_much(self, queued_bytes: int) -> bool:
-        """Whether a client with so many queued bytes has to go, because memory is short."""
+        """Return whether a client with this many queued bytes must be disconnected: it has more
+        than an equal share, and all clients together exceed the limit."""
         share = ALL_PENDING_BYTES_MAX // max(1, len(self._clients))
         if queued_bytes <= share:
             return False
@@ -324,7 +335,7 @@ class EtcdPort:
 
 
 class _Client:
-    """One client: its socket and its transport."""
+    """This connects one client's socket to its gRPC or JSON transport."""
 
     def __init__(self, sock: socket.socket, port: EtcdPort) -> None:
         self.stream = Stream(sock, max_pending_bytes=PENDING_BYTES_MAX, on_sent=self._sent)
@@ -336,7 +347,7 @@ class _Client:
 
     @property
     def queued_bytes(self) -> int:
-        """Responses that the client has not taken yet."""
+        """Return the size of the responses that the client has not read yet."""
         return 0 if self._connection is None else self._connection.queued_bytes
 
     def end_if_silent(self) -> None:
@@ -345,7 +356,7 @@ class _Client:
             self.stream.close()
 
     def consume(self, view: memoryview) -> tuple[int, int]:
-        """Handle received bytes."""
+        """Pass received bytes to the transport, which the first bytes select."""
         if self._connection is None:
             if len(view) < len(HTTP2):
                 return 0, len(HTTP2)
@@ -362,7 +373,7 @@ class _Client:
         self.end_if_slow()
 
     def end_if_slow(self) -> None:
-        """Disconnect a client that has too much of the memory for responses."""
+        """Disconnect the client if its unread responses take too much memory."""
         queued = self.queued_bytes
         if queued and self._port.has_too_much(queued):
             log.warning("a client of etcd's API reads too slowly", bytes=queued)
@@ -382,6 +393,6 @@ class _Client:
             self.stream.close()
 
     def lost(self) -> None:
-        """End the calls."""
+        """Abort the client's calls, because its connection was closed."""
         if self._connection is not None:
             self._connection.lost()

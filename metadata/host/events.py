@@ -1,4 +1,4 @@
-"""The iterator of a watch's changes."""
+"""This module has the asynchronous iterator over the changes of a watch."""
 
 from __future__ import annotations
 
@@ -13,11 +13,13 @@ from metadata.store.values import Event, KeyValue
 from metadata.store.watchers import Changes
 
 Fetch = Callable[[], Awaitable[tuple[int, Iterable[Changes]]]]
-"""Waits for changes; returns them with the revision up to which they are complete."""
+"""A function of this type waits for changes, and returns them with the revision up to which they
+are complete."""
 
 
 class Events:
-    """Yields every event once, in the order of revisions. Created by `Store.watch`."""
+    """This iterator yields every event of a watch once, in the order of revisions. `Store.watch`
+    creates it."""
 
     def __init__(
         self, fetch: Fetch, after: int, request_progress: Callable[[], object] = lambda: None
@@ -30,12 +32,15 @@ class Events:
         self._coming: deque[Event] = deque()
         self._seen = after
         self.revision = after
-        """The revision up to which all changes were processed: watch `after` it to continue."""
+        """All changes up to this revision were processed. Pass it as `after` to resume the
+        watch."""
 
     def __aiter__(self) -> Events:
         return self
 
     async def __anext__(self) -> Event:
+        # An event only counts as processed when the caller requests the next one. A revision may
+        # have several events, so `revision` stays below that of the event that is returned.
         if self._coming and not self._has_ended:
             self.revision = self._coming[0].revision - 1
         while not (self._coming or self._has_ended):

@@ -1,4 +1,5 @@
-"""Refuses a process that gevent or eventlet has patched, in which trio would crash or hang."""
+"""This module refuses to run in a process that gevent or eventlet has patched, because trio would
+crash or hang there."""
 
 from __future__ import annotations
 
@@ -14,7 +15,8 @@ _PATCHERS: Final = (
 
 
 def refuse_green_threads() -> None:
-    """Raises Misconfigured. It imports neither these libraries nor trio."""
+    """Raise Misconfigured if gevent or eventlet has patched this process. The check imports neither
+    of them, nor trio."""
     for module, question, parts in _PATCHERS:
         is_patched = getattr(sys.modules.get(module), question, None)
         if is_patched is not None and any(map(is_patched, parts)):

@@ -1,8 +1,9 @@
-"""Keeps a lease alive while a block runs, and cancels the block if the lease is lost.
+"""This module keeps a lease alive while a `with` block runs, and cancels the block if the lease is
+lost.
 
-The holder counts the lease's time from before a keep-alive was sent, the members from its arrival.
-So the block is cancelled before another process can acquire the lock, as long as the clocks' speeds
-differ by less than DRIFT.
+The holder counts the lease's time from before it sent a keep-alive, and the members count from its
+arrival. So the block is cancelled before another process can acquire the lock, as long as the
+clocks' speeds differ by less than DRIFT.
 """
 
 from __future__ import annotations
@@ -20,16 +21,17 @@ from metadata.store.operations import Grant, Operation, Revoke
 
 DRIFT: Final = 0.01
 NOTICE_S: Final = 0.1
-"""A lease counts as lost this much earlier, because the holder may run in another thread."""
+"""A lease counts as lost this much earlier, because its holder may run in another thread, and needs
+time to notice."""
 KEEP_ALIVES: Final = 4
-"""Keep-alives per time-to-live. The rest of the time is for an election."""
+"""This many keep-alives are sent per time-to-live. That leaves most of the time for an election."""
 RETRY_S: Final = 0.1
 REVOKE_S: Final = 1.0
 _random = SystemRandom()
 
 
 class LeaseStore(Protocol):
-    """What a lease needs of a `Store`."""
+    """This is the part of `Store` that a lease uses."""
 
     nursery: trio.Nursery
 
@@ -39,19 +41,20 @@ class LeaseStore(Protocol):
 
 
 def new_id() -> int:
-    """A random id for a lease, which is unique in practice."""
+    """Generate a random id for a lease, which is unique in practice."""
     return _random.getrandbits(62) + 1
 
 
 class Lease:
-    """A lease, to which keys can be attached: `put(key, value, lease=lease)`."""
+    """This is a lease that is being kept alive. Keys are attached to it with
+    `put(key, value, lease=lease)`, and are deleted when it ends."""
 
     __slots__ = ("id", "ttl", "_clock", "_scope", "_until", "_loss", "_has_lock_ended")
 
     def __init__(self, ttl: int, scope: trio.CancelScope) -> None:
         self.id = new_id()
         self.ttl = ttl
-        """Time-to-live in seconds."""
+        """This is the lease's time-to-live in seconds."""
         self._scope = scope
         self._clock = trio.lowlevel.current_clock()
         self._until = inf
@@ -63,21 +66,24 @@ class Lease:
 
     @property
     def proven_s(self) -> float:
-        """The remaining time for which the lease is certainly valid. Thread-safe."""
+        """Return for how many more seconds the lease is certainly valid. Any thread may call
+        this."""
         return max(0.0, self._until - self._clock.current_time())
 
     @property
     def is_held(self) -> bool:
-        """Whether it is still valid, by the clock of this moment. Once false, it stays so."""
+        """Return whether the lease is certainly still valid, by the current time. Once this is
+        False, it stays False."""
         return self.proven_s > 0
 
     def check(self) -> None:
-        """Raise LeaseLost unless it `is_held`."""
+        """Raise LeaseLost unless the lease is certainly still valid."""
         if not self.is_held:
             raise LeaseLost(self._loss)
 
     def prove(self, since: float) -> None:
-        """Record that the members granted or renewed it after the time `since`."""
+        """Extend the lease's validity, because the members have granted or renewed it after the
+        time `since`. A lease that was lost stays lost."""
         if self.is_held:
             self._until = self._scope.deadline = since + self.ttl * (1 - DRIFT) - NOTICE_S
 
@@ -125,7 +131,8 @@ async def _keep_alive(
 
 
 async def _renew(store: LeaseStore, lease: Lease) -> float | None:
-    """One attempt. Returns the time from which the lease now counts, or None."""
+    """Send one keep-alive. Return the time from which the lease now counts, or None if it
+    failed."""
     since = trio.current_time()
     try:
         await store.keep_alive(lease.id)
@@ -140,7 +147,7 @@ async def _renew(store: LeaseStore, lease: Lease) -> float | None:
 
 
 async def _revoke(store: LeaseStore, lease: Lease) -> None:
-    """Revoke it, so that others need not wait; if that fails, it expires."""
+    """Revoke the lease, so that others need not wait for it. If that fails, the lease expires."""
     with trio.move_on_after(REVOKE_S, shield=True):
         try:
             await store._write(Revoke(lease.id))

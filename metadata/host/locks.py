@@ -1,9 +1,10 @@
-"""Locks and elections: the owner of the oldest key with the name as its prefix is the holder.
+"""This module implements locks and elections. Each contender writes a key with the lock's name as
+its prefix, and the owner of the oldest key is the holder.
 
 A key exists as long as its owner's lease. Each waiter watches the key before its own for deletion,
-from the revision in which it was read, so that no deletion is missed. The creation revision of a
-key is the fencing token, which rises with every holder. Keys have the same names as in etcd's
-locks. The holder watches its own key, which others can delete.
+from the revision in which it read that key, so no deletion is missed. A key's creation revision is
+the fencing token, which rises with every holder. The holder watches its own key, because others can
+delete it. The keys have the same names as in etcd's locks.
 """
 
 from __future__ import annotations
@@ -28,17 +29,17 @@ from raftlog.logs import get_logger
 log = get_logger()
 
 LOOK_S: Final = 1.0
-"""A holder that cannot watch its key reads it this often."""
+"""A holder that cannot watch its lock's key polls it at this interval."""
 
 
 class Transactions(Protocol):
-    """What a leader needs of a store, on trio or on asyncio."""
+    """This is the part of a store that `Leadership` uses, on trio or on asyncio."""
 
     async def txn(self, when: Sequence[Compare], then: Sequence[Put]) -> TxnResult: ...
 
 
 class LockStore(LeaseStore, Transactions, Protocol):
-    """What a lock needs of a `Store`."""
+    """This is the part of `Store` that a lock uses."""
 
     @property
     def _releases(self) -> Releases: ...
@@ -49,7 +50,7 @@ class LockStore(LeaseStore, Transactions, Protocol):
 
 
 class Held:
-    """A lock that is held."""
+    """This represents a lock while the program holds it. `Store.lock` yields it."""
 
     __slots__ = ("key", "lease", "name", "token")
 
@@ -58,16 +59,17 @@ class Held:
         self.key = key
         self.lease = lease
         self.token = token
-        """The fencing token, higher than those of all earlier holders. Pass it to the protected
+        """This fencing token is higher than those of all earlier holders. Pass it to the protected
         resource, which should refuse lower ones."""
 
     @property
     def is_held(self) -> bool:
-        """Whether it is still held, by the clock of this moment. Once false, it stays so."""
+        """Return whether the lock is still held, by the current time. Once this is False, it stays
+        False."""
         return self.lease.is_held and not self.lease._has_lock_ended
 
     def check(self) -> None:
-        """Raise LeaseLost once others may hold it."""
+        """Raise LeaseLost if another process may hold the lock now."""
         self.lease.check()
         if self.lease._has_lock_ended:
             raise LeaseLost(_deleted(self.name))
@@ -78,7 +80,7 @@ def _deleted(name: str) -> str:
 
 
 class Leadership(Held):
-    """An election that was won."""
+    """This represents an election that the program has won. `Store.elect` yields it."""
 
     __slots__ = ("_store",)
 
@@ -87,7 +89,7 @@ class Leadership(Held):
         self._store = store
 
     async def proclaim(self, value: Key) -> None:
-        """Change the leader's value. LeaseLost if this process is no longer the leader."""
+        """Change the leader's value. Raises LeaseLost if this process is no longer the leader."""
         self.check()
         mine = Compare(self.key, None, CREATED, EQUAL, self.token)
         put = Put(self.key, as_bytes(value), self.lease.id)
@@ -127,6 +129,8 @@ async def _held(
         if not await _turn(store, name.encode(), token, until):
             raise Locked(own or f"somebody else held {name!r} during the wait of {wait:g} s")
         held = Held(name, key, lease, token)
+        # No older key is left, but this waiter's own key may have been deleted meanwhile. Then a
+        # younger waiter may already hold the lock.
         revision = await _exists_in(store, held)
         if revision is None:
             raise LeaseLost(f"the key of {name!r} was deleted during the wait")
@@ -141,7 +145,7 @@ async def _held(
 
 
 async def _exists_in(store: LockStore, held: Held) -> int | None:
-    """The store's revision, if it still has the holder's key."""
+    """Return the store's current revision if the holder's key still exists, and None otherwise."""
     revision, (found, _, _) = await store._read(Range(held.key), 0)
     return revision if found and found[0][CREATED] == held.token else None
 
@@ -166,7 +170,8 @@ async def _watch_key(
 
 
 async def _turn(store: LockStore, name: bytes, token: int, until: float) -> bool:
-    """Wait until no older key is left; False when there is one at the time `until`."""
+    """Wait until the lock has no key that is older than `token`. Return False if there still is one
+    at the time `until`."""
     while True:
         revision, (found, _, _) = await store._read(before(name, token), 0)
         if not found:

@@ -1,4 +1,4 @@
-"""A store whose member runs in this process."""
+"""This module implements `Store` for a member that runs in this process."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def _etcd(what: str) -> ModuleType:
 
 
 class LocalStore(Store):
-    """The implementation of `Store` for `metadata.open`."""
+    """This implements `Store` with a member in this process. `quorate.store.open` creates it."""
 
     def __init__(
         self,
@@ -116,7 +116,8 @@ class LocalStore(Store):
             await trio.lowlevel.checkpoint()
 
     async def _checkpoint(self) -> None:
-        """Before an answer from this member's own state, which is stale once it has ended."""
+        """Yield to trio, and raise if the store is closed. Call this before answering from the
+        member's own state, which is stale once the store is closed."""
         await trio.lowlevel.checkpoint()
         self._calls.check_open()
 
@@ -176,7 +177,8 @@ class LocalStore(Store):
         return int(await self._ask_leader(ask, f"lease {lease} was not kept alive"))
 
     async def _ask_leader(self, ask: Callable[[AwaitedCall], None], failure: str) -> Any:
-        """Repeat a request to the lessor through an election, as a client does."""
+        """Send a request about leases to the leader, and retry it through an election, as a client
+        does."""
         with trio.move_on_after(self._timeout_s):
             while True:
                 self._calls.check_open()

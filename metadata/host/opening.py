@@ -1,4 +1,4 @@
-"""Opens a store, with a member in this process for the duration of a block."""
+"""This module opens a store, and runs its member in this process during an `async with` block."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ OPEN_PORT = (
 
 
 class _Opened:
-    """The parts that are added to a host's engine: a member, and its service for clients."""
+    """This adds a store's member, and its service for clients, to the Raft engine of a host."""
 
     def __init__(
         self,
@@ -55,7 +55,7 @@ class _Opened:
         objects: ReplicatedObjects | None,
         is_local: bool,
     ) -> None:
-        """`is_local`: the port is on loopback."""
+        """`is_local` says that the member's port is on the loopback interface."""
         self._is_open = not (is_local or protection.keeps_clients_out)
         self._host = host
         self._peers = peers
@@ -102,7 +102,7 @@ class _Opened:
             log.error("authentication is enabled, but can be bypassed", reason=OPEN_PORT)
 
     async def until_offline(self) -> None:
-        """Raises CorruptLog when the member's files are found to be damaged."""
+        """Wait until the member's files are found to be damaged, and then raise CorruptLog."""
         woken = Wake()
         self._replica.watch_leadership(lambda state: woken.set())
         while not self._replica.offline_reason:
@@ -130,20 +130,23 @@ async def open_store(
     alternate_secret: str = "",
     alternate_peer_secret: str = "",
 ) -> AsyncIterator[LocalStore]:
-    """Run a member of a store. `peers` are the addresses of all members: the same for each.
+    """Run a member of a store during an `async with` block.
 
-    The first start waits, without a time-out, until all of them have been started, and creates the
-    store with them. A member that is added later (`Store.add_member`) joins it. Raises MemberLost,
-    NotAMember, Removed and Misconfigured.
+    The member keeps its data in `directory`, and is reached at `address`. `peers` are the addresses
+    of all members, and must be the same for each of them. `timeout` limits each call, in seconds.
 
-    With a `secret`, members and clients authenticate each other when they connect. With a
-    `peer_secret`, members use that one among themselves. Only `tls` encrypts the traffic.
-    `alternate_secret` and `alternate_peer_secret` are accepted too, while a secret is changed.
+    The first start waits, without a timeout, until all members have been started, and creates the
+    store with them. A member that was added later (`Store.add_member`) joins the existing store.
+    Raises MemberLost, NotAMember, Removed and Misconfigured.
 
-    `listen` is the address to bind, if `address` is not one of this machine (containers, NAT).
-    Without `sync`, writes do not wait for the disk: a power loss may lose acknowledged ones.
-    `moved` has the new addresses by the old ones, for a start after a majority has moved.
-    `objects` are for `metadata.syncobj`.
+    - With a `secret`, members and clients authenticate each other when they connect. With a
+      `peer_secret`, members use that one among themselves. Only `tls` encrypts the traffic.
+    - `alternate_secret` and `alternate_peer_secret` are accepted too, while a secret is rotated.
+    - `listen` is the address to bind, if `address` is not one of this machine (containers, NAT).
+    - With `sync=False`, writes do not wait for the disk, so a power loss may lose acknowledged
+      ones.
+    - `moved` maps old addresses to new ones, for a start after a majority of the members has moved.
+    - `objects` is for `quorate.store.syncobj`.
     """
     require_trio("open")
     directory = Path(arguments.path("directory", directory)).absolute()  # noqa: ASYNC240

@@ -1,4 +1,5 @@
-"""The types of the options that `metadata.aio` and `metadata.blocking` pass on to trio's API."""
+"""This module has the types of the options that `metadata.aio` and `metadata.blocking` pass on to
+the API on trio."""
 
 from __future__ import annotations
 
@@ -12,7 +13,7 @@ from metadata.store.values import Key
 
 
 class OpenOptions(TypedDict, total=False):
-    """`metadata.open` describes them."""
+    """These are the keyword arguments of `quorate.store.open`, which describes them."""
 
     timeout: float
     limits: StoreLimits | None
@@ -28,7 +29,7 @@ class OpenOptions(TypedDict, total=False):
 
 
 class ConnectOptions(TypedDict, total=False):
-    """`metadata.connect` describes them."""
+    """These are the keyword arguments of `quorate.store.connect`, which describes them."""
 
     timeout: float
     secret: str
@@ -38,7 +39,7 @@ class ConnectOptions(TypedDict, total=False):
 
 
 class WatchOptions(TypedDict, total=False):
-    """`metadata.Store.watch` describes them."""
+    """These are the keyword arguments of `quorate.store.Store.watch`, which describes them."""
 
     prefix: Key | None
     start: Key | None
@@ -47,6 +48,6 @@ class WatchOptions(TypedDict, total=False):
 
 
 class ViewOptions(TypedDict, total=False):
-    """`metadata.Store.view` describes them."""
+    """These are the keyword arguments of `quorate.store.Store.view`, which describes them."""
 
     max_age: float

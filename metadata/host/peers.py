@@ -1,4 +1,5 @@
-"""The members' addresses, and whether this one was moved or removed."""
+"""This module tracks the addresses of a store's members, and notices when this member was moved or
+removed."""
 
 from __future__ import annotations
 
@@ -28,15 +29,18 @@ from raftlog.seams import FileSystem
 log = get_logger()
 
 PATIENCE_S: Final = 2.0
-"""Time without a leader after which this member asks whether it was removed."""
+"""After this long without a leader, a member asks the others whether it was removed."""
 RECORD_RETRY_S: Final = 5.0
 
 Write = Callable[[Operation], Awaitable[object]]
 
 
 def usable_addresses(members: Iterable[ListedMember], known: Mapping[int, str]) -> dict[int, str]:
-    """The addresses by node id. Earlier releases could list a text that is no address: such a
-    member is looked for where it was `known` before, if anywhere."""
+    """Return the members' addresses by node id.
+
+    Earlier releases could list a text that is not an address. Such a member keeps its address from
+    `known`, or is left out.
+    """
     found = {}
     for node, _, address in members:
         if is_address(address):
@@ -50,7 +54,8 @@ def usable_addresses(members: Iterable[ListedMember], known: Mapping[int, str]) 
 
 
 def checked_moves(given: object) -> dict[str, str]:
-    """The option `moved`: new addresses by old ones. Raises TypeError and Misconfigured."""
+    """Validate the option `moved`, which maps old addresses to new ones. Raises TypeError and
+    Misconfigured."""
     if not isinstance(given, Mapping | None):
         raise wrong_type("moved", "a dict of new addresses by old ones", given)
     pairs = [(normal(old), normal(new)) for old, new in (given or {}).items()]
@@ -66,12 +71,13 @@ def checked_moves(given: object) -> dict[str, str]:
 
 
 class StorePeers:
-    """The other members, as one member knows them."""
+    """This keeps the addresses of the other members up to date, in the host and on disk."""
 
     def __init__(
         self, fs: FileSystem, host: RaftHost, address: str, moved: Mapping[str, str] | None = None
     ) -> None:
-        """`address` is where this member was opened. `moved` is from `checked_moves`."""
+        """`address` is where this member was opened, and `moved` is the result of
+        `checked_moves`."""
         self._moved = moved or {}
         self._address = normal(address)
         self._changed = Wake()
@@ -88,8 +94,8 @@ class StorePeers:
         self._host.set_peers({node: split(each) for node, each in self._addresses.items()})
 
     def changed(self, members: tuple[ListedMember, ...], last: int) -> None:
-        """Update the members up to node id `last`. While this member catches up, later ones are
-        kept."""
+        """Update the addresses of the members with node ids up to `last`. Higher ids are kept,
+        because this member may still be catching up with the entries that added them."""
         later = {node: address for node, address in self._addresses.items() if node > last}
         self._set(usable_addresses(members, self._addresses) | later)
         update_addresses(self.fs, self._addresses)
@@ -97,7 +103,7 @@ class StorePeers:
 
     @property
     def properties(self) -> Properties:
-        """Those of the directory, with the initial voters' last known addresses."""
+        """Return the directory's properties, with the initial voters' last known addresses."""
         known, properties = self._addresses, self._host.properties
         moved = [Voter(*v[:2], *split(known.get(v.node_id, v.address))) for v in properties.voters]
         return properties._replace(voters=tuple(moved))
@@ -107,7 +113,8 @@ class StorePeers:
         return self._addresses.get(self._host.me.node, self._address)
 
     def warn_of_non_members(self, peers: Sequence[str]) -> None:
-        """It is no error: the list may be older than a removal, or newer than this directory."""
+        """Warn of `peers` that are not members. That is not an error, because the list may predate
+        a removal, or be newer than this directory."""
         known = {self._address, *self._addresses.values(), *self._moved}
         if unknown := {*map(normal, peers)} - known:
             log.warning(
@@ -123,8 +130,8 @@ class StorePeers:
         connections: StoreConnections,
         write: Write,
     ) -> None:
-        """Raises Misconfigured if this member was opened where the others do not look for it. The
-        only member of a store moves there."""
+        """Raise Misconfigured if this member was opened at an address where the others do not look
+        for it. If it is the store's only member, record the new address instead."""
         me, listed_at = self._host.me, self._was_listed_at
         if listed_at == self._address:
             return
@@ -146,7 +153,7 @@ class StorePeers:
             )
 
     async def _ask_whether_moved(self, other: str, connections: StoreConnections) -> None:
-        """Its address may have been changed while this member was stopped."""
+        """Ask another member whether this member's address was changed while it was stopped."""
         me = self._host.me
         mine = INTRODUCTION.pack(New("", me.directory, ()))  # with an address, it might join there
         store = (await ask_once(connections, other, INTRODUCE, mine, INTRODUCTION)).value
@@ -155,7 +162,8 @@ class StorePeers:
             self.changed(store.members, max(member.node for member in store.members))
 
     async def record_move(self, member: StoreMember, write: Write) -> None:
-        """Give the store this member's address of `moved`, as soon as there is a majority."""
+        """Record this member's new address from the option `moved` in the store, as soon as there
+        is a majority."""
         former = [old for old, new in self._moved.items() if new == self._address]
         while former:
             current = trio.Event()
@@ -172,7 +180,8 @@ class StorePeers:
                 log.info("this member has moved", was=former[0], now=self._address)
 
     async def warn_if_moved(self, member: StoreMember) -> None:
-        """Log whenever the store lists this member at another address than the one it has."""
+        """Log a warning whenever the store lists this member at another address than the one where
+        it runs."""
         while True:
             await self._changed.wait()
             if self._listed_at != self._address:
@@ -184,8 +193,8 @@ class StorePeers:
                 log.warning(text, runs_at=self._address, new=self._listed_at)
 
     async def until_removed(self, member: StoreMember, connections: StoreConnections) -> None:
-        """Check for a removal while this member was offline, by asking the others. Raises
-        Removed."""
+        """Run until this member learns that it was removed, and then raise Removed. It asks the
+        others, because the removal may have happened while it was offline."""
         woken, membership = Wake(), member.membership
         membership.on_doubt = woken.set
         while True:
@@ -199,7 +208,7 @@ class StorePeers:
                 )
 
     async def _is_needed(self, member: StoreMember, connections: StoreConnections) -> bool:
-        """False once another member answers that this one was removed."""
+        """Return False if another member answers that this one was removed, and True otherwise."""
         for node, address in list(self._addresses.items()):
             if node != member.me.node:
                 try:

@@ -1,7 +1,9 @@
-"""Who may connect to a store's port, and as what: secrets and TLS.
+"""This module decides, with secrets and TLS, who may connect to a store's port, and whether as a
+member or as a client.
 
-Members and clients meet on one port. The other side of a connection is a member if it has passed
-all that the port has of these: a member's certificate, and the proof of `peer_secret`.
+Members and clients use the same port. The other side of a connection counts as a member if it
+passes each of these checks that the port has: a member's certificate, and the proof of
+`peer_secret`.
 """
 
 from __future__ import annotations
@@ -27,33 +29,36 @@ from raftlog.host.tls_socket import TlsSocket
 
 
 class Protection:
-    """The secrets and certificates of a member or client; implements `raftlog.host.mesh.PeerTls`
-    if it has TLS."""
+    """This holds the secrets and certificates of a member or client. With TLS, it implements
+    `raftlog.host.mesh.PeerTls`."""
 
     advice = (
         "give the other side certificates (`tls=`; --cacert for clients, --cert-file for members)"
     )
 
     def __init__(self, secret: str = "") -> None:
-        """Without TLS. `secret` is for `raftlog.host.authentication`."""
+        """Set up protection without TLS. Connections prove `secret` as
+        `raftlog.host.authentication` describes."""
         self.secret = self.peer_secret = secret
         self.alternate_secret = self.alternate_peer_secret = ""
-        """Also accepted from the other side, while a secret is being changed."""
+        """The other side may also prove these alternate secrets, while a secret is being
+        rotated."""
         self.is_member = False
-        """Whether this side dials as a member."""
+        """This is True if this process connects to others as a member, and not as a client."""
         self.authenticates = False
-        """Whether this client has a password, which counts instead of its certificate's name."""
+        """This is True if this client has a password. Its user then counts instead of the name in
+        its certificate."""
         self.accepting: TlsContext | None = None
         self.dialling: TlsContext | None = None
         self.required = True
         self.tls: Tls | None = None
-        """The options that a member was opened with."""
+        """These are the TLS options that a member was opened with."""
         self._names_users = False
         self._members_connect = True
 
     @classmethod
     def of_client(cls, secret: str, tls: Tls | None) -> Protection:
-        """Raises Misconfigured."""
+        """Build a client's protection from its options. Raises Misconfigured."""
         made = cls(_checked(secret, tls))
         if tls is not None:
             made.dialling = TlsContext(
@@ -63,7 +68,7 @@ class Protection:
 
     @classmethod
     def of_member(cls, secret: str, peer_secret: str, tls: Tls | None) -> Protection:
-        """Raises Misconfigured."""
+        """Build a member's protection from its options. Raises Misconfigured."""
         made = cls(_checked(secret, tls))
         peer_secret = arguments.text_option("peer_secret", peer_secret)
         tls = None if tls is None else _absolute(tls)
@@ -86,33 +91,35 @@ class Protection:
 
     @classmethod
     def of_broker(cls, secret: str, context: TlsContext | None) -> Protection:
-        """For a port that only clients use."""
+        """Build the protection of a broker's port for the store, which only clients use."""
         made = cls(secret)
         made.accepting, made._names_users, made._members_connect = context, True, False
         return made
 
     @property
     def keeps_clients_out(self) -> bool:
-        """Whether a member has something that clients lack."""
+        """Return whether clients cannot pose as members, because members have a certificate or
+        secret that clients lack, or do not use this port."""
         encrypts = self.accepting is not None and self.required
         of_clients = {self.secret, self.alternate_secret or self.secret}
         of_members = {self.peer_secret, self.alternate_peer_secret or self.peer_secret}
         return encrypts or of_members.isdisjoint(of_clients) or not self._members_connect
 
     async def follow_files(self) -> NoReturn:
-        """Use renewed certificates, until cancelled."""
+        """Reload the certificates whenever their files are renewed, until cancelled."""
         await follow_files((self.accepting, self.dialling))
 
     # --- PeerTls
 
     def context(self, *, server: bool) -> ssl.SSLContext:
-        """The current context for connections that are accepted, or dialled."""
+        """Return the current TLS context for accepted connections if `server` is set, and otherwise
+        for outgoing ones."""
         found = self.accepting if server else self.dialling
         assert found is not None
         return found.current
 
     def check(self, session: TlsSession, node: int = 0) -> None:
-        """Raises PeerFault unless the other side has the certificate of a member."""
+        """Raise PeerFault unless the other side has presented the certificate of a member."""
         if session.certificate() is None:
             raise PeerFault("it has sent no certificate, or this member has no trusted_ca_file")
         name, allowed = session.common_name(), self.tls.peer_cert_allowed_cn if self.tls else ()
@@ -127,8 +134,8 @@ class Protection:
     # --- connections of the clients' protocol
 
     async def accepted(self, sock: socket.socket) -> socket.socket:
-        """The socket to use instead of `sock`, after the handshake of TLS if there is one. Raises
-        PeerFault and OSError."""
+        """Perform the server's TLS handshake, if there is to be one, and return the socket to use
+        from then on. Raises PeerFault and OSError."""
         if self.accepting is None:
             return sock
         if not self.required:
@@ -141,7 +148,8 @@ class Protection:
             raise PeerFault(f"this port needs TLS: {self.advice}") from None
 
     async def dialled(self, sock: socket.socket, host: str) -> socket.socket:
-        """The same for a connection to the member at `host`, with TLS."""
+        """Perform the client's TLS handshake with the member at `host`, and return the encrypted
+        socket. A member also checks that the other side has a member's certificate."""
         secured = TlsSocket(sock, self.context(server=False), server=False, host=host)
         await _after_handshake(secured)
         try:
@@ -153,7 +161,7 @@ class Protection:
         return secured
 
     def admits_member(self, sock: socket.socket, secret: str) -> bool:
-        """Whether the other side, which has proved `secret`, is a member."""
+        """Return whether the other side of a connection, which has proved `secret`, is a member."""
         if not self._members_connect or secret != self.peer_secret:
             return False
         try:
@@ -164,29 +172,32 @@ class Protection:
         return True
 
     def user(self, sock: socket.socket) -> str:
-        """The user that the other side's certificate names, or ""."""
+        """Return the user that the other side's certificate names, or "" if there is none or this
+        port does not take users from certificates."""
         return common_name(sock) if self._names_users else ""
 
 
 def _checked(secret: object, tls: object) -> str:
-    """The secret. None is refused: a variable that is not set must not leave the store open."""
+    """Validate the options `secret` and `tls`, and return the secret. None is refused, so that an
+    unset environment variable does not leave the store open."""
     if not isinstance(tls, Tls | None):
         raise arguments.wrong_type("tls", "a metadata.Tls", tls)
     return arguments.text_option("secret", arguments.text("secret", secret))
 
 
 def common_name(sock: socket.socket) -> str:
-    """The common name in the other side's verified certificate, or ""."""
+    """Return the common name in the other side's verified certificate, or ""."""
     return sock.session.common_name() if isinstance(sock, TlsSocket) else ""
 
 
 def etcd_context(tls: Tls) -> TlsContext:
-    """The context of a port for etcd's API. Raises Misconfigured."""
+    """Create the TLS context of a port for etcd's API. Raises Misconfigured."""
     return _accepting(tls, ssl.CERT_NONE, HTTP_VERSIONS)
 
 
 def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> TlsContext:
-    """`others`: the verification without `client_cert_auth`."""
+    """Create a server's TLS context. `others` is how peers are verified unless `client_cert_auth`
+    is set."""
     if not tls.cert_file:
         raise Misconfigured("a member with TLS needs a certificate: give cert_file")
     if tls.client_cert_auth and not tls.trusted_ca_file:
@@ -196,7 +207,8 @@ def _accepting(tls: Tls, others: ssl.VerifyMode, alpn: Sequence[str] = ()) -> Tl
 
 
 def _absolute(tls: Tls) -> Tls:
-    """The files are read again later, when the program may have another working directory."""
+    """Make the paths absolute, because the files are read again later, when the program may have
+    another working directory."""
     files = tls.cert_file, tls.key_file, tls.trusted_ca_file
     cert, key, trusted = [Path(file).absolute() if file else "" for file in files]
     return replace(tls, cert_file=cert, key_file=key, trusted_ca_file=trusted)

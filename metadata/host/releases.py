@@ -1,5 +1,8 @@
-"""A holder may release its lock early, by deleting its key. That is no loss, so its block goes on.
-The same write by another task or thread of the program is one."""
+"""This module tells the early release of a lock from its loss.
+
+A holder may release its lock early by deleting the lock's key, and its `with` block then continues.
+If another task or thread of the program deletes that key, the lock is lost.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from metadata.store.operations import Delete, Operation, Txn
 from metadata.store.state.machine import refuse_invalid
 
 outer_caller: Final = ContextVar[object]("outer_caller", default=None)
-"""The thread or asyncio task for which a task of the store works."""
+"""This is the thread or asyncio task on whose behalf a trio task of the store runs."""
 
 
 def _caller() -> object:
@@ -22,7 +25,8 @@ def _caller() -> object:
 
 
 class Releases:
-    """The locks that are held through one store, by holder and key."""
+    """This records which task or thread holds which lock through one store, and which locks their
+    holders have released."""
 
     def __init__(self) -> None:
         self._held: dict[tuple[object, bytes], Lease] = {}
@@ -31,7 +35,8 @@ class Releases:
         self._released: set[Lease] = set()
 
     def add(self, name: str, key: bytes, lease: Lease) -> Callable[[], None]:
-        """The caller holds a lock, until it calls the result."""
+        """Record that the current task or thread holds a lock, until it calls the returned
+        function."""
         caller = _caller()
         self._held[caller, key] = self._by_name[caller, name] = lease
 
@@ -44,17 +49,19 @@ class Releases:
         return remove
 
     def is_holder(self, name: str) -> bool:
-        """Whether the caller has acquired this lock, and still has it."""
+        """Return whether the current task or thread has acquired this lock, and still holds it."""
         lease = self._by_name.get((_caller(), name))
         return lease is not None and lease.is_held and lease not in self._released
 
     async def write(
         self, write: Callable[[Operation], Awaitable[tuple[int, Any]]], operation: Operation
     ) -> tuple[int, Any]:
-        """Apply a write that may release locks of the caller."""
+        """Apply a write, and record which of the caller's own locks it releases."""
         if not self._held:
             return await write(operation)
         refuse_invalid(operation)
+        # The holder's watch may see the deletion before this write is answered. `was_released` then
+        # waits for `done`, so that a release is not mistaken for a loss.
         leases, done = list(self._ended_by(operation)), trio.Event()
         self._under_way.update(dict.fromkeys(leases, done))
         try:
@@ -69,13 +76,15 @@ class Releases:
                 self._under_way.pop(lease, None)
 
     async def was_released(self, lease: Lease) -> bool:
-        """Whether the holder itself has deleted the key that is gone."""
+        """Return whether the holder itself has deleted its lock's key. If such a write is pending,
+        wait for its answer first."""
         if lease in self._under_way:
             await self._under_way[lease].wait()
         return lease in self._released
 
     def _ended_by(self, operation: Operation, answer: Any = None) -> Iterator[Lease]:
-        """Without the answer, all that it may end."""
+        """Yield the leases of the caller's locks whose keys the operation has deleted. Without an
+        `answer`, yield all that it might delete."""
         if type(operation) is Delete and operation.end is None and (not answer or answer[0]):
             if lease := self._held.get((_caller(), operation.key)):
                 yield lease

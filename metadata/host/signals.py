@@ -1,6 +1,6 @@
-"""Notices that a program is asked to end while it waits for a store to open.
+"""This module notices SIGTERM and SIGINT while a program waits for a store to open.
 
-The handlers of servers such as uvicorn only set a flag, which they read once their start is
+The signal handlers of servers such as uvicorn only set a flag, which they read once their start is
 complete. A member that waits for a missing peer would keep that from ever happening.
 """
 
@@ -15,8 +15,9 @@ from types import FrameType
 
 @contextmanager
 def on_termination(callback: Callable[[str], None]) -> Iterator[None]:
-    """During the block, call `callback` with the name of SIGTERM or SIGINT, after the program's
-    own handler. Signals without a handler, and other threads than the main one, are left alone."""
+    """During the block, call `callback` with the signal's name on SIGTERM or SIGINT, after the
+    program's own handler. This does nothing for a signal without such a handler, or outside the
+    main thread."""
     with ExitStack() as stack:
         if threading.current_thread() is threading.main_thread():
             for number in (signal.SIGTERM, signal.SIGINT):

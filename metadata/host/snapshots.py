@@ -1,4 +1,4 @@
-"""Writes snapshot files of a store, and creates new stores from them."""
+"""This module writes snapshot files of a store, and creates new stores from them."""
 
 from __future__ import annotations
 
@@ -47,17 +47,19 @@ from raftlog.wal.witness import MARKER_SUFFIX
 log = get_logger()
 
 SNAPSHOT = FileKind("a snapshot", 32 * 1024 * MIB)
-"""Four times the largest quota that etcd suggests."""
+"""A snapshot file may have up to four times the largest quota that etcd suggests."""
 DRAFT = ".restoring"
 NO_DATA = ("lost+found", LOCK_NAME, DRAFT)
-"""What an empty directory may have: of a new file system, and of a restore that was interrupted."""
+"""A directory with only these names counts as empty. They come from a new file system, or from an
+interrupted restore."""
 _DRAFTED = f"{DRAFT}/{PROPERTIES}"
 _WAL_MARKER = f"wal{MARKER_SUFFIX}"
 _RULE = "a store can only be restored to a new or an empty directory"
 
 
 async def save_parts(parts: AsyncGenerator[bytes, None], path: Path) -> Saved:
-    """Write the file of a store's snapshot, as `save` does. A stale one is logged."""
+    """Write a snapshot's parts to a file with `save`, and log a warning if the snapshot is
+    stale."""
     kinds: list[bool] = []
 
     async def noted() -> AsyncGenerator[bytes, None]:
@@ -75,9 +77,10 @@ async def save_parts(parts: AsyncGenerator[bytes, None], path: Path) -> Saved:
 
 
 async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
-    """Write a file durably and atomically; returns its size in bytes.
+    """Write a file durably and atomically, and return its size in bytes.
 
-    It replaces an existing file. FileExistsError for anything else of that name, such as a device.
+    An existing regular file is replaced. Anything else of that name, such as a device, raises
+    FileExistsError.
     """
     path = _replaceable(path)
     draft = path.with_name(f".{path.name}.{uuid4().hex[:8]}")
@@ -87,6 +90,8 @@ async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
             async for piece in pieces:
                 size += await file.write(piece)
             await file.flush()
+            # Sync before the rename, so that a crash leaves either the old file or the whole new
+            # one.
             await trio.to_thread.run_sync(system.sync, file.fileno())
         draft.rename(path)
     finally:
@@ -96,12 +101,14 @@ async def save(pieces: AsyncIterable[bytes], path: Path) -> int:
 
 
 def _for_owner(path: str, flags: int) -> int:
-    """A snapshot has all values, and the hashes of passwords."""
+    """Open a file that only its owner may read, because a snapshot has all values and password
+    hashes."""
     return os.open(path, flags, 0o600)
 
 
 def _replaceable(path: Path) -> Path:
-    """The target of a symbolic link, so that the link itself is kept."""
+    """Return the path to replace, which is the target of a symbolic link, so that the link itself
+    is kept."""
     path = path.resolve()
     if path.exists() and not path.is_file():
         raise FileExistsError(EEXIST, "it exists, but is not a regular file", str(path))
@@ -109,12 +116,13 @@ def _replaceable(path: Path) -> Path:
 
 
 def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], address: str) -> None:
-    """Create a new store from a snapshot file of a store or an etcd, with `directory` as its only
-    member. That must not exist, or be empty.
+    """Create a new store from a snapshot file of a store or of etcd.
 
-    Its revisions start at the clock's microseconds, so that lock tokens rise, and watchers of the
-    old store get Compacted. Open it at `address`. This call blocks. Raises Misconfigured and
-    OSError.
+    `directory` becomes the store's only member, and must be empty or not exist. Open it at
+    `address` afterwards. The new store's revisions start at the clock's microseconds, so that lock
+    tokens keep rising, and watchers of the old store get Compacted.
+
+    This call blocks. Raises Misconfigured and OSError.
     """
     file, directory = arguments.path("file", file), Path(arguments.path("directory", directory))
     check_address(address)
@@ -142,7 +150,7 @@ def _check_empty(fs: FileSystem, name: str) -> None:
 
 
 def _leftovers(fs: FileSystem) -> list[str]:
-    """What an interrupted restore has made, in the order for its removal."""
+    """List the files that an interrupted restore has left, in the order in which to remove them."""
     if not fs.exists(_DRAFTED) or fs.exists(PROPERTIES):
         return []
     return [name for name in (f"group-{GROUP}", _WAL_MARKER, "wal") if fs.exists(name)]
@@ -151,10 +159,16 @@ def _leftovers(fs: FileSystem) -> list[str]:
 def restore_into(
     fs: FileSystem, name: str, state: bytes, address: str, *, part_bytes: int = WAL_SEGMENT_BYTES
 ) -> None:
-    """Make a member with `state` in the root of `fs`, which may be a mount point.
+    """Create a member with `state` in the root of `fs`. That may be a mount point, so it cannot be
+    built elsewhere and renamed.
 
-    The properties wait in DRAFT until the rest is durable. So no member starts with a part of it,
-    and a repetition knows that the other files are its own.
+    The properties file is written first, into the folder DRAFT, and moved into place last:
+
+    | The properties are | The other files are                                      |
+    |--------------------|----------------------------------------------------------|
+    | nowhere            | not ours, so the restore refuses to touch them           |
+    | in DRAFT           | those of an interrupted restore, and are removed         |
+    | in the root        | complete and durable, so a member may start with them    |
     """
     _check_empty(fs, name)
     for each in _leftovers(fs):

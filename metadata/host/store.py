@@ -1,4 +1,5 @@
-"""`Store`: the API on trio. Subclasses implement it for a local member and for a client."""
+"""This module defines `Store`, the key-value store's API on trio. Subclasses implement it for a
+member in this process, and for a client."""
 
 from __future__ import annotations
 
@@ -83,20 +84,21 @@ VOTE_CHECK_S: Final = 0.05
 
 
 class Store(AuthMethods):
-    """A replicated, linearizable key-value store.
+    """This is a replicated, linearizable key-value store. `quorate.store.open` and
+    `quorate.store.connect` create it.
 
-    Every call has a time-out, after which it raises Unavailable (nothing was changed) or
-    OutcomeUnknown (a write may have been applied). Cancelling a write does not undo it. Reads see
-    all writes that any member acknowledged before, unless `max_age` accepts stale data.
+    Every call has a timeout, after which it raises Unavailable (nothing was changed) or
+    OutcomeUnknown (a write may have been applied). Cancelling a write does not undo it. A read sees
+    all writes that any member acknowledged before it, unless `max_age` accepts stale data.
     """
 
     # --- keys
 
     async def get(self, key: Key, *, revision: int = 0, max_age: float = 0) -> KeyValue | None:
-        """Read a key, now or at a past revision; None if it does not exist.
+        """Read a key, now or at a past revision. Return None if it does not exist.
 
-        `max_age`: accept an answer that is stale by so many seconds; math.inf reads from one member
-        only, once that has caught up after its start.
+        `max_age` accepts an answer that is up to this many seconds stale. With `math.inf`, one
+        member answers alone, once it has caught up after its start.
         """
         wanted, _ = _readable(as_bytes(key), None)
         row = await self._get(wanted, _unless_none("revision", revision), _in_ms(max_age))
@@ -117,8 +119,10 @@ class Store(AuthMethods):
         keys_only: bool = False,
         max_age: float = 0,
     ) -> KeyValues:
-        """Read keys in order: those with a prefix, from `start` to before `end`, or all; see
-        `get`."""
+        """Read keys in order: those with a prefix, those from `start` to before `end`, or all.
+
+        A `limit` of 0 means no limit. `revision` and `max_age` work as in `get`.
+        """
         wanted = Range(
             *_readable(*span(None, prefix, start, end)),
             limit=_unless_none("limit", limit),
@@ -138,14 +142,15 @@ class Store(AuthMethods):
         end: Key | None = None,
         revision: int = 0,
     ) -> int:
-        """The number of keys that `range` would return."""
+        """Count the keys with a prefix, those from `start` to before `end`, or all keys."""
         low, high = _readable(*span(None, prefix, start, end))
         wanted = Range(low, high, 0, _unless_none("revision", revision), count_only=True)
         _, (_, _, count) = await self._read(wanted, 0)
         return int(count)
 
     async def put(self, key: Key, value: Key, *, lease: LeaseOrId = 0) -> int:
-        """Write a key, attached to `lease` if given; returns the revision of the write."""
+        """Write a key, and return the revision of the write. With a `lease`, the key is deleted
+        when that lease ends."""
         held = lease if type(lease) is int else arguments.lease_id(lease)
         revision, _ = await self._write(Put(as_bytes(key), as_bytes(value), held))
         return revision
@@ -158,8 +163,11 @@ class Store(AuthMethods):
         start: Key | None = None,
         end: Key | None = None,
     ) -> int:
-        """Delete a key, or all with a prefix, or from `start` to before `end`; returns their
-        number. An empty `end` is refused: leave it out for all keys from `start` on."""
+        """Delete one key, all keys with a prefix, or those from `start` to before `end`. Return how
+        many were deleted.
+
+        An empty `end` is refused. Leave it out to delete all keys from `start` on.
+        """
         if (key, prefix, start, end) == (None, None, None, None):
             raise TypeError("give the keys to delete: a key, a prefix, or start and end")
         low, high = span(key, prefix, start, end)
@@ -174,7 +182,8 @@ class Store(AuthMethods):
         then: Sequence[Operation] = (),
         otherwise: Sequence[Operation] = (),
     ) -> TxnResult:
-        """Apply `then` if all conditions are true, else `otherwise`, as one revision."""
+        """Atomically apply `then` if all conditions in `when` are true, and `otherwise` if not. All
+        changes share one revision."""
         txn = Txn(
             arguments.listed("when", when, Compare, "conditions"),
             arguments.listed("then", then, KINDS, "operations"),
@@ -204,10 +213,12 @@ class Store(AuthMethods):
     ) -> AsyncIterator[Events]:
         """Watch the changes of a key or a range, in the order of their revisions.
 
-        Yields every change after revision `after` exactly once; without it, only new changes. To
-        continue after an interruption, watch again after `events.revision`. If the history does not
-        go back that far, Compacted has the oldest possible revision. A revision that the store has
-        not reached raises FutureRevision.
+        The iterator yields every change after revision `after` exactly once. Without `after`, it
+        yields only new changes. To continue after an interruption, watch again after
+        `events.revision`.
+
+        If the history does not go back that far, Compacted is raised with the oldest possible
+        revision. A revision that the store has not reached raises FutureRevision.
         """
         low, high = _readable(*span(key, prefix, start, end))
         after = None if after is None else arguments.whole("after", after)
@@ -219,10 +230,11 @@ class Store(AuthMethods):
 
     @async_block
     def view(self, prefix: Key, *, max_age: float = 5) -> AbstractAsyncContextManager[View]:
-        """A local copy of the keys with a prefix, which is kept current while the block runs.
+        """Keep a local copy of the keys with a prefix, which stays current while the `with` block
+        runs.
 
-        It outlasts outages and compactions, and `is_stale` while it may lack a write that is older
-        than `max_age` seconds.
+        The view survives outages and compactions. Its `is_stale` is true while it may lack a write
+        that is older than `max_age` seconds.
         """
         if (seconds := arguments.number("max_age", max_age)) <= 0:
             raise InvalidRequest(f"max_age is a number of seconds above 0, not {seconds}")
@@ -232,10 +244,11 @@ class Store(AuthMethods):
 
     @async_block
     def lease(self, ttl: int) -> AbstractAsyncContextManager[Lease]:
-        """Grant a lease of `ttl` seconds, and keep it alive while the block runs. Its keys end with
-        it.
+        """Grant a lease of `ttl` seconds, and keep it alive while the `with` block runs. Its keys
+        are deleted when it ends.
 
-        The block is cancelled, and LeaseLost raised, when the lease can no longer be proven.
+        If the lease is revoked, or cannot be renewed in time, the block is cancelled and LeaseLost
+        is raised.
         """
         return keep(self, _ttl(ttl))
 
@@ -243,13 +256,14 @@ class Store(AuthMethods):
     def lock(
         self, name: str, *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Held]:
-        """Acquire a lock, and hold it while the block runs. It can be lost like a `lease`, and by
-        the deletion of its key.
+        """Acquire a lock, and hold it while the `with` block runs.
 
-        It uses keys below `name`/, so the name must not be a prefix of other keys.
+        Raises Locked if another process still holds the lock after `wait` seconds. 0 does not wait,
+        and None waits without a limit. A lock is not re-entrant: its holder would wait for itself.
 
-        Raises Locked if another process still holds it after `wait` seconds; 0: do not wait.
-        A lock is not re-entrant: its holder would wait for itself.
+        If the lock's lease is lost, or somebody else deletes its key, the block is cancelled and
+        LeaseLost is raised. The lock uses keys below `name`/, so the name must not be a prefix of
+        other keys.
         """
         return lock(self, _lock_name(name), _ttl(ttl), arguments.wait_s("wait", wait))
 
@@ -257,26 +271,28 @@ class Store(AuthMethods):
     def elect(
         self, name: str, value: Key = b"", *, ttl: int = 10, wait: float | None = None
     ) -> AbstractAsyncContextManager[Leadership]:
-        """Wait to become the leader of `name`, and lead while the block runs; like `lock`."""
+        """Wait to become the leader of `name`, and lead while the `with` block runs. Others can
+        read `value` with `leader`. In all else, an election works like a `lock`."""
         return elect(
             self, _lock_name(name), as_bytes(value), _ttl(ttl), arguments.wait_s("wait", wait)
         )
 
     async def leader(self, name: str) -> KeyValue | None:
-        """The leader of `name`, or the holder of that lock: its key, with the value given to
-        `elect`."""
+        """Return the key of the leader or lock holder of `name`, or None if there is none. Its
+        value is the one that was given to `elect`."""
         _, (found, _, _) = await self._read(oldest(_lock_name(name).encode()), 0)
         return KeyValue(*found[0]) if found and found[0][LEASE] else None
 
     async def grant(self, ttl: int) -> int:
-        """Grant a lease without keeping it alive, for leases that outlive this store; returns its
-        id."""
+        """Grant a lease, and return its id. The lease is not kept alive automatically, and is not
+        revoked when this store is closed."""
         lease = new_id()
         await self._write(Grant(lease, _ttl(ttl)))
         return lease
 
     async def keep_alive(self, lease: LeaseOrId) -> float:
-        """Renew a lease for its full time; returns the seconds. Raises LeaseNotFound."""
+        """Renew a lease for its full time, and return the seconds that it has left. Raises
+        LeaseNotFound."""
         lease = arguments.lease_id(lease)
         left_ms = await self._keep_alive(lease)
         if left_ms == GONE:
@@ -300,10 +316,11 @@ class Store(AuthMethods):
 
     @abstractmethod
     async def status(self) -> Status:
-        """The status of the member that answers."""
+        """Return the status of the member that answers. This needs no majority."""
 
     async def save(self, file: str | os.PathLike[str]) -> Saved:
-        """Save the current state to a file, for `metadata.restore`; returns its size in bytes.
+        """Save the current state to a file for `quorate.store.restore`, and return its size in
+        bytes.
 
         Without a majority, this saves what one member has, and the result's `stale` is True.
         """
@@ -316,36 +333,40 @@ class Store(AuthMethods):
     async def serve_etcd(
         self, address: str | int, *, tls: Tls | bool = True, advertise: str = ""
     ) -> str:
-        """Serve etcd's API, gRPC and JSON, until this store is closed; returns the URL.
+        """Serve etcd's API, as gRPC and JSON, until this store is closed. Return the URL.
 
-        `address` is host:port, or a port on this machine's loopback interface. `tls` is True for
-        that of the member, if it has any; False for none; or other certificates. Only members can
-        do this (`metadata.open`), and it needs the extra `etcd` (docs/start/install.md).
+        Only a member can do this (`quorate.store.open`), and it needs the extra `etcd`
+        (docs/start/install.md).
 
-        `advertise` is the URL that the list of members gives to clients, if they do not reach this
-        member at `address` (containers, proxies).
+        - `address` is host:port, or a port on this machine's loopback interface.
+        - `tls` is True for the member's own certificates, if it has any, False for none, or a `Tls`
+          with other certificates.
+        - `advertise` is the URL that the list of members gives to clients, if they do not reach
+          this member at `address` (containers, proxies).
         """
         raise TypeError("only a member serves etcd's API: call this on a store of `metadata.open`")
 
     async def serve_metrics(self, address: str | int) -> str:
-        """Serve only `/metrics` and the health probes, without TLS; otherwise like `serve_etcd`."""
+        """Serve `/metrics` and the health probes, without TLS, and return the URL. The address and
+        the requirements are those of `serve_etcd`."""
         raise TypeError("only a member has metrics: call this on a store of `metadata.open`")
 
     # --- members
 
     @abstractmethod
     async def members(self) -> list[MemberStatus]:
-        """List all members, as the answering one sees them. This needs no majority."""
+        """List all members, as the answering member sees them. This needs no majority."""
 
     async def add_member(self, address: str) -> None:
-        """Add a new member: open it with an empty directory and the others as `peers`.
+        """Add a member at this address. Then open it with an empty directory, and the other members
+        as `peers`.
 
         It becomes a voter once it has caught up.
         """
         await self._write(AddMember(normal(address)))
 
     async def remove_member(self, address: str) -> None:
-        """Remove a member, running or not; returns once it is no longer a voter.
+        """Remove a member, whether or not it is running, and return once it is no longer a voter.
 
         Raises Unavailable if the remaining members would have no reachable majority.
         """
@@ -356,7 +377,8 @@ class Store(AuthMethods):
         await self._remove(address, replace=True)
 
     async def update_member(self, address: str, new_address: str) -> None:
-        """Give a member another address, running or not. Then open its directory at that one."""
+        """Change a member's address, whether or not it is running. Then open its directory at the
+        new address."""
         moved = member_at(await self.members(), address)
         await self._write(UpdateMember(moved.node, normal(new_address)))
 
@@ -375,17 +397,17 @@ class Store(AuthMethods):
 
     _timeout_s: float
     nursery: trio.Nursery
-    """For background tasks; cancelled when the store is closed."""
+    """This nursery runs background tasks, and is cancelled when the store is closed."""
 
     @abstractmethod
     async def _read(self, wanted: Range, max_age_ms: int | None) -> tuple[int, list[Any]]:
-        """Read a range: the revision; the rows, whether there are more, and their total number.
+        """Read a range, and return the revision and `[rows, more, count]`.
 
-        `max_age_ms` is as in `Reads.need_not_ask`.
+        `max_age_ms` is the staleness that the caller accepts: 0 for none, and None for any.
         """
 
     async def _write(self, operation: Operation) -> tuple[int, Any]:
-        """Apply a write; returns the revision, and the operation's answer."""
+        """Apply a write, and return the revision and the operation's answer."""
         self._calls.check_open()
         call = AwaitedCall()
         self._submit(operation, call)
@@ -407,31 +429,34 @@ class Store(AuthMethods):
         return Releases()
 
     def _keeping(self, ttl: int) -> AbstractContextManager[object]:
-        """For the time in which a lease is kept alive."""
+        """Return a context manager that is entered while a lease with this `ttl` is kept alive."""
         return nullcontext()
 
     def _has_space_for_watch(self) -> bool:
-        """Whether one more watch would leave enough space for other requests."""
+        """Return whether one more watch would leave enough capacity for other requests."""
         return True
 
     def end(self) -> None:
-        """End all calls: the `async with` block has ended."""
+        """Fail all pending and future calls with Closed, because the store's `async with` block has
+        ended."""
         self._calls.end(Closed("this store was closed: its `async with` block has ended"))
 
     def fail(self, error: Closed) -> None:
-        """End all calls with `error`: a task of the store has failed."""
+        """Fail all pending and future calls with `error`, because a background task of the store
+        has failed."""
         log.error("the store has ended", reason=str(error), exc_info=error.__cause__)
         self.failure = error
         self._calls.end(error)
 
     failure: Closed | None = None
-    """What has ended the store, other than the end of its block."""
+    """This is the failure that has closed the store. It is None while the store is open, and after
+    a normal close."""
     _calls: AwaitedCalls
 
     @abstractmethod
     def _submit(self, operation: Operation, call: AwaitedCall) -> None:
         """Apply a write exactly once, and answer `call` with the revision and the result. Raises
-        Refused for one that is invalid."""
+        Refused if the write is invalid."""
 
     @abstractmethod
     def _give_up(self, call: AwaitedCall) -> bool:
@@ -439,7 +464,7 @@ class Store(AuthMethods):
 
     @abstractmethod
     def _late(self, what: str) -> str:
-        """The message of a time-out, with the known reasons."""
+        """Build the error message for a timeout, with the reasons that are known."""
 
     @abstractmethod
     def _watch(
@@ -449,7 +474,7 @@ class Store(AuthMethods):
 
     @abstractmethod
     async def _keep_alive(self, lease: int) -> int:
-        """Renew a lease; returns its remaining milliseconds, or GONE."""
+        """Renew a lease, and return its remaining milliseconds, or GONE if it does not exist."""
 
     @abstractmethod
     async def _leases(self, after: int) -> list[list[int]]:
@@ -457,11 +482,13 @@ class Store(AuthMethods):
 
     @abstractmethod
     def _snapshot(self, stale: bool) -> AsyncGenerator[bytes, None]:
-        """The parts of a snapshot. Unless `stale`, it includes all writes acknowledged before."""
+        """Yield the parts of a snapshot. Unless it is `stale`, it includes all writes that were
+        acknowledged before."""
 
 
 def member_at(members: Sequence[MemberStatus], address: str) -> MemberStatus:
-    """An earlier release may have listed a member at a text that is no address."""
+    """Find the member at an address, or raise NotAMember. The text is first looked up as given,
+    because an earlier release may have listed an invalid address."""
     listed = {member.address: member for member in members}
     as_given = arguments.text("an address", address).replace("[", "").replace("]", "")
     found = listed.get(as_given) or listed.get(normal(address))
@@ -471,7 +498,7 @@ def member_at(members: Sequence[MemberStatus], address: str) -> MemberStatus:
 
 
 def _readable(key: bytes, end: bytes | None) -> tuple[bytes, bytes | None]:
-    """A range, if it is valid. Raises Refused."""
+    """Validate a range of keys for reading, and return it. Raises Refused."""
     if not key or len(key) + len(end or b"") > KEY_BYTES_MAX // 2:  # the others are, for sure
         refuse_invalid(Range(key, end))
     return key, end

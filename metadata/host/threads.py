@@ -1,4 +1,4 @@
-"""Runs a store on trio in a separate thread, for programs that do not use trio."""
+"""This module runs a store on trio in a separate thread, for programs that do not use trio."""
 
 from __future__ import annotations
 
@@ -27,11 +27,13 @@ T = TypeVar("T")
 P = ParamSpec("P")
 Opener = Callable[[], AbstractAsyncContextManager[Store]]
 LEAVE_S: Final = 1.0
-"""A holder that has lost its lease gets so long to leave its block before the lease is revoked."""
+"""A holder that has lost its lease gets this long to leave its `with` block before the lease is
+revoked."""
 
 
 class ThreadWork(Future[T]):
-    """The result of a task in the store's loop, which `StoreThread.abandon` cancels."""
+    """This future has the result of a task in the store's thread. `StoreThread.abandon` cancels
+    that task."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -39,24 +41,28 @@ class ThreadWork(Future[T]):
 
 
 class StoreThread:
-    """Opens a store in a thread, and runs calls of other threads in its loop."""
+    """This opens a store in a thread of its own, and runs other threads' calls in that thread's
+    event loop."""
 
     def __init__(self, opener: Opener) -> None:
-        """Begins to open the store: wait for `opened`, within `opening`."""
+        """Start the thread, which opens the store. The caller then waits for `opened`, inside
+        `with opening()`."""
         refuse_green_threads()
         self._opener = opener
         self._process = os.getpid()
         self.opened: Future[None] = _running()
-        """Has the exceptions of opening, and Closed if the thread is stopped before."""
+        """This future completes when the store is open. It raises the error of opening, or Closed
+        if the thread is stopped first."""
         self.ended: Future[None] = _running()
         self.store: Store
         self._token: trio.lowlevel.TrioToken | None = None
         self._scope: trio.CancelScope
-        """What `stop` cancels: the opening, and then the nursery."""
+        """`stop` cancels this scope, which covers first the opening and then the nursery."""
         self._nursery: trio.Nursery
-        """For calls of other threads. It is closed before the store, which still revokes leases."""
+        """This nursery runs the calls of other threads. It is closed before the store is, so that
+        leases can still be revoked."""
         self._stopped = ""
-        """The reason, once `stop` was called."""
+        """This is the reason that was given to `stop`, or "" before that call."""
         self._thread = threading.Thread(target=self._run, name="store", daemon=True)
         self._thread.start()
         # Later the thread no longer runs, and its locks would not be released.
@@ -87,21 +93,24 @@ class StoreThread:
                 await trio.sleep_forever()
 
     def opening(self) -> AbstractContextManager[None]:
-        """For the wait for `opened`, which ends when the program is asked to end."""
+        """Return a context manager for the wait on `opened`, in which SIGTERM or SIGINT stops the
+        thread."""
         return on_termination(lambda name: self.stop(f"the process has received {name}"))
 
     @property
     def forked(self) -> bool:
-        """Whether this is a child of the process that has the thread."""
+        """Return whether this process was forked from the one that runs the store's thread."""
         return os.getpid() != self._process
 
     @property
     def failure(self) -> Closed | None:
-        """What has ended the store, unless it is open or the program has closed it."""
+        """Return the failure that has closed the store, or None if it is open or was closed
+        normally."""
         return self.store.failure
 
     def closed(self, text: str) -> Closed:
-        """The error for a call that cannot be made or completed: `text`, or the store's failure."""
+        """Build the error for a call that cannot be made or completed: a copy of the store's
+        failure, or else a Closed with `text`."""
         failure = self.failure
         if failure is None:
             return Closed(text)
@@ -115,16 +124,18 @@ class StoreThread:
         *arguments: P.args,
         **options: P.kwargs,
     ) -> ThreadWork[T]:
-        """Call a method of `Store` by its name."""
+        """Call a method of `Store` in the store's thread. It is looked up by name, so a subclass's
+        override is used."""
         own: Callable[P, Awaitable[T]] = getattr(self.store, method.__name__)
         return self.start(lambda: own(*arguments, **options))
 
     def start(
         self, work: Callable[[], Awaitable[T]], nursery: trio.Nursery | None = None
     ) -> ThreadWork[T]:
-        """Run `work` in the store's loop, until the nursery or the store is closed.
+        """Run `work` in the store's event loop, and return its future.
 
-        Raises Closed, and so does the future.
+        The work is cancelled when `nursery` or the store is closed. Then the future raises Closed,
+        and so does this call if the store is closed already.
         """
         if self.forked:
             raise Closed("this process was forked from the one that opened the store: open it here")
@@ -159,17 +170,19 @@ class StoreThread:
         return future
 
     def abandon(self, work: ThreadWork[Any]) -> None:
-        """The caller no longer waits. As on trio, a write that was not sent yet never will be."""
+        """Cancel a call for which its caller no longer waits. As on trio, a write that was not sent
+        yet never will be."""
         if not work.done():
             self.soon(work.scope.cancel)
 
     @property
     def is_ending(self) -> bool:
-        """Whether the store is being closed, or has failed."""
+        """Return whether the store is being closed, or has failed."""
         return bool(self._stopped or self.failure)
 
     def soon(self, callback: Callable[[], object]) -> bool:
-        """Call `callback` in the store's loop; False when that has ended."""
+        """Schedule `callback` in the store's event loop. Return False if that loop is not
+        running."""
         if self._token is None or self.forked:
             return False
         try:
@@ -192,7 +205,8 @@ class StoreThread:
 
 
 def _task_or_thread() -> object:
-    """Programs that do not use asyncio are spared its import."""
+    """Return the current asyncio task, or else the current thread, without importing asyncio into
+    programs that do not use it."""
     try:
         return sys.modules["asyncio"].current_task() or threading.current_thread()
     except (KeyError, AttributeError, RuntimeError):
@@ -200,16 +214,16 @@ def _task_or_thread() -> object:
 
 
 def _running() -> Future[Any]:
-    """A future that a waiter who gives up cannot cancel."""
+    """Create a future that cannot be cancelled by a waiter who gives up."""
     future = Future[Any]()
     future.set_running_or_notify_cancel()
     return future
 
 
 class HeldBlock:
-    """An `async with` of the store, entered and left from other threads.
+    """This lets other threads enter and leave an `async with` block of the store.
 
-    It runs in one task, which is cancelled if the lease is lost.
+    The block runs in one trio task, which is cancelled if its lease is lost.
     """
 
     def __init__(
@@ -225,7 +239,8 @@ class HeldBlock:
         self._on_lost = on_lost
         self._scope = trio.CancelScope()
         self.nursery: trio.Nursery
-        """For tasks that end with the block; it exists once the block is `entered`."""
+        """This nursery runs tasks that are cancelled with the block. It exists once `entered` is
+        done."""
         self._left = trio.Event()
         self._ended: Future[None] = thread.start(self._hold)
         self._ended.add_done_callback(self._not_entered)
@@ -243,7 +258,8 @@ class HeldBlock:
             self.entered.set_exception(error)
 
     async def _until_left(self) -> None:
-        """The holder is told first: the end of the block lets the next one in."""
+        """Wait until the block is left or lost. On a loss, notify the holder before the block ends,
+        because its end lets the next holder in."""
         try:
             await trio.sleep_forever()
         finally:
@@ -257,7 +273,8 @@ class HeldBlock:
             self.entered.set_exception(self._thread.closed("it was closed before it was entered"))
 
     def leave(self) -> Future[None]:
-        """End the block, also while it is being entered; the future has its exception."""
+        """Leave the block, even while it is still being entered. The returned future has the
+        block's exception, if any."""
 
         def end() -> None:
             self._left.set()
@@ -271,7 +288,7 @@ class HeldBlock:
 
 
 class EventReader:
-    """The events of a watch, for other threads."""
+    """This lets other threads read the events of a watch."""
 
     def __init__(self, thread: StoreThread, watch: AbstractAsyncContextManager[Events]) -> None:
         self._thread = thread
@@ -283,7 +300,8 @@ class EventReader:
         return int(self.holding.entered.result().revision)
 
     def ask(self) -> Future[Event]:
-        """The next event. It is returned again until `taken` is called, so that none is lost."""
+        """Return a future for the next event. The same future is returned until `taken` is called,
+        so that no event is lost."""
         if self._asked is None:
             events = self.holding.entered.result()
             self._asked = self._thread.start(events.__anext__, self.holding.nursery)

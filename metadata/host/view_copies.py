@@ -1,4 +1,5 @@
-"""The copy of a view: a dict whose keys are bytes, and which takes text for them too."""
+"""This module has the dict that `View.copy` returns. Its keys are bytes, and can also be looked up
+as text."""
 
 from __future__ import annotations
 
@@ -11,28 +12,32 @@ T = TypeVar("T")
 
 
 def _stored(key: Any) -> Any:
-    """Other objects are left as they are, so that they are missing as in any dict."""
+    """Convert text and buffers to bytes. Other objects stay as they are, so that looking them up
+    fails as in any dict."""
     if isinstance(key, str):
         return key.encode()
     return bytes(key) if isinstance(key, bytearray | memoryview) else key
 
 
 class _Keys(KeysView[bytes]):
-    """Unlike the keys of a dict, these ask their mapping whether it has one."""
+    """Unlike a dict's own view of its keys, this one tests membership through the mapping, so it
+    accepts text."""
 
     def __reversed__(self) -> Iterator[bytes]:
         return reversed(list(self))
 
 
 class _Items(ItemsView[bytes, bytes]):
-    """The same for items."""
+    """Unlike a dict's own view of its items, this one looks keys up through the mapping, so it
+    accepts text."""
 
     def __reversed__(self) -> Iterator[tuple[bytes, bytes]]:
         return reversed(list(self))
 
 
 class ViewCopy(dict[Any, bytes]):
-    """Created by `View.copy`. Changes of it do not reach the store."""
+    """This dict is a copy of a view, and accepts keys as bytes or text. Changing it does not change
+    the store."""
 
     def __getitem__(self, key: Key) -> bytes:
         return super().__getitem__(_stored(key))

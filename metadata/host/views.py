@@ -1,8 +1,9 @@
-"""A local copy of the keys with a prefix, which keeps itself current.
+"""This module implements views, which are local copies of the keys with a prefix that keep
+themselves current.
 
-A quiet watch looks the same as one at a member that is cut off. So the view regularly reads the
-store's revision, which a majority confirms. Once its watch has reached that revision, it has all
-writes that were acknowledged before the read began.
+A watch without changes looks the same as a watch on a member that is cut off. So the view regularly
+reads the store's revision, which a majority confirms. Once its watch has reached that revision, the
+view has all writes that were acknowledged before the read began.
 """
 
 from __future__ import annotations
@@ -24,13 +25,14 @@ from metadata.store.watchers import Changes
 
 T = TypeVar("T")
 CONFIRMATIONS: Final = 4
-"""Within the age at which a view is stale, so that an election does not make it so."""
+"""A view confirms that it is current this many times per `max_age`, so that an election does not
+make it stale."""
 PAUSE_MIN_S: Final = 0.02
 PAUSE_MAX_S: Final = 5.0
 
 
 class ViewStore(Protocol):
-    """What a view needs of a `Store`."""
+    """This is the part of `Store` that a view uses."""
 
     nursery: trio.Nursery
 
@@ -41,9 +43,10 @@ class ViewStore(Protocol):
 
 
 class View(Mapping[Any, bytes]):
-    """Values by their whole keys, which are bytes; text finds them too. Created by `Store.view`.
+    """This mapping is a local copy of the keys with a prefix. `Store.view` creates it.
 
-    Any thread may read it, without waiting for the store. A transaction appears as a whole.
+    Its keys are the whole keys as bytes, and can also be looked up as text. Any thread may read it,
+    without waiting for the store. A transaction's changes appear all at once.
     """
 
     def __init__(self, max_age: float) -> None:
@@ -55,20 +58,23 @@ class View(Mapping[Any, bytes]):
         self.revision = 0
         """The view has all changes up to this revision."""
         self.error: StoreError | None = None
-        """Why the last attempt to bring it up to date has failed, if it has."""
+        """This is the error of the last attempt to update the view, or None if that succeeded."""
 
     @property
     def age_s(self) -> float:
-        """The view has all writes that were acknowledged longer ago than this."""
+        """Return the view's age in seconds. It has all writes that were acknowledged longer ago
+        than this."""
         return self._clock.current_time() - self._confirmed
 
     @property
     def is_stale(self) -> bool:
-        """Whether it is older than `max_age`, or its block has ended. It keeps its last values."""
+        """Return whether the view is older than `max_age`, or its `with` block has ended. A stale
+        view keeps its last values."""
         return isinstance(self.error, Closed) or self.age_s > self._max_age
 
     def copy(self) -> ViewCopy:
-        """All values as of one revision, in a dict that takes the same keys as the view."""
+        """Return all values as of one revision, in a dict that accepts the same keys as the
+        view."""
         with self._lock:
             return ViewCopy(self._values)
 
@@ -120,7 +126,8 @@ class View(Mapping[Any, bytes]):
 
 
 class _Follower:
-    """Keeps one view current."""
+    """This keeps one view current with a watch, and reloads the view if the watch cannot
+    continue."""
 
     def __init__(self, store: ViewStore, wanted: Range, max_age: float) -> None:
         self._store = store

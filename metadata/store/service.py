@@ -1,25 +1,32 @@
-"""Serves clients in other processes, as operations of `Rpc`:
+"""This module serves the store to clients in other processes, as these operations of `Rpc`:
 
-- `introduce`, `is_needed`: between members, described in `bootstrap`.
-- `members`: -> `values.MemberStatus` of each.
-- `write`: the bytes of a write -> its answer.
-- `read`: [the range's fields, milliseconds that the answer may be behind, null for any] ->
-  [revision, [rows, more, count]].
-- `in_parts`: null -> null. From now on, results of `write` and `read` may be `large_answers`.
-- `part`: the number of such an answer -> its next part.
-- `watch`: [number, key, end, after] -> null; the same number again restarts that watch.
-- `changes`: a watch's number -> [revision, [[revision, changes], ...], whether more parts follow].
-- `progress`: its number -> null. Its poll is answered now, even without changes.
-- `unwatch`: its number -> null.
-- `keep_alive`: a lease -> its remaining milliseconds, or GONE.
-- `leases`: a lease -> those with higher ids, as from `Lessor.leases`.
-- `status`: how many fields the client knows, null for those of level 1 -> these of a `Status`.
-- `snapshot`: whether it may be stale -> null.
-- `snapshot_part`: null -> bytes, empty after the last.
-- `login`: [user, password] -> null. `describe_auth`: [what, name] -> as `KeyPermissions.describe`.
+| Operation       | Argument                       | Answer                                    |
+|-----------------|--------------------------------|-------------------------------------------|
+| `members`       | null                           | a `values.MemberStatus` for each member   |
+| `write`         | an encoded write               | [its answer, whether it was sent again]   |
+| `read`          | [range, max age in ms or null] | [revision, [rows, more, count]]           |
+| `in_parts`      | null                           | null                                      |
+| `part`          | the number of a large answer   | its next part                             |
+| `watch`         | [number, key, end, after]      | the member's revision                     |
+| `changes`       | a watch's number               | [revision, [[revision, changes]], more]   |
+| `progress`      | a watch's number               | null                                      |
+| `unwatch`       | a watch's number               | null                                      |
+| `keep_alive`    | a lease                        | its remaining milliseconds, or GONE       |
+| `leases`        | a lease                        | leases with higher ids (`Lessor.leases`)  |
+| `status`        | how many fields the client has | that many fields of a `Status`            |
+| `snapshot`      | whether it may be stale        | null                                      |
+| `snapshot_part` | null                           | bytes, which are empty after the last     |
+| `login`         | [user, password]               | null                                      |
+| `describe_auth` | [what, name]                   | the result of `KeyPermissions.describe`   |
 
-`changes` is a long poll: it waits for changes, for up to POLL_US. So nothing is queued for slow
-clients. The first revision in the answer is that up to which the client has seen all changes.
+Members also send each other `introduce` and `is_needed`, which `bootstrap` describes. After
+`in_parts`, the results of `write` and `read` may come in parts (`large_answers`). In `read`, a null
+age accepts any staleness. In `status`, null requests the fields of feature level 1.
+
+`changes` is a long poll that waits for up to POLL_US, so nothing is queued for slow clients. The
+first revision in its answer is the one up to which the client has seen all changes. `progress`
+makes a pending poll return now, even without changes. A `watch` with a number that is in use
+restarts that watch.
 """
 
 from __future__ import annotations
@@ -77,10 +84,10 @@ from raftlog.types import ReplicaId
 
 POLL_US: Final = 5_000_000
 WAIT_US: Final = 30_000_000
-"""Time limit of a client's request that waits for a majority."""
+"""A client's request waits at most this long for a majority."""
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
 ROWS_MAX: Final = 10_000
-"""Limits of an answer to a client that takes no parts."""
+"""ROWS_MAX and ANSWER_BYTES_MAX limit an answer to a client that cannot take it in parts."""
 SLICE_US: Final = 2_000
 STATUS_FIELDS_MIN: Final = 9
 NEEDS: Final = {
@@ -92,7 +99,8 @@ NEEDS: Final = {
     ),
     **dict.fromkeys(("keep_alive", "leases", "describe_auth", "progress"), RequiredAccess.USER),
 }
-"""What operations need while authentication is enabled. All others need the role root."""
+"""While authentication is enabled, these operations need this access. All others need the role
+root."""
 
 _NUMBER: Final = Int(0)
 _READ: Final = tuple_of(range=Items(ANYTHING, high=20), max_age_ms=Maybe(_NUMBER))
@@ -103,20 +111,21 @@ _WATCH: Final = tuple_of(
 
 
 class _Watch:
-    """A client's watcher, with its pending poll for changes, if any."""
+    """This holds a client's watcher, and its pending long poll for changes, if any."""
 
     def __init__(self, client: int) -> None:
         self.client = client
         self.watcher: Watcher
         self.has_news = False
         self.parts: Iterator[tuple[list[Any], bool]] | None = None
-        """The remaining parts of the last changes, for the next polls."""
+        """These parts of the last changes remain to be sent in answer to the next polls."""
         self.poll: OnAnswer | None = None
         self.timer: Timer | None = None
 
 
 class StoreService:
-    """Serves all clients of one member. A client's node id is the number of its connection."""
+    """This serves all clients of one member. In RPCs, a client's node id is the number of its
+    connection."""
 
     def __init__(
         self,
@@ -126,7 +135,7 @@ class StoreService:
         cluster_id: str,
         close: Callable[[int], None],
     ) -> None:
-        """`close` closes the connection with a number."""
+        """Register the operations with `rpc`. `close` closes the connection with a given number."""
         self._reactor = reactor
         self._cluster_id = cluster_id
         self._member = member
@@ -162,12 +171,12 @@ class StoreService:
             rpc.serve(operation, arguments, self._users.guarded(serve, need))
 
     def connected(self, client: int, guest: Guest) -> None:
-        """A connection has begun."""
+        """Register a client's new connection."""
         self._guests[client] = guest
         self._users.connected(client, guest)
 
     def disconnected(self, client: int) -> None:
-        """Drop the pending requests and watches of a client."""
+        """Drop the pending requests, watches and downloads of a client that has disconnected."""
         self._guests.pop(client, None)
         self._users.disconnected(client)
         self._member.pending.disconnected(client)
@@ -221,7 +230,7 @@ class StoreService:
         self._member.writes.submit(key, write, self._contained(sender.node, answered))
 
     def _checked(self, client: int, write: Any) -> tuple[int, int]:
-        """Validate a write; returns its session and number. Raises Refused."""
+        """Validate a client's write, and return its session and number. Raises Refused."""
         key, operation = checked_write(write)
         if type(operation) is Range:
             raise InvalidRequest("a read is not a write")
@@ -260,7 +269,8 @@ class StoreService:
             )
 
     def _defer(self, sender: ReplicaId, retry: Callable[[], None]) -> bool:
-        """As `UnappliedUsers.defer`, for a client that is still connected by then."""
+        """Call `retry` after the log has been searched for changes of users, if the client is still
+        connected then. Return False if there is no search to wait for."""
         return self._member.unapplied_users.defer(
             self._contained(sender.node, lambda: retry() if sender.node in self._guests else None)
         )
@@ -272,8 +282,8 @@ class StoreService:
         then: Callable[[], None],
         need: RequiredAccess = RequiredAccess.ROOT,
     ) -> None:
-        """Call `then` once this member has applied all writes acknowledged before, if the client
-        has what it `need`s by then."""
+        """Call `then` once this member has applied all writes that were acknowledged before. The
+        client's access is checked again at that time, since those writes may have changed it."""
         if self._refuses(on_answer):
             return
 
@@ -332,7 +342,8 @@ class StoreService:
     # --- members
 
     def _introduce(self, sender: ReplicaId, newcomer: Introduction, on_answer: OnAnswer) -> None:
-        """Answer with the store's members; a new member that was added joins with this request."""
+        """Answer a new member with the list of members. If it was added and is starting for the
+        first time, record its directory first."""
         self._guests[sender.node].check_member()
         if type(newcomer) is not New:
             raise PeerFault("a member that has a store sent an introduction without one")
@@ -484,7 +495,8 @@ class StoreService:
     # --- users
 
     def _authenticate(self, sender: ReplicaId, arguments: Any, on_answer: OnAnswer) -> None:
-        """Without a leader, the passwords that this member knows have to do."""
+        """Check a client's password. With a leader, first catch up with changes of passwords;
+        without one, use the passwords that this member knows."""
         match arguments:  # it has no schema, whose errors would be logged
             case [str(name), bytes(password)] if len(name) <= NAME.high:
                 attempt = partial(
@@ -556,7 +568,7 @@ def _refuse(error: Refused, on_answer: OnAnswer) -> None:
 
 
 def _fitting(rows: Iterable[Row]) -> list[Row]:
-    """The first rows that fit into an answer, at least one."""
+    """Return as many of the first rows as fit into one answer, and at least one."""
     fitting, size = list[Row](), 0
     for row in rows:
         size += len(row[KEY]) + len(row[VALUE])
@@ -567,7 +579,8 @@ def _fitting(rows: Iterable[Row]) -> list[Row]:
 
 
 def _parts(found: list[Changes]) -> Iterator[tuple[list[Any], bool]]:
-    """Changes in parts of one answer each, and whether more follow. A revision may need several."""
+    """Split changes into parts that each fit into an answer, and yield each with whether more
+    follow. One revision may span several parts."""
     part: list[Any] = []
     size = rows = 0
     for revision, changes in found:

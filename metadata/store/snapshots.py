@@ -1,12 +1,13 @@
-"""Saves a store to a file, and restores it as a new store.
+"""This module defines the store's snapshot files, and turns a saved state into a new store.
 
-A file is MAGIC, the parts of a snapshot of the machine, and a CRC-32C of everything before. A
-member sends the parts one by one: each takes a few milliseconds. `metadata.etcd.snapshots` has the
-files of etcd, and `stale_snapshots` the parts that a member without a majority sends.
+A file consists of MAGIC, the parts of a snapshot of the state machine, and a CRC-32C of everything
+before it. A member sends the parts one by one, and each takes a few milliseconds.
+`metadata.etcd.snapshots` handles etcd's files, and `stale_snapshots` the parts that a member
+without a majority sends.
 
 A restored store is a new store. Its revisions (`first_revision`) and sessions start above any that
-the lost store may have reached later. So lock tokens keep rising, watchers get an error that the
-changes since are not available, and no new write is mistaken for an old one.
+the lost store may have reached after the snapshot. So lock tokens keep rising, watchers get an
+error instead of silently missing changes, and no new write is mistaken for an old one.
 """
 
 from __future__ import annotations
@@ -31,15 +32,16 @@ CRC_BYTES: Final = 4
 GAP: Final = 1_000_000_000
 RESTORED: Final = "restored-"
 RECOVERED: Final = "recovered-"
-"""The ids of stores that continue another one begin with these."""
+"""The id of a store that continues another one begins with RESTORED or RECOVERED."""
 OPEN_MAX: Final = 4
-"""Maximum concurrent snapshots of one member: each keeps versions that were deleted since."""
+"""Clients may read this many snapshots from one member at a time. Each keeps versions in memory
+that were deleted after it began."""
 IDLE_US: Final = 30_000_000
 """A snapshot is dropped when its next part is not requested within this time."""
 
 
 async def sealed(parts: AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
-    """The content of a file: MAGIC, the parts, and the checksum."""
+    """Yield the content of a snapshot file: MAGIC, the parts, and the checksum."""
     crc = crc32c(MAGIC)
     yield MAGIC
     async for part in parts:
@@ -49,7 +51,8 @@ async def sealed(parts: AsyncIterable[bytes]) -> AsyncGenerator[bytes, None]:
 
 
 def unsealed(magic: bytes, file: bytes) -> bytes:
-    """The part of a file between MAGIC and the checksum. ValueError if either is wrong."""
+    """Return the content of a file between `magic` and the checksum. Raises ValueError if either of
+    those is wrong."""
     if not file.startswith(magic):
         raise ValueError(f"it is not a snapshot: it does not begin with {magic.decode().strip()!r}")
     if crc32c(file[:-CRC_BYTES]) != int.from_bytes(file[-CRC_BYTES:], "big"):
@@ -58,29 +61,31 @@ def unsealed(magic: bytes, file: bytes) -> bytes:
 
 
 def read(file: bytes) -> StoreMachine:
-    """The state in a file; ValueError if the file is invalid."""
+    """Load the state that a snapshot file contains. Raises ValueError if the file is invalid."""
     content = unsealed(MAGIC, file)
     return restored(*unframed(content)) if content.startswith(STALE) else restored(content)
 
 
 def first_revision(saved: int, wall_ms: int) -> int:
-    """Return the revision with which a store goes on that has lost what came after `saved`.
+    """Return the first revision of a store that has lost everything after revision `saved`.
 
-    A snapshot cannot know how often it was restored before. So this is the clock in microseconds,
-    which no store overtakes. It is exact as a float until the year 2255. If the clock is behind the
-    saved revision, it is wrong, or an earlier one was.
+    It must exceed all revisions of the lost store, and of earlier restores of the same snapshot,
+    which the snapshot cannot know. So it is the wall clock in microseconds, which no store's
+    revision overtakes, and which is exact as a float until the year 2255. If the clock is behind
+    `saved`, then this clock or an earlier one was wrong, and the result is `saved + GAP`.
     """
     now_us = wall_ms * 1000
     return now_us if now_us > saved else saved + GAP
 
 
 def is_successor(cluster_id: str) -> bool:
-    """Has a restore or a forced recovery made the store with this id?"""
+    """Return whether a restore or a forced recovery has created the store with this id."""
     return cluster_id.startswith((RESTORED, RECOVERED))
 
 
 def successor(saved: StoreMachine, wall_ms: int = 0) -> StoreMachine:
-    """The initial state of a new store with the keys, leases, users and roles of a saved one."""
+    """Build the initial state of a new store with the keys, leases, users and roles of a saved one.
+    The history, sessions and tokens are dropped."""
     new = StoreMachine()
     new.level = LEVEL_MAX
     for lease, ttl in saved.keys.leases.captured():
@@ -95,14 +100,15 @@ def successor(saved: StoreMachine, wall_ms: int = 0) -> StoreMachine:
 
 
 def _cut(parts: Iterator[bytes]) -> Iterator[bytes]:
-    """The same bytes, in pieces that fit into a frame: a part with one item may have any size."""
+    """Yield the same bytes in pieces that fit into a frame. A part with a single item may have any
+    size."""
     for part in parts:
         for start in range(0, len(part), PART_BYTES_MAX):
             yield part[start : start + PART_BYTES_MAX]
 
 
 class SnapshotDownloads:
-    """Snapshots that clients of one member are reading, one per client."""
+    """This keeps the snapshots that clients are downloading from one member, one per client."""
 
     def __init__(self, reactor: Reactor, machine: StoreMachine) -> None:
         self._reactor = reactor
@@ -110,7 +116,8 @@ class SnapshotDownloads:
         self._open: dict[int, tuple[Iterator[bytes], Timer]] = {}
 
     def begin(self, client: int, parts: Callable[[], Iterator[bytes]] | None = None) -> None:
-        """Start a snapshot of the current state, or of other `parts`. Raises Unavailable."""
+        """Start a client's download of the current state, or of `parts` if given. Raises
+        Unavailable."""
         self.end(client)
         if len(self._open) >= OPEN_MAX:
             raise Unavailable(f"{OPEN_MAX} snapshots are being read from this member already")
@@ -120,7 +127,8 @@ class SnapshotDownloads:
             raise Unavailable(str(error)) from error
 
     def next(self, client: int) -> bytes:
-        """The next part; b"" after the last. Raises Unavailable."""
+        """Return the next part of a client's snapshot, or b"" after the last. Raises
+        Unavailable."""
         if client not in self._open:
             raise Unavailable("the connection broke during the snapshot: start it again")
         parts, timer = self._open.pop(client)
@@ -134,7 +142,7 @@ class SnapshotDownloads:
         return part
 
     def end(self, client: int) -> None:
-        """Drop the client's snapshot."""
+        """Drop the snapshot that a client is downloading, if any."""
         if client in self._open:
             self._open.pop(client)[1].cancel()
 

@@ -1,10 +1,11 @@
-"""Snapshots of a member without a majority, and of a stopped one: its whole log.
+"""This module saves a member that has no majority, or is stopped, by copying its whole log.
 
-What a member has applied is not enough. It may not have heard of the last commits, and after a
-restart it knows none. So such a snapshot may lack acknowledged writes that never reached the
-member, and may have writes that were never acknowledged.
+The applied state would not be enough: the member may not have heard of the last commits, and after
+a restart it knows of none. Such a snapshot is called stale. It may lack acknowledged writes that
+never reached the member, and may contain writes that were never acknowledged.
 
-The parts are STALE, and then frames: the chunks of the log's snapshot, and its entries.
+The parts are the marker STALE, and then frames with the chunks of the log's snapshot and with the
+log's entries.
 """
 
 from __future__ import annotations
@@ -22,23 +23,26 @@ from raftlog.errors import CannotSave, CorruptLog, GroupOffline
 from raftlog.types import ZERO_POSITION, Entry, EntryKind
 
 STALE: Final = b"\xff\xff\xff\xffstale\n"
-"""No other snapshot begins like this: its first part would have 4 GiB."""
+"""A stale snapshot begins with this marker. No other snapshot can, because its first part would
+then have 4 GiB."""
 WARNING: Final = (
     "the snapshot may be stale: no majority has confirmed it. It may lack the latest acknowledged "
     "writes, and have some that were never acknowledged"
 )
 MAJORITY_US: Final = 3_000_000
-"""How long a snapshot waits for a majority: an election takes far less."""
+"""Saving waits this long for a majority before it takes a stale snapshot. An election takes far
+less."""
 PART_BYTES: Final = 512 * 1024
 _CHUNK, _ENTRY = range(2)
 _FRAME: Final = Struct(">BI")
 
 
 def parts_of_log(log: SegmentLog, checked: int | None = None) -> Iterator[bytes]:
-    """The log up to its present end. Raises CannotSave, also if it is cut between two parts.
+    """Return the parts of a stale snapshot of the log, up to its current end.
 
-    `checked`: the caller's permissions are those after this entry, and no later one may change
-    permissions.
+    Raises CannotSave, also during the iteration if the log is truncated or compacted between two
+    parts. If `checked` is given, the caller's permissions were checked as of that index, and a
+    later entry that changes users or roles raises CannotSave too.
     """
     start, last = log.snapshot().position, log.last()
     if not last.index:
@@ -75,7 +79,8 @@ def _change_permissions(entries: Iterable[Entry]) -> bool:
 
 
 def refused_parts() -> Iterator[bytes]:
-    """For a caller whose permissions may be outdated: the first part raises CannotSave."""
+    """Return parts whose first one raises CannotSave, for a caller whose permissions may be
+    outdated."""
     yield from ()  # clients report the error of a part, but retry a snapshot that does not begin
     raise CannotSave(
         "this member's log has changes of users that it cannot apply without a majority: stop "
@@ -91,7 +96,7 @@ def _undamaged(parts: Iterator[bytes]) -> Iterator[bytes]:
 
 
 def parts_of_replica(replica: MachineReplica[None]) -> Iterator[bytes]:
-    """The same of a running member."""
+    """Return the parts of a stale snapshot of a running member. Raises CannotSave."""
     try:
         _ = replica.group
     except GroupOffline as offline:
@@ -100,8 +105,10 @@ def parts_of_replica(replica: MachineReplica[None]) -> Iterator[bytes]:
 
 
 def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | None]:
-    """None for each step of work, and then the state after the replica's whole log. That is a copy,
-    unless everything is applied. Raises CannotSave."""
+    """Yield None for each step of work, and finally the state after the replica's whole log.
+
+    That state is a copy, unless the replica has already applied all entries. Raises CannotSave.
+    """
     parts, machine = parts_of_replica(replica), replica.machine
     if replica.busy or replica.applied < replica.log.last().index:
         machine = StoreMachine()
@@ -114,7 +121,8 @@ def complete_state(replica: MachineReplica[None]) -> Iterator[StoreMachine | Non
 
 
 def replayed(content: bytes) -> StoreMachine:
-    """The state after all parts of this member's own log. Raises ValueError."""
+    """Replay a stale snapshot of this member's own log, and return the resulting state. Raises
+    ValueError."""
     machine = StoreMachine()
     for _ in _replay(machine, [memoryview(content)[len(STALE) :]]):
         pass
@@ -122,7 +130,8 @@ def replayed(content: bytes) -> StoreMachine:
 
 
 def unframed(content: bytes | bytearray) -> tuple[bytes | None, list[bytes]]:
-    """The log's snapshot, if it has one, and its entries. Raises ValueError."""
+    """Split a stale snapshot into the log's own snapshot (or None) and the payloads of its entries.
+    Raises ValueError."""
     chunks, entries = list[bytes](), list[bytes]()
     for kind, body in _frames([memoryview(content)[len(STALE) :]]):
         (chunks if kind == _CHUNK else entries).append(body)
@@ -130,7 +139,8 @@ def unframed(content: bytes | bytearray) -> tuple[bytes | None, list[bytes]]:
 
 
 def _replay(machine: StoreMachine, parts: Iterable[bytes | memoryview]) -> Iterator[None]:
-    """The steps that bring a new machine to the end of these parts. Raises ValueError."""
+    """Apply the parts of a stale snapshot to an empty machine, yielding between steps. Raises
+    ValueError."""
     try:
         for kind, frames in groupby(_frames(parts), key=itemgetter(0)):
             bodies = (body for _, body in frames)

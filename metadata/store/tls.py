@@ -1,4 +1,4 @@
-"""The TLS options of a store's member or client."""
+"""This module defines the TLS options of a store's member or client."""
 
 from __future__ import annotations
 
@@ -10,31 +10,34 @@ from typing import Final
 from metadata.store import arguments
 
 MEMBER_URI: Final = "quorate:member"
-"""The alternative name in the certificates of members."""
+"""A certificate with this URI as a subject alternative name belongs to a member."""
 
 
 @dataclass(frozen=True, kw_only=True)
 class Tls:
-    """Certificates, as PEM files. They are read again every few seconds, for new connections.
+    """These options name the certificates for TLS, as PEM files. The files are read again every few
+    seconds, for new connections.
 
-    A member needs `cert_file`, with the host names that clients connect to. Other members accept it
-    if it has the URI `quorate:member`, or a common name in their `peer_cert_allowed_cn`.
+    A member needs `cert_file`, with the host names that clients connect to. Other members accept
+    that certificate if it has the URI `quorate:member`, or a common name in their
+    `peer_cert_allowed_cn`.
     """
 
     cert_file: str | PathLike[str] = ""
-    """The own certificate, followed by those of intermediate CAs."""
+    """This file has the process's own certificate, followed by those of intermediate CAs."""
     key_file: str | PathLike[str] = ""
-    """Its private key, unless that is in `cert_file`."""
+    """This file has the certificate's private key, unless the key is in `cert_file`."""
     key_password: str = field(default="", repr=False)
     trusted_ca_file: str | PathLike[str] = ""
-    """The CAs of the other side. Without it, a client trusts those of the system."""
+    """This file has the CAs that verify the other side. Without it, a client trusts the system's
+    CAs."""
     client_cert_auth: bool = False
-    """Of a member: clients need a certificate, whose common name is their user."""
+    """If a member sets this, clients need a certificate, whose common name is their user."""
     peer_cert_allowed_cn: Sequence[str] = ()
-    """Of a member: certificates with these common names are those of members, too."""
+    """A member also accepts certificates with these common names as those of other members."""
     optional: bool = False
-    """Of a member, while a running store is changed to TLS: members and clients without TLS are
-    accepted too."""
+    """If a member sets this, it also accepts members and clients without TLS. Use it while a
+    running store is changed to TLS."""
 
     def __post_init__(self) -> None:
         for name in ("cert_file", "key_file", "trusted_ca_file"):

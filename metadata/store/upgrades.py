@@ -1,12 +1,13 @@
-"""Raises a store's feature level (`state.feature_levels`) as soon as all members support it.
+"""This module raises a store's feature level (`state.feature_levels`) as soon as all members
+support it.
 
-The leader asks every member for its highest level, repeatedly, and writes an empty entry of the
-lowest one. A member that is down keeps the level where it is.
+The leader repeatedly asks every member for its highest level, and writes an empty entry of the
+lowest of those. A member that is down keeps the level where it is. There are two RPCs:
 
     store_level  null   ->  the highest level that the member supports
     store_raise  level  ->  "" if the leader is raising the level, or else why it cannot
 
-Releases of level 1 know neither operation.
+Releases of level 1 know neither of them.
 """
 
 from __future__ import annotations
@@ -29,21 +30,23 @@ from raftlog.types import ReplicaId
 SUPPORTED: Final = "store_level"
 RAISE: Final = "store_raise"
 INTERVAL_US: Final = 1_000_000
-"""Pause between two rounds of questions, and the time limit of one."""
+"""The leader polls the members' feature levels at this interval, which is also each poll's
+timeout."""
 RETRY_US: Final = 100_000
 
 
 class Support(NamedTuple):
-    """The highest level that may be used."""
+    """This is the highest feature level that the members support."""
 
     level: int
     obstacle: str = ""
-    """Why it is not higher."""
+    """This explains to an operator why the level is not higher."""
 
 
 OnSupport = Callable[[Support], None]
 AskSupport = Callable[[OnSupport], None]
-"""Finds out which level all members support, and calls back once."""
+"""A function of this type finds out which feature level all members support, and calls back
+once."""
 
 
 def ask_members(rpc: Rpc, members: Iterable[ListedMember], on_support: OnSupport) -> None:
@@ -69,7 +72,8 @@ def ask_members(rpc: Rpc, members: Iterable[ListedMember], on_support: OnSupport
 
 
 class Upgrades:
-    """One member's part in raising the level."""
+    """This raises the store's feature level while its member leads, and lets writes wait for a
+    level that they need."""
 
     def __init__(
         self,
@@ -88,25 +92,27 @@ class Upgrades:
         self._ask_support = ask_support
         self._polling = PeriodicTask(reactor, "store upgrade", self._poll)
         self._proposed = (0, 0)
-        """Term and level of the last proposal."""
+        """This is the term and the feature level of the last proposal, which is not repeated."""
         self._applied = LEVEL_MIN
         self.on_raised: Callable[[], None] = lambda: None
-        """Called when this member has applied a higher level, also after a restart."""
+        """This is called when the member has applied a higher feature level, also after a
+        restart."""
         rpc.serve(SUPPORTED, ANYTHING, lambda sender, _, on_answer: on_answer(RpcAnswer(LEVEL_MAX)))
         rpc.serve(RAISE, Int(1), self._serve_raise)
         replica.watch_leadership(lambda state: self._leadership())
 
     def applied(self) -> None:
-        """Entries were applied."""
+        """Call `on_raised` if the entries that were just applied have raised the feature level."""
         if self._machine.level > self._applied:
             self._applied = self._machine.level
             self.on_raised()
 
     def reach(self, level: int, on_done: Callable[[str], None], wanted: Callable[[], bool]) -> None:
-        """Call back with "" once this member has applied the level, or with the reason why the
-        store cannot have it. Without a leader, this goes on while `wanted()`.
+        """Call `on_done` with "" once this member has applied the feature level, or with the reason
+        why the store cannot reach it.
 
-        The local level alone is no reason to refuse: this member may lag, or the store may be new.
+        Without a leader, this keeps trying while `wanted()` is true. A lower level on this member
+        is no reason to refuse, because the member may lag, or the store may be new.
         """
 
         def answered(answer: RpcAnswer) -> None:

@@ -1,4 +1,5 @@
-"""Types of the public API: keys with their values, changes, conditions, operations."""
+"""This module has the types of the store's public API: keys with their values, events, and the
+conditions and operations of transactions."""
 
 from __future__ import annotations
 
@@ -23,11 +24,11 @@ from metadata.store.state.rows import Row
 from raftlog.cbor_schema import shown
 
 Key = str | bytes
-"""Text is encoded as UTF-8."""
+"""Keys and values may be given as bytes, or as text, which is encoded as UTF-8."""
 
 
 class _Lease(Protocol):
-    """A lease as `Store.lease` gives it, in any of the three APIs."""
+    """This matches a lease from `Store.lease` in any of the APIs: trio, asyncio or threads."""
 
     @property
     def id(self) -> int: ...
@@ -38,115 +39,121 @@ LeaseOrId = _Lease | int
 
 
 class KeyValue(NamedTuple):
-    """One version of a key."""
+    """This is one version of a key, with its value."""
 
     key: bytes
     value: bytes
     created: int
-    """Revision of the key's creation."""
+    """The key was created in this revision."""
     modified: int
-    """Revision of this value."""
+    """This value was written in this revision."""
     version: int
-    """Writes since it was created, from 1."""
+    """This counts the key's writes since its creation, starting at 1."""
     lease: int
-    """Id of the key's lease; 0: none."""
+    """This is the id of the key's lease, or 0 if it has none."""
 
 
 class KeyValues(list[KeyValue]):
-    """The keys of a range."""
+    """This list has the keys that `Store.range` has read, in order."""
 
     revision: int = 0
-    """The revision in which they were read: watch `after` it for all later changes."""
+    """The keys were read as of this revision. Pass it to `watch` as `after` to get all later
+    changes."""
 
 
 class Permission(NamedTuple):
-    """A role's permission on a range of keys."""
+    """This is a role's permission on a range of keys."""
 
     access: str
-    """One of read, write and readwrite."""
+    """This is "read", "write" or "readwrite"."""
     key: bytes
     end: bytes | None
-    """None: only that key; b"": all keys from that one on."""
+    """This is the range's exclusive end. None means only `key`, and b"" all keys from `key` on."""
 
 
 class MemberStatus(NamedTuple):
-    """A member, as the answering member sees it."""
+    """This describes one member of the store, as the answering member sees it."""
 
     node: int
     address: str
     votes: bool
-    """Whether it is a voter: only after it was started and has caught up."""
+    """This says whether the member is a voter. A new member becomes one after it has started and
+    caught up."""
     leads: bool
     reachable: bool
 
 
 class Event(NamedTuple):
-    """A key that was written or deleted."""
+    """A watch yields this event when a key was written or deleted."""
 
     key: bytes
     value: bytes | None
-    """None: it was deleted."""
+    """This is the key's new value, or None if the key was deleted."""
     revision: int
     current: KeyValue | None
     previous: KeyValue | None
-    """The previous version, if there was one."""
+    """This is the key's previous version, if there was one."""
 
 
 class TxnResult(NamedTuple):
-    """The result of a transaction."""
+    """`Store.txn` returns this result of a transaction."""
 
     succeeded: bool
-    """Whether the conditions held."""
+    """This is True if all conditions held, so that `then` was applied instead of `otherwise`."""
     results: list[Any]
-    """One result per operation: a list of KeyValue for a read, the number of keys for a delete,
-    None for a put."""
+    """This has one result for each applied operation: a list of KeyValue for a read, the number of
+    deleted keys for a delete, and None for a put."""
     revision: int
 
 
 class LeaseStatus(NamedTuple):
-    """A lease as the leader sees it."""
+    """This describes a lease as the store's leader sees it."""
 
     id: int
     ttl: int
-    """The granted time-to-live in seconds."""
+    """This is the granted time-to-live in seconds."""
     left_s: float
-    """Remaining seconds, unless it is kept alive."""
+    """The lease expires after this many seconds, unless it is kept alive."""
     keys: int
-    """Number of its keys."""
+    """This many keys are attached to the lease."""
 
 
 class Status(NamedTuple):
-    """The status of one member, also without a majority."""
+    """This is the status of one member. It is available even without a majority."""
 
     member: int
     leader: int | None
-    """Node id of the leader; None: this member knows none."""
+    """This is the leader's node id, or None if this member knows no leader."""
     revision: int
     compacted: int
-    """The oldest revision that can be read; 0: all of them."""
+    """This is the oldest revision that can be read, or 0 if nothing was compacted yet."""
     keys: int
     leases: int
     bytes_used: int
-    """Memory of keys, values and their history."""
+    """Keys, values, their history, and leases count this many bytes towards the quota."""
     quota_bytes: int
     age_ms: int | None
-    """Writes acknowledged longer ago than this are applied here; None: unknown, because there was
-    no read."""
+    """This member has applied all writes that were acknowledged longer ago than this. It is None
+    until the leader has confirmed a read for this member."""
     feature_level: int = 1
-    """Which formats the members may use; it rises when all of them support a higher one."""
+    """This level says which formats the members may use. It rises once all of them support a higher
+    one."""
     warnings: Sequence[str] = ()
-    """The requests and periodic tasks that an unexpected exception has ended lately."""
+    """These sentences name the requests and periodic tasks that recently failed with an unexpected
+    exception."""
 
 
 class Saved(int):
-    """The size of a snapshot file in bytes."""
+    """`Store.save` returns this integer, the size of the snapshot file in bytes."""
 
     stale: bool = False
-    """Whether no majority has confirmed it, so that it may lack acknowledged writes."""
+    """This is True if no majority has confirmed the snapshot, so that it may lack acknowledged
+    writes."""
 
 
 def as_bytes(key: Key) -> bytes:
-    """The stored form of a key or value. TypeError for numbers: `bytes(n)` would be n zeros."""
+    """Convert a key or value to bytes. A number raises TypeError, because `bytes(n)` would be n
+    zeros."""
     if isinstance(key, str):
         return key.encode()
     if not isinstance(key, bytes | bytearray | memoryview):
@@ -155,7 +162,8 @@ def as_bytes(key: Key) -> bytes:
 
 
 class Field:
-    """A field of a key for conditions of a transaction, such as `version("a") == 0`."""
+    """Comparing this field of a key creates a condition for a transaction, such as
+    `version("a") == 0`."""
 
     __slots__ = ("_field", "_key")
     __hash__ = None  # type: ignore[assignment]  # == makes a condition
@@ -185,27 +193,32 @@ class Field:
 
 
 def value(key: Key) -> Field:
-    """The value. Conditions on it are false for a missing key."""
+    """Refer to a key's value in a condition. Such a condition is false if the key does not
+    exist."""
     return Field(key, rows.VALUE)
 
 
 def version(key: Key) -> Field:
-    """The number of writes since the key's creation; 0: it does not exist."""
+    """Refer, in a condition, to the number of a key's writes since its creation. That is 0 if the
+    key does not exist."""
     return Field(key, rows.VERSION)
 
 
 def created(key: Key) -> Field:
-    """The revision of the key's creation; 0: it does not exist."""
+    """Refer, in a condition, to the revision in which a key was created. That is 0 if the key does
+    not exist."""
     return Field(key, rows.CREATED)
 
 
 def modified(key: Key) -> Field:
-    """The revision of the key's last write; 0: it does not exist."""
+    """Refer, in a condition, to the revision of a key's last write. That is 0 if the key does not
+    exist."""
     return Field(key, rows.MODIFIED)
 
 
 def lease_of(key: Key) -> Field:
-    """The id of the key's lease; 0: it has none, or does not exist."""
+    """Refer, in a condition, to the id of a key's lease. That is 0 if the key has no lease, or does
+    not exist."""
     return Field(key, rows.LEASE)
 
 
@@ -227,8 +240,8 @@ def delete(key: Key) -> Operation:
 def span(
     key: Key | None, prefix: Key | None, start: Key | None, end: Key | None
 ) -> tuple[bytes, bytes | None]:
-    """The range (key and end) of a key, of a prefix, or from start to before end; else of all
-    keys."""
+    """Convert a key, a prefix, or `start` and `end` to the key and end of a range. If all are None,
+    the range covers all keys."""
     if (key is not None) + (prefix is not None) + (start is not None or end is not None) > 1:
         raise TypeError("give one of: a key, a prefix, or start and end")
     if key is not None:

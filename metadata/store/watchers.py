@@ -1,11 +1,11 @@
-"""Watchers of changes at one member.
+"""This module keeps the watchers of one member, and wakes them when their keys change.
 
-A watcher has a range and the next revision to read. Nothing is queued for it: it is woken, and
-reads the shared history of the keyspace. A watcher that falls behind the history gets an error with
-the revision from which it can continue.
+A watcher has a range, and the next revision to read. Nothing is queued for it: it is woken, and
+reads the keyspace's shared history. A watcher that falls behind that history gets an error with the
+revision from which it can continue.
 
-A client resumes a watch after the last revision that it was told. So quiet watchers are also woken
-to report their progress, well before that revision is compacted.
+A client resumes a watch after the last revision that was reported to it. So idle watchers are also
+woken to report their progress, well before that revision is compacted.
 """
 
 from __future__ import annotations
@@ -23,23 +23,26 @@ from metadata.store.state.results import Change, ChangeList
 from metadata.store.state.rows import MODIFIED
 
 VERSIONS_AT_ONCE_MAX: Final = 1_000
-"""No further revision is read after so many versions, in the watcher's range or not."""
+"""One `take` reads no further revision after this many versions, whether or not they are in the
+watcher's range."""
 SCANNED_MAX: Final = 4_000
-"""After more changes than this at once, all watchers are woken and look for themselves."""
+"""If more versions than this are applied at once, all watchers are woken to look for themselves,
+instead of being matched with each key."""
 BYTES_AT_ONCE_MAX: Final = 1024 * 1024
 REPORTS: Final = 4
-"""Reports of progress within the length of the history."""
+"""An idle watcher reports its progress this many times within the length of the history."""
 REPORTS_AT_ONCE_MAX: Final = 1_000
 SKIPPED_MAX: Final = 100_000_000
-"""Far fewer revisions than a restore skips: watches of the old store must fail."""
+"""A watcher may skip at most this many compacted revisions. A restore skips far more, so watches of
+the old store fail, as they must."""
 
 
 class Changes(NamedTuple):
-    """The changes of one revision within a watcher's range."""
+    """This has the changes that one revision has made within a watcher's range."""
 
     revision: int
     changes: Iterable[Change]
-    """On a member, a `results.ChangeList`."""
+    """On a member, this is a `results.ChangeList`, which unpacks the changes during iteration."""
 
 
 def check_watchable(after: int, current: int) -> None:
@@ -53,7 +56,7 @@ def check_watchable(after: int, current: int) -> None:
 
 
 class Watcher:
-    """One watcher, created by `StoreWatchers.add`."""
+    """This is one watch's range and its position in the history. `StoreWatchers.add` creates it."""
 
     __slots__ = ("key", "end", "next", "wake", "owes_progress", "_watchers")
 
@@ -68,59 +71,63 @@ class Watcher:
         self.key = key
         self.end = end
         self.next = after + 1
-        """The next revision to read."""
+        """This is the next revision that the watcher has to read."""
         self.wake = wake
         self.owes_progress = False
-        """Set when it is woken to report its progress."""
+        """This is set when the watcher is woken to report its progress."""
         self._watchers = watchers
 
     def take(self) -> list[Changes]:
-        """The new changes by revision; raises Compacted if some are no longer in the history."""
+        """Return the new changes by revision. Raises Compacted if some are no longer in the
+        history."""
         return self._watchers.take(self)
 
     @property
     def seen(self) -> int:
-        """The revision up to which the watcher has read all changes."""
+        """Return the revision up to which the watcher has read all changes."""
         return self._watchers.seen(self)
 
     def covers(self, key: bytes) -> bool:
-        """Whether the key is in the watcher's range."""
+        """Return whether the key is in the watcher's range."""
         if self.end is None:
             return key == self.key
         return self.key <= key and (not self.end or key < self.end)
 
 
 class StoreWatchers:
-    """All watchers of one member."""
+    """This holds all watchers of one member, indexed by their keys, prefixes and ranges."""
 
     def __init__(self, machine: StoreMachine, history_revisions: int = 10_000) -> None:
         self._kept = history_revisions
         self._report_after = history_revisions // REPORTS
         self._reported = OrderedDict[Watcher, int]()
-        """The revision at which each was last woken to report its progress, oldest first."""
+        """This has the revision at which each watcher was last woken to report its progress, the
+        oldest first."""
         self._machine = machine
         self._told = machine.keys.revision
-        """The revision up to which watchers have been woken."""
+        """Watchers have been woken for all changes up to this revision."""
         self._of_keys: dict[bytes, dict[Watcher, None]] = {}
         self._of_prefixes: dict[bytes, dict[Watcher, None]] = {}
         self._lengths: Counter[int] = Counter()
-        """The number of different prefixes, by length."""
+        """This counts the distinct watched prefixes of each length."""
         self._of_ranges: dict[bytes, dict[Watcher, None]] = {}
-        """Of all other ranges, by their first key."""
+        """This has the watchers of ranges that are neither one key nor a prefix, by their first
+        key."""
         self._count = 0
         self._woken: dict[Watcher, None] = {}
-        """Watchers that were woken and have not read all changes yet."""
+        """These watchers were woken, and have not read all changes yet."""
         self._stalled: dict[Watcher, None] = {}
-        """Those that have tried it while the machine was busy."""
+        """These watchers tried to read while the state machine was busy, and must be woken
+        again."""
         self._last_read: tuple[object, ChangeList] | None = None
-        """Many watchers want the same changes."""
+        """This caches the changes that were read last, because many watchers want the same ones."""
 
     def __len__(self) -> int:
         return self._count
 
     def add(self, key: bytes, end: bytes | None, after: int, wake: Callable[[], None]) -> Watcher:
-        """Watch a range for changes after revision `after`; `wake` is called when there are some to
-        `take`."""
+        """Watch a range for changes after revision `after`. `wake` is called when there are changes
+        to `take`."""
         watcher = Watcher(self, key, end, after, wake)
         groups = self._groups(watcher)
         if groups is self._of_prefixes and key not in groups:
@@ -133,7 +140,8 @@ class StoreWatchers:
         return watcher
 
     def report_progress(self, watcher: Watcher) -> None:
-        """From now on, also wake it when its client should be told what it has `seen`."""
+        """From now on, also wake the watcher whenever its client should learn how far it has
+        read."""
         self._reported[watcher] = self._told
 
     def remove(self, watcher: Watcher) -> None:
@@ -155,7 +163,8 @@ class StoreWatchers:
             self._lengths += Counter()  # without zeros
 
     def _groups(self, watcher: Watcher) -> dict[bytes, dict[Watcher, None]]:
-        """The watchers of the same kind, by their first key."""
+        """Return the index for this kind of watcher: that of keys, of prefixes, or of other
+        ranges."""
         if watcher.end is None:
             return self._of_keys
         is_prefix = watcher.end and watcher.end == prefix_end(watcher.key)
@@ -219,13 +228,19 @@ class StoreWatchers:
         return max(watcher.next - 1, 0 if watcher in self._woken else self._told)
 
     def skip_compacted(self, watcher: Watcher) -> bool:
-        """After `take` has raised Compacted: go on if the watcher has certainly missed nothing.
-        Not if the history is shorter than usual: a client that compacts expects the error."""
+        """Move a watcher past the compacted history if it has certainly missed nothing, and return
+        whether that was done. Call this after `take` has raised Compacted.
+
+        Nothing is skipped if the history is shorter than its limit, because a client that compacts
+        expects the error.
+        """
         keys, first, span = self._machine.keys, watcher.next, (watcher.key, watcher.end)
         if keys.revision - keys.compacted < self._kept or keys.compacted - first > SKIPPED_MAX:
             return False
         if keys.count(*span) > SCANNED_MAX:
             return False
+        # A missed put shows as a key that was modified since `first`. A missed deletion shows only
+        # in `past_deletions`; a single key that is still there unmodified had none.
         found = 0
         for found, row in enumerate(keys.rows(*span, keys.compacted), 1):
             if row[MODIFIED] >= first or found > SCANNED_MAX:

@@ -1,8 +1,9 @@
-"""Pending writes of a member: forwards them to the leader, and finds their answers.
+"""This module forwards a member's pending writes to the leader, and finds their answers.
 
-Every member applies every write, so the answer is available here, whichever member proposed it. A
-write is sent again when the leader changes, or has not acknowledged it for a while; its session and
-number ensure that it is applied once. It is pending until its answer, or until the caller gives up.
+Every member applies every write, so the answer appears on this member, whichever member proposed
+it. A write is sent again when the leader changes, or has not acknowledged it for a while. Its
+session and number ensure that it is applied only once. It stays pending until it is answered, or
+until the caller gives up.
 """
 
 from __future__ import annotations
@@ -40,29 +41,31 @@ _WRITES: Final = Items(
     Bytes(REQUEST_BYTES_MAX + WRITE_HEAD_BYTES_MAX + ACTOR_BYTES_MAX), high=100_000
 )
 BATCH_BYTES_MAX: Final = 1024 * 1024
-"""Maximum size of writes in one entry; a larger write has a separate entry."""
+"""The writes in one log entry may have this size together. A larger write gets an entry of its
+own."""
 CROWDED_WRITES: Final = 16
 CROWDED_US: Final = 10_000
-"""While the leader has so many uncommitted writes, further ones wait for their commit, or up to
-this long. Then they share one entry and its syncs, which cost far more than a write."""
+"""While the leader has CROWDED_WRITES uncommitted writes, further writes wait for their commit, or
+up to this long. They then share one entry and its syncs, which cost far more than a write."""
 RETRY_US: Final = 20_000
 FORWARD_TIMEOUT_US: Final = 2_000_000
 TAKEN_US: Final = 100_000
-"""The leader acknowledges a forwarded write at its commit, or after this time if that takes
-longer."""
+"""The leader acknowledges a forwarded write when it is committed, or after this time if the commit
+takes longer."""
 NOT_LEADER: Final = "NOT_LEADER"
 
 Key = tuple[int, int]
-"""Session and number."""
+"""A write is identified by its session, and its number in that session."""
 OnAnswer = Callable[[Answer, bool], None]
-"""Called with the answer, and whether the write was sent more than once."""
+"""This callback gets a write's answer, and whether the write was sent more than once."""
 OnTaken = Callable[[bool], None]
-"""Called with False if the leader cannot propose writes, and with True at the end of each entry
-that may have some of them. Their answers are found when they are applied."""
+"""This callback gets False if the leader cannot propose the writes, and True whenever the proposal
+of an entry that may contain some of them is over. The writes' answers only appear when they are
+applied."""
 
 
 class _PendingWrite:
-    """A write without an answer."""
+    """This is a write that waits for its answer. `sent` counts its attempts."""
 
     __slots__ = ("on_answer", "sent", "write")
 
@@ -73,7 +76,7 @@ class _PendingWrite:
 
 
 class _Proposals:
-    """The leader's side: it makes entries of the writes of all members."""
+    """On the leader, this batches the writes of all members into log entries."""
 
     def __init__(
         self, reactor: Reactor, replica: MachineReplica[None], machine: StoreMachine
@@ -83,7 +86,7 @@ class _Proposals:
         self._machine = machine
         self._uncommitted = 0
         self._writes: list[bytes] = []
-        """Those that wait for the next entry."""
+        """These writes wait for the next log entry."""
         self._senders: list[OnTaken] = []
         self._timer: Timer | None = None
         self.skips_after_restore = False
@@ -108,7 +111,7 @@ class _Proposals:
                 on_taken(False)
 
     def propose(self, writes: list[bytes], senders: list[OnTaken]) -> bool:
-        """Propose writes at once; False when this member cannot."""
+        """Propose writes at once. Return False if this member cannot propose now."""
         try:
             if self.skips_after_restore and self._checked_term != self._replica.state.term:
                 self._skip_if_restored()
@@ -119,8 +122,12 @@ class _Proposals:
         return True
 
     def _skip_if_restored(self) -> None:
-        """A restore from volume snapshots has raised the term, and taken the last revisions away.
-        They must not be used again, so this comes before all writes of a leadership."""
+        """Skip to a higher revision if the log was restored from volume snapshots, which shows as a
+        jump in the term.
+
+        Such a restore has lost the latest revisions, and they must not be used again. So this comes
+        before all writes of a leader's term.
+        """
         state, machine = self._replica.state, self._machine
         last_term = max(machine.term, self._replica.log.snapshot().position.term)
         if state.term - last_term >= TERM_JUMP // 2:
@@ -144,7 +151,7 @@ class _Proposals:
 
 
 class Writes:
-    """The pending writes of one member."""
+    """This sends one member's writes to the leader, and retries them until they are answered."""
 
     def __init__(
         self, reactor: Reactor, rpc: Rpc, replica: MachineReplica[None], me: int, upgrades: Upgrades
@@ -155,14 +162,14 @@ class Writes:
         self._replica = replica
         self._me = me
         self._waiting: dict[Key, _PendingWrite] = {}
-        """Pending writes, the oldest first."""
+        """This has all pending writes, the oldest first."""
         self._unsent: dict[Key, _PendingWrite] = {}
         self._held: dict[Key, _PendingWrite] = {}
-        """Writes that wait for a higher feature level."""
+        """These writes wait until the store has the feature level that they need."""
         self._scheduled = False
         self.given_up = 0
         self._led_by: tuple[int, int] | None = None
-        """Term and node of the leader that has got all pending writes."""
+        """All pending writes were sent to the leader with this term and node id."""
         machine: StoreMachine = replica.machine  # type: ignore[assignment]
         self._machine = machine
         self._proposals = _Proposals(reactor, replica, machine)
@@ -175,12 +182,13 @@ class Writes:
         return len(self._waiting)
 
     def skip_after_restore(self) -> None:
-        """From now on, raise the revisions if the log was restored from volume snapshots. All
-        members must be able to read `encode_skip`."""
+        """From now on, skip to a higher revision if the log was restored from volume snapshots. All
+        members must be able to read the entries of `encode_skip`."""
         self._proposals.skips_after_restore = True
 
     def submit(self, key: Key, write: bytes, on_answer: OnAnswer) -> None:
-        """Apply an encoded write; `on_answer` is called once, unless the write is forgotten."""
+        """Send an encoded write to the leader. `on_answer` is called once, unless `forget` is
+        called first."""
         level = self._machine.level
         if level < LEVEL_MAX and (needed := level_of_write(write)) > level:
             self._hold(key, _PendingWrite(write, on_answer), needed)
@@ -189,7 +197,8 @@ class Writes:
         self._send_soon()
 
     def _hold(self, key: Key, held: _PendingWrite, level: int) -> None:
-        """Submit the write once the store has that level, or refuse it."""
+        """Submit the write once the store has the feature level, or refuse it if that level cannot
+        be reached."""
 
         def reached(obstacle: str) -> None:
             del self._held[key]
@@ -218,9 +227,8 @@ class Writes:
             asked.on_answer(answer, asked.sent > 1)
 
     def _find_answers(self) -> None:
-        """Find answers to pending writes in the sessions of an installed snapshot. Large answers
-        are not kept there: those writes are sent again, and refused.
-        """
+        """After a snapshot was installed, look for the answers to pending writes in its sessions.
+        Large answers are not kept there, so those writes are sent again, and refused."""
         for session, number in list(self._waiting):
             answer = self._machine.sessions.answer(session, number)
             if answer is not None:
@@ -283,11 +291,13 @@ class Writes:
     # --- as the leader
 
     def propose(self, write: bytes) -> bool:
-        """Propose a write of the leader itself; False when this member cannot propose it now."""
+        """Propose a write of the leader itself, without retries. Return False if this member cannot
+        propose now."""
         return self._proposals.propose([write], [])
 
     def _forwarded(self, sender: ReplicaId, writes: Sequence[bytes], on_reply: OnReply) -> None:
-        """Propose writes that another member forwarded; that member finds the answers itself."""
+        """Propose writes that another member has forwarded. That member finds the answers when it
+        applies them."""
         try:
             for write in writes:
                 checked_write(write, forwarded=True)
@@ -297,14 +307,15 @@ class Writes:
 
 
 class _Receipt:
-    """The one reply to forwarded writes."""
+    """This replies once to a batch of forwarded writes: when its proposal is over, or after
+    TAKEN_US."""
 
     def __init__(self, reactor: Reactor, on_reply: OnReply) -> None:
         self._on_reply = on_reply
         self._timer: Timer | None = reactor.call_at(reactor.now_us() + TAKEN_US, self.send)
 
     def send(self, taken: bool = True) -> None:
-        """Reply, unless that is done."""
+        """Send the reply, unless it was already sent."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

@@ -1,6 +1,10 @@
-"""The replicated state of a store: `machine` is the Raft state machine.
+"""This package is the replicated state of a key-value store.
 
-`keyspace` has the keys with their revisions; `leases`, `sessions` and `members` are tables beside
-it. `transactions` applies operations to the keyspace, and `ranges` reads it. `packing`, `index`,
-`versions` and `results` are its forms in memory.
+- `machine` is the Raft state machine, and `feature_levels` says which formats it may write.
+- `keyspace` has the keys with their revisions. `leases`, `sessions` and `members` are the tables
+  beside it.
+- `transactions` applies operations to the keyspace, and `ranges` reads it.
+- `rows`, `packing`, `index`, `versions` and `results` are the forms of keys in memory.
+- `past_deletions` remembers roughly which keys were deleted in the compacted history.
+- `untrusted` validates a state that comes from a user's file.
 """

@@ -1,15 +1,15 @@
-"""Feature levels: which formats the members of a store may use.
+"""This module defines the store's feature levels, which say what formats its members may use.
 
-A store has one level, which is part of its replicated state. It never falls. The version of a log
-entry, and that of a snapshot, is the level at which it was written: so the first entry of a higher
-version raises the level, and a release that does not know the level stops there.
+A store has one level, which is part of its replicated state and never falls. Each log entry and
+each snapshot carries the level at which it was written as its version. So the first entry of a
+higher version raises the level, and a release that does not know that level stops there.
 
-| Level | What may be used from this level on |
-|---|---|
-| 1 | |
-| 2 | the operations after `CallObjects` in `operations.KINDS` |
-| | random ids of sessions; a write's actor; users and roles in snapshots |
-| | requests beyond `operations.LEVEL_1_*`, negative ids of leases |
+| Level | What may be used from this level on                                      |
+|-------|--------------------------------------------------------------------------|
+| 1     | everything that is not listed below                                      |
+| 2     | the operations after `CallObjects` in `operations.KINDS`                 |
+|       | random ids of sessions; a write's actor; users and roles in snapshots    |
+|       | requests beyond `operations.LEVEL_1_*`; negative ids of leases           |
 
 A new format belongs to a new level, unless the newest level was never in use.
 `metadata.store.upgrades` raises the level.
@@ -24,7 +24,7 @@ LEVEL_MAX: Final = 2
 
 
 def unknown_level(what: str, level: object) -> str:
-    """The refusal of an entry or a snapshot of a later release."""
+    """Build the error message for an entry or a snapshot that a later release has written."""
     return (
         f"{what} has version {level}, and this release supports the store's feature levels up to "
         f"{LEVEL_MAX}: upgrade it"

@@ -1,8 +1,8 @@
-"""Packed versions sorted by key, one for each key.
+"""This module is a sorted index that has one version of each key, packed as bytes (`packing`).
 
-They are kept in short tuples. A dictionary of millions of keys would pause the loop when it grows,
-and lists would whenever the garbage collector scans them. Tuples never change, so a reader keeps a
-range as it is now by keeping them.
+The versions are kept in short tuples. A dictionary of millions of keys would pause the event loop
+when it grows, and lists would pause it whenever the garbage collector scans them. Tuples never
+change, so a reader that keeps them has a stable copy of a range.
 """
 
 from __future__ import annotations
@@ -14,42 +14,46 @@ from typing import Final
 from metadata.store.state.packing import name_in
 
 CHUNK_MAX: Final = 56
-"""So many references fit into an object of Python's allocator for small objects."""
+"""A chunk has at most this many versions, so that its tuple fits Python's allocator for small
+objects."""
 RELEASED_CHUNKS: Final = 8
 
 Batch = tuple[bytes, ...]
 
 
 class VersionIndex:
-    """Versions by name (`packing.name_of`). In a range, None as `high` is no bound."""
+    """This finds packed versions by name, which is the escaped form of a key
+    (`packing.name_of`)."""
 
     __slots__ = ("_bounds", "_chunks", "size")
 
     def __init__(self) -> None:
         self.size = 0
         self._bounds = [b""]
-        """The lowest name that belongs to each chunk."""
+        """This has the lowest name that belongs to each chunk."""
         self._chunks: list[Batch] = [()]
 
     def get(self, name: bytes) -> bytes | None:
-        """The version with this name."""
+        """Return the packed version with this name, or None."""
         return self.find(name)[2]
 
     def find(self, name: bytes) -> tuple[int, int, bytes | None]:
-        """The place of a name, valid until the next change, and the version that has it."""
+        """Return the chunk and the index in it where a name belongs, and the version that has the
+        name, or None. The position is valid until the next change."""
         number = bisect_right(self._bounds, name) - 1
         chunk = self._chunks[number]
         at = bisect_left(chunk, name)
         return number, at, chunk[at] if at < len(chunk) and chunk[at].startswith(name) else None
 
     def replace(self, number: int, at: int, packed: bytes) -> None:
-        """Replace the version at a place."""
+        """Replace the version at a position that `find` has returned."""
         chunk = list(self._chunks[number])
         chunk[at] = packed
         self._chunks[number] = tuple(chunk)
 
     def insert(self, number: int, at: int, packed: bytes) -> None:
-        """Add a version at its place."""
+        """Insert a version at a position that `find` has returned, and split the chunk if it
+        overflows."""
         self.size += 1
         chunk = list(self._chunks[number])
         chunk.insert(at, packed)
@@ -61,7 +65,7 @@ class VersionIndex:
         self._chunks[number] = tuple(chunk)
 
     def remove(self, number: int, at: int) -> None:
-        """Remove the version at a place."""
+        """Remove the version at a position that `find` has returned, and merge short chunks."""
         self.size -= 1
         chunks = self._chunks
         chunk = chunks[number] = chunks[number][:at] + chunks[number][at + 1 :]
@@ -73,7 +77,8 @@ class VersionIndex:
             del chunks[right], self._bounds[right]
 
     def between(self, low: bytes, high: bytes | None) -> list[Batch]:
-        """The versions from name `low` to before `high`, as they are now."""
+        """Return the versions with names from `low` to before `high`, where None means no bound.
+        Later changes do not affect the result."""
         if high is not None and high <= low:
             return []
         last = None if high is None else bisect_right(self._bounds, high)
@@ -84,7 +89,7 @@ class VersionIndex:
         return found
 
     def release(self) -> Iterator[None]:
-        """Free everything, in steps. The index cannot be used any more."""
+        """Free the index's memory, yielding between steps. It cannot be used afterwards."""
         while self._chunks:
             del self._chunks[-RELEASED_CHUNKS:], self._bounds[-RELEASED_CHUNKS:]
             yield

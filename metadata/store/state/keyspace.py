@@ -1,11 +1,13 @@
-"""Multi-version keys: every change creates a revision, and recent revisions can still be read.
+"""This module keeps multi-version keys: every change creates a revision, and recent revisions can
+still be read.
 
-Two indexes have the newest version of each key: one for live keys, one for deleted ones. Each
-version refers to the previous one, until that is compacted. `commit` completes a revision.
+Two indexes have the newest version of each key, one for live keys and one for deleted keys. A
+deletion is a version too, a tombstone. Each version refers to the previous one, until that is
+compacted. `commit` completes a revision.
 
-Long work (a deletion of many keys, a compaction, a restore) is only begun, and continued by `step`.
-Every other method finishes it first, so nobody sees it half done; callers that must not pause wait
-for its end.
+Long work (a deletion of many keys, a compaction, a restore) is only begun by its method, and
+continued by `step`. Every other method finishes that work first, so nobody sees it half done.
+Callers that must not pause wait until `busy` is false.
 """
 
 from __future__ import annotations
@@ -41,20 +43,22 @@ from raftlog.only_reads import only_reads
 from raftlog.time_slices import slices
 
 STEP_ROWS: Final = 256
-"""Versions that are handled at once, which takes a millisecond or two."""
+"""One step of work handles this many versions, which takes a millisecond or two."""
 COLLECTED_EVERY: Final = 512
-"""The garbage collector scans a new tuple once, and then ignores it. Tuples that replace others do
-not trigger it, so it is called after so many versions: else it would scan all of them at once."""
+"""The garbage collector is run after this many new versions. It scans a new tuple once, and then
+ignores it. Tuples that replace others do not trigger it, so it would otherwise scan all of them in
+one long pause."""
 RUN_BYTES: Final = 2**30
-"""The size that a `ChangeRun` is taken to have: it is not measured."""
+"""A `ChangeRun` is not measured, and is assumed to have this size."""
 
 StoredRows = Iterable[Sequence[Any]]
-"""The fields of each `Row`. Those from CBOR are lists."""
+"""These are rows as a snapshot has them: tuples, or lists if they were decoded from CBOR."""
 
 
 @dataclass(slots=True)
 class Operations:
-    """What this process has carried out, for metrics. It is no part of the replicated state."""
+    """This counts the operations that this process has performed, for metrics. It is not part of
+    the replicated state."""
 
     ranges: int = 0
     puts: int = 0
@@ -65,42 +69,46 @@ class Operations:
 
 
 class Keyspace:
-    """All keys, as of `revision`, and their history since `compacted`."""
+    """This holds all keys as of `revision`, and their history since `compacted`."""
 
     def __init__(self) -> None:
         self.revision = 1
-        """The revision of the last change; an empty store has 1, as in etcd."""
+        """This is the revision of the last change. An empty store has revision 1, as in etcd."""
         self.compacted = 0
-        """The oldest revision that can be read; 0: all of them."""
+        """This is the oldest revision that can be read, or 0 if nothing was compacted yet."""
         self.history_bytes = 0
-        """The part of `bytes_used` for superseded versions and deletions."""
+        """Superseded versions and tombstones take this much of `bytes_used`."""
         self.leases = LeaseTable()
         self.operations = Operations()
         self.past_deletions = PastDeletions()
         self._bytes = 0
         self._versions = Versions()
-        """In the order of the last write, so that snapshots are the same on every member."""
+        """This has all versions in the order of their writes, so that snapshots are the same on
+        every member."""
         self._live = VersionIndex()
         self._gone = VersionIndex()
         self._firsts = array("Q", [1])
-        """The number of each revision's first version, from `compacted` or 1 on."""
+        """This has the number of each revision's first version, starting at revision `compacted`,
+        or at 1 before any compaction."""
         self._uncommitted = 1
         """Versions from this number on belong to the next revision."""
         self._runs: dict[int, list[range]] = {}
-        """By revision, the numbers of long deletions. Each is sorted by key."""
+        """For each revision that has deleted many keys at once, this has the ranges of the
+        tombstones' numbers. Within a range, the tombstones are sorted by key."""
         self._work: Iterator[object] | None = None
         self._reserved = 0
-        """The last number that unfinished work will use, plus one."""
+        """An unfinished deletion will use the version numbers below this one, so `commit` can
+        complete its revision early."""
 
     @property
     @only_reads
     def bytes_used(self) -> int:
-        """What versions and leases count towards the quota."""
+        """Return how many bytes the versions and leases count towards the quota."""
         return self._bytes + self.leases.bytes_used
 
     @property
     def written(self) -> int:
-        """Rises by one with every version."""
+        """Return a counter that rises by one with every new version of a key."""
         return self._versions.next
 
     # --- long work
@@ -108,11 +116,11 @@ class Keyspace:
     @property
     @only_reads
     def busy(self) -> bool:
-        """Whether work is unfinished."""
+        """Return whether a large deletion, a compaction or a restore is unfinished."""
         return self._work is not None
 
     def step(self) -> bool:
-        """Continue unfinished work; False if there was none."""
+        """Do one step of unfinished work, and return whether more remains."""
         if self._work is not None and next(self._work, self) is self:
             self._work = None
         return self._work is not None
@@ -134,25 +142,26 @@ class Keyspace:
 
     @only_reads
     def get(self, key: bytes) -> Row | None:
-        """The live version of a key, or None."""
+        """Return the current version of a key, or None if the key does not exist."""
         packed = self.packed(key)
         return None if packed is None else row_of(packed)
 
     @only_reads
     def packed(self, key: bytes) -> bytes | None:
-        """Like `get`, without unpacking it."""
+        """Return the current version of a key in its packed form, or None."""
         if self._work is not None:
             self._finish()
         return self._live.find(name_of(key))[2]
 
     @only_reads
     def at(self, key: bytes, revision: int) -> Row | None:
-        """The version that was live at `revision`, which must have passed `check`."""
+        """Return the version of a key as of `revision`, or None. The revision must have passed
+        `check`."""
         return next(self.rows(key, None, revision), None)
 
     @only_reads
     def check(self, revision: int) -> None:
-        """Raises Compacted or FutureRevision unless the revision can be read."""
+        """Raise Compacted or FutureRevision unless the revision can be read."""
         if revision > self.revision:
             raise FutureRevision(
                 f"revision {revision} is in the future; the current one is {self.revision}",
@@ -166,13 +175,17 @@ class Keyspace:
 
     @only_reads
     def rows(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterator[Row]:
-        """Live versions in the range, by key; as of `revision` if that is not 0."""
+        """Iterate over the keys of a range in order, as of `revision`; 0 means the current one."""
         return map(row_of, chain.from_iterable(self.batches(key, end, revision)))
 
     @only_reads
     def batches(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[Batch]:
-        """Like `rows`, packed. Later changes do not affect them. It is a list, unless each batch
-        takes a step of work."""
+        """Return the keys of a range as batches of packed versions, which later changes do not
+        affect.
+
+        The result is a list if it is ready. Otherwise it is an iterator, and each batch takes a
+        step of work.
+        """
         self._finish()
         low, high = _names(key, end)
         live = self._live.between(low, high)
@@ -186,12 +199,13 @@ class Keyspace:
 
     @only_reads
     def count(self, key: bytes, end: bytes | None, revision: int = 0) -> int:
-        """The number of keys that `rows` would return."""
+        """Count the keys of a range, as of `revision`; 0 means the current one."""
         return sum(self.counts(key, end, revision))
 
     @only_reads
     def counts(self, key: bytes, end: bytes | None, revision: int = 0) -> Iterable[int]:
-        """Numbers whose sum is `count`; each takes a step of work. As `batches`."""
+        """Count the keys of a range in steps: return numbers whose sum is the count. Each takes a
+        step of work, and later changes do not affect them."""
         if end is None or not self._is_past(revision):
             return [sum(map(len, self.batches(key, end, revision)))]
         present = self.count(key, end)
@@ -204,7 +218,7 @@ class Keyspace:
 
     @only_reads
     def _first_of(self, revision: int) -> int:
-        """The number of a revision's first version."""
+        """Return the number of a revision's first version."""
         at = revision - (self.compacted or 1)
         return self._firsts[at] if at < len(self._firsts) else self._uncommitted
 
@@ -212,24 +226,26 @@ class Keyspace:
 
     @only_reads
     def versions_in(self, first: int, last: int) -> int:
-        """How many versions these revisions have created. They must not be compacted."""
+        """Count the versions that revisions `first` to `last` have created. These revisions must
+        not be compacted."""
         return self._first_of(last + 1) - self._first_of(first)
 
     @only_reads
     def changed_keys(self, revision: int) -> list[bytes]:
-        """The keys that a revision from `compacted` on has changed."""
+        """Return the keys that a revision has changed. It must not be older than `compacted`."""
         self._finish()
         batches = self._versions.between(self._first_of(revision), self._first_of(revision + 1))
         return [key_of(packed) for batch in batches for packed in batch]
 
     @only_reads
     def changes(self, revision: int) -> tuple[Change, ...]:
-        """The changes of a revision from `compacted` to the current one, in order."""
+        """Return all changes of a revision, in order. Revisions before `compacted`, and future
+        ones, have none."""
         return tuple(self.changes_in(revision, b"", b""))
 
     @only_reads
     def changes_in(self, revision: int, key: bytes, end: bytes | None) -> ChangeList:
-        """Those of `changes` that are in a range."""
+        """Return the changes that a revision has made within a range of keys."""
         if self._work is not None:
             self._finish()
         if not (self.compacted or 1) <= revision <= self.revision:
@@ -263,7 +279,8 @@ class Keyspace:
         low: bytes,
         high: bytes | None,
     ) -> int:
-        """Add the changes with these numbers that are in a range; returns their size."""
+        """Append to `parts` the changes that have these version numbers and are in the range, and
+        return their size."""
         versions, pairs, size = self._versions, list[Pair](), 0
         for batch in versions.between(numbers.start, numbers.stop):
             for packed in batch:
@@ -279,7 +296,8 @@ class Keyspace:
     # --- changing
 
     def put(self, key: bytes, value: bytes, lease: int) -> bytes | None:
-        """Write a key as part of the next revision; returns the previous version, packed."""
+        """Write a key as part of the next revision. Return its previous version, packed, or
+        None."""
         if self._work is not None:
             self._finish()
         return self._put(key, value, 0, self.revision + 1, 0, lease)
@@ -287,7 +305,8 @@ class Keyspace:
     def _put(
         self, key: bytes, value: bytes, created: int, revision: int, version: int, lease: int
     ) -> bytes | None:
-        """`created` and `version` follow from the previous version, if they are 0."""
+        """Add a version of a key. If `created` and `version` are 0, they are derived from the
+        previous version."""
         name = name_of(key)
         chunk, at, old = self._live.find(name)
         if old is None:
@@ -307,7 +326,7 @@ class Keyspace:
         return old
 
     def _revive(self, name: bytes) -> int:
-        """Take a key out of the deleted ones; returns the number of its deletion, or 0."""
+        """Remove a key from the index of deleted keys, and return its tombstone's number, or 0."""
         chunk, at, deletion = self._gone.find(name)
         if deletion is None:
             return 0
@@ -315,7 +334,8 @@ class Keyspace:
         return numbers_of(deletion)[0]
 
     def delete(self, key: bytes, end: bytes | None = None) -> RangeRows:
-        """Delete a range as part of the next revision; returns the previous versions."""
+        """Delete a range as part of the next revision, and return the versions that were
+        deleted."""
         batches = list(self.batches(key, end))
         previous = RangeRows(batches)
         self._delete_all(map(name_in, chain.from_iterable(batches)), len(previous))
@@ -362,8 +382,8 @@ class Keyspace:
             gc.collect(0)
 
     def commit(self) -> int:
-        """Complete a revision with the changes since the last call; returns the current
-        revision."""
+        """Complete a revision with the changes since the last call, and return the current
+        revision. Without changes, the revision stays the same."""
         end = max(self._versions.next, self._reserved)
         if self._uncommitted < end:
             self.revision += 1
@@ -374,7 +394,18 @@ class Keyspace:
     # --- compacting
 
     def compact(self, revision: int) -> None:
-        """Delete superseded versions up to `revision`. Raises Compacted or FutureRevision."""
+        """Delete the versions that no read at `revision` or later can see. Raises Compacted or
+        FutureRevision.
+
+        For example, a key is put in revisions 2 and 5, and deleted in 8:
+
+        | Compacted to | Versions left                                                    |
+        |--------------|------------------------------------------------------------------|
+        | 4            | 2, 5, 8: version 2 is what a read at revision 4 sees             |
+        | 5            | 5, 8                                                             |
+        | 8            | 8: a watch from revision 8 on must still report the deletion     |
+        | 9            | none                                                             |
+        """
         if revision <= self.compacted:
             raise Compacted(
                 f"revision {revision} has been compacted already; {self.compacted} is the oldest",
@@ -394,6 +425,8 @@ class Keyspace:
         batches = self._versions.between(start, min(start + STEP_ROWS, stop))
         for packed in chain.from_iterable(batches):
             number, before, _, modified, version, _, length = numbers_of(packed)
+            # This version was written at or before the compacted revision, so it hides its
+            # predecessor from every read that is still possible.
             useless.append(before)
             if not version:
                 self.past_deletions.add(key_of(packed), modified)
@@ -408,9 +441,8 @@ class Keyspace:
 
     @only_reads
     def compaction_step(self, oldest: int, newest: int, versions: int) -> int:
-        """The revision to compact to in one step: `newest`, or an earlier one, so that about
-        `versions` versions are processed.
-        """
+        """Return the revision to compact to next: `newest`, or an earlier one, so that about
+        `versions` versions from revision `oldest` on are processed."""
         end, later = self._first_of(oldest) + versions, range(oldest + 2, newest + 1)
         return oldest + 1 + bisect_left(later, end, key=self._first_of)
 
@@ -418,31 +450,33 @@ class Keyspace:
 
     @only_reads
     def captured(self) -> Iterator[Row]:
-        """All current versions, each before the one that supersedes it.
+        """Iterate over all versions for a snapshot, each before the one that supersedes it.
 
-        The call itself copies very little: rows are unpacked during the iteration. It keeps only
-        those that are still to come.
+        The call itself copies very little. Rows are unpacked during the iteration, which only keeps
+        the versions that are still to come in memory.
         """
         self._finish()
         batches = deque(self._versions.between(1, self._versions.next))
         return map(row_of, chain.from_iterable(_drained(batches)))
 
     def restore(self, revision: int, compacted: int, rows: StoredRows) -> None:
-        """Restore an empty keyspace from `captured` rows, at these revisions. ValueError."""
+        """Fill an empty keyspace with rows from `captured`, and set its revisions. Raises
+        ValueError if the rows do not match the revisions."""
         self.begin_restore(revision, compacted, [rows], Keyspace())
         self._finish()
 
     def begin_restore(
         self, revision: int, compacted: int, parts: Iterable[StoredRows], replaced: Keyspace
     ) -> None:
-        """Like `restore`, with a step for each part. The memory of `replaced` is freed first."""
+        """Begin a restore that `step` continues, one part at a time. The memory of the keyspace
+        `replaced` is freed first."""
         self.revision, self.compacted = revision, compacted
         self.past_deletions = PastDeletions(compacted)
         replaced._work = None
         self._work = chain(self._release(replaced), self._restore(parts))
 
     def _release(self, replaced: Keyspace) -> Iterator[None]:
-        """Its versions count here until they are freed."""
+        """Free the replaced keyspace in steps. Its versions count in `bytes_used` until then."""
         self._bytes = replaced._bytes
         yield from chain(replaced._live.release(), replaced._gone.release())
         for freed in replaced._versions.release():
@@ -471,7 +505,7 @@ class Keyspace:
 
 @only_reads
 def _names(key: bytes, end: bytes | None) -> tuple[bytes, bytes | None]:
-    """The bounds of a range for packed versions."""
+    """Convert a range of keys to bounds that can be compared with packed versions."""
     low = name_of(key)
     if end is None:
         return low, low[:-1] + b"\1"
@@ -486,7 +520,7 @@ def _drained(batches: deque[Batch]) -> Iterator[Batch]:
 
 @only_reads
 def _as_of(versions: Versions, newest: Iterable[bytes], revision: int) -> Batch:
-    """The versions of these keys that were live at a revision."""
+    """Follow each key's versions back, and return those that were live at a revision."""
     found = []
     packed: bytes | None
     for packed in newest:
@@ -502,7 +536,8 @@ def _as_of(versions: Versions, newest: Iterable[bytes], revision: int) -> Batch:
 
 @only_reads
 def _differences(since: list[Batch], low: bytes, high: bytes | None, at: int) -> Iterator[int]:
-    """How many more keys a range had at a revision: its deletions since, less its creations."""
+    """Yield numbers whose sum is how many more keys a range had at revision `at` than now: its
+    deletions since then, less its creations."""
     for some in slices(chain.from_iterable(since), 8 * STEP_ROWS):
         within = [numbers_of(each) for each in some if low <= each and (not high or each < high)]
         versions = [numbers[4] for numbers in within if numbers[3] > at]

@@ -1,4 +1,5 @@
-"""The table of leases and their keys. The leader's clock determines when they expire."""
+"""This module is the table of leases and their keys. It has no deadlines, because the leader's
+clock decides when a lease expires (`metadata.store.lessor`)."""
 
 from __future__ import annotations
 
@@ -6,16 +7,17 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 LEASE_BYTES: Final = 640
-"""What a lease counts towards the quota, with its timer on the leader."""
+"""Each lease counts this many bytes towards the quota, which includes its timer on the leader."""
 
 
 def unsigned(lease: int) -> int:
-    """The id as etcd's files have it. Leases are listed in this order."""
+    """Return a lease's id as an unsigned number, as etcd's files have it. Leases are listed in this
+    order."""
     return lease % 2**64
 
 
 class LeaseTable:
-    """Leases and their keys, as part of the replicated state."""
+    """This holds the leases and the keys attached to them, as part of the replicated state."""
 
     __slots__ = ("_keys", "_ttl", "bytes_used")
 
@@ -23,7 +25,7 @@ class LeaseTable:
         self._ttl: dict[int, int] = {}
         self._keys: dict[int, dict[bytes, None]] = {}
         self.bytes_used = 0
-        """What the leases, and their copies of keys, count towards the quota."""
+        """The leases, and their copies of the attached keys, count this much towards the quota."""
 
     def __contains__(self, lease: int) -> bool:
         return lease in self._ttl
@@ -35,15 +37,16 @@ class LeaseTable:
         return len(self._ttl)
 
     def ttl(self, lease: int) -> int | None:
-        """The granted time-to-live in seconds; None if the lease does not exist."""
+        """Return the lease's granted time-to-live in seconds, or None if it does not exist."""
         return self._ttl.get(lease)
 
     def keys(self, lease: int) -> list[bytes]:
-        """The lease's keys, sorted: watchers get their deletions in this order, as in etcd."""
+        """Return the lease's keys, sorted. Watchers see their deletions in this order, as in
+        etcd."""
         return sorted(self._keys.get(lease, ()))
 
     def count(self, lease: int) -> int:
-        """The number of the lease's keys."""
+        """Count the keys that are attached to the lease."""
         return len(self._keys.get(lease, ()))
 
     def grant(self, lease: int, ttl: int) -> None:
@@ -52,12 +55,12 @@ class LeaseTable:
         self.bytes_used += LEASE_BYTES
 
     def remove(self, lease: int) -> None:
-        """Remove a lease. The caller removes its keys."""
+        """Remove a lease. The caller must delete its keys."""
         del self._ttl[lease]
         self.bytes_used -= LEASE_BYTES
 
     def move(self, key: bytes, old: int, new: int) -> None:
-        """Move `key` from lease `old` to `new`; 0 is none."""
+        """Move `key` from the lease `old` to the lease `new`, where 0 means no lease."""
         if old == new:
             return
         self.bytes_used += len(key) * (bool(new) - bool(old))
@@ -70,5 +73,5 @@ class LeaseTable:
             self._keys.setdefault(new, {})[key] = None
 
     def captured(self) -> Iterable[tuple[int, int]]:
-        """All leases with their time-to-live, for a snapshot."""
+        """Return the id and time-to-live of every lease, as a copy for a snapshot."""
         return self._ttl.copy().items()

@@ -1,12 +1,12 @@
-"""The store's Raft state machine: it applies batches of writes, and returns answers.
+"""This module is the store's Raft state machine. It applies batches of writes, and produces their
+answers.
 
-An entry of the log is a byte with the feature level and a CBOR list of writes, `[session, number,
-arrived, operation]`; one entry has all writes that a leader got in one pass of its loop. An answer
-is `[revision, error or None, value]`: plain data, because the session stores it.
+A log entry is one byte with the feature level, and a CBOR list of the writes that the leader has
+batched together. A write is `[session, number, arrived, operation]` (see `encode_write`). Members
+may add a fifth field, the actor, which is a user or the marker of a member. An answer is
+`[revision, error or None, value]`. It is plain data, because the session stores it.
 
-A write may have a fifth field, its actor: a user, or the marker of a member. Members add it.
-
-An entry with a number in place of the list skips to that revision (`encode_skip`).
+An entry with a number in place of the list makes the store skip to that revision (`encode_skip`).
 """
 
 from __future__ import annotations
@@ -69,41 +69,44 @@ from raftlog.types import Buffer, LogPosition
 from raftlog.untrusted_cbor import ONLY_BIGNUMS, InvalidCbor, decode_plain, decode_stored
 
 GROUP: Final = 1
-"""Id of a store's Raft group."""
+"""This is the id of a store's Raft group."""
 ENTRY_BYTES_MAX: Final = REQUEST_BYTES_MAX + 64 * 1024
-"""Size of the largest request with its envelope."""
+"""A log entry may have this size, which fits the largest request with its envelope."""
 SLICE_ITEMS: Final = 500
 SLICE_BYTES: Final = 512 * 1024
-"""Maximum items and estimated bytes of one part of a snapshot, which takes about a millisecond."""
+"""One part of a snapshot has at most SLICE_ITEMS items and about SLICE_BYTES bytes, so that
+encoding it takes about a millisecond."""
 PART_BYTES_MAX: Final = 2 * SLICE_BYTES
-"""Maximum encoded size of a part that has several items."""
+"""A snapshot's part is split if it is larger than this once encoded, unless it has a single
+item."""
 ALLOCATED_BYTES: Final = 2 * 1024 * 1024
 _WRITE: Final = tuple_of(session=Int(0), number=Int(0), arrived=Int(0), operation=ANYTHING)
 WRITE_HEAD_BYTES_MAX: Final = 32
-"""Maximum overhead of a write beside its operation."""
+"""A write's session and numbers add at most this many bytes to its operation."""
 WRITE_ITEMS_MAX: Final = 100_000
 WRITE_DEPTH_MAX: Final = 4 * NESTED_MAX
 _LEASES, _ANSWERS, _ROWS, _OBJECTS, _AUTH = range(5)
 _LENGTH = Struct(">I")
 _ENTRY_HEAD = Struct(">BBI")
 _FOUR, _FIVE = b"\x84", b"\x85"
-"""CBOR's heads of lists of that length."""
+"""A CBOR list of four or five items begins with these bytes."""
 _ARRAY: Final = 0x9A
-"""CBOR's head of a list whose length follows in four bytes."""
+"""This byte begins a CBOR list whose length follows in four bytes."""
 
 Item = TypeVar("Item")
 Answer = Sequence[Any]
-"""`[revision, error or None, value]`"""
+"""The answer to a write is `[revision, error or None, value]`."""
 OnAnswer = Callable[[int, int, Answer], None]
 
 
 def encode_write(
     session: int, number: int, arrived: int, operation: Operation, actor: Actor = None
 ) -> bytes:
-    """Encode one write. Session 0 is for operations that may be applied twice: opening a session,
-    and those of the members.
+    """Encode one write for the log.
 
-    `arrived` is the lowest number of the session whose answer has not arrived yet.
+    Session 0 is for operations that may be applied twice: opening a session, and the members'
+    internal operations. `arrived` is the lowest number of the session whose answer has not reached
+    the client yet, so earlier answers can be dropped.
     """
     if actor is None:
         return cbor2.dumps((session, number, arrived, encode(operation)))
@@ -111,14 +114,14 @@ def encode_write(
 
 
 def with_actor(write: bytes, actor: Actor) -> bytes:
-    """A valid write with its actor."""
+    """Append the actor, whose permissions apply, to an encoded write that has been validated."""
     if not write.startswith(_FOUR):
         write = cbor2.dumps(_stored(write))
     return b"".join((_FIVE, memoryview(write)[1:], cbor2.dumps(actor)))
 
 
 def refuse_if_large(size: int) -> None:
-    """TooLarge for an operation of more than REQUEST_BYTES_MAX."""
+    """Raise TooLarge if an operation's encoded size exceeds REQUEST_BYTES_MAX."""
     if size > REQUEST_BYTES_MAX:
         raise TooLarge(
             f"a request of {size} bytes; {REQUEST_BYTES_MAX} are the most", REQUEST_BYTES_MAX
@@ -136,8 +139,12 @@ def refuse_invalid(operation: Operation) -> None:
 
 
 def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, int], Operation]:
-    """Session and number, and the operation. Raises Refused unless `encode_write` makes such. Only
-    a write that a member has `forwarded` may have an actor."""
+    """Decode and validate a write from another process, and return `(session, number)` and the
+    operation.
+
+    Raises Refused if the write is invalid. Only a write that a member has `forwarded` may name an
+    actor.
+    """
     if type(write) is not bytes:
         raise InvalidRequest("a write is bytes")
     refuse_if_large(len(write) - WRITE_HEAD_BYTES_MAX - forwarded * ACTOR_BYTES_MAX)
@@ -155,37 +162,39 @@ def checked_write(write: Any, *, forwarded: bool = False) -> tuple[tuple[int, in
 
 
 def _stored(data: Buffer) -> Any:
-    """A write that was checked, an entry of such writes, or a part of a snapshot. Earlier releases
-    let a member's own conditions compare with numbers of any size."""
+    """Decode CBOR that was validated before: a write, a log entry, or a part of a snapshot. Big
+    integers are accepted, because earlier releases let a member's own conditions compare with
+    numbers of any size."""
     return decode_stored(data, depth_max=2 * WRITE_DEPTH_MAX, tags=ONLY_BIGNUMS)
 
 
 def level_of_write(write: bytes) -> int:
-    """The feature level that a valid write needs."""
+    """Return the feature level that a store needs for an encoded, valid write."""
     if len(write) > REQUEST_BYTES_MAX:
         return 2
     return level_of(decode(_stored(write)[3]))
 
 
 def encode_entry(writes: Sequence[bytes], level: int = LEVEL_MIN) -> bytes:
-    """The payload of an entry with these writes, which raises the store to that feature level."""
+    """Encode writes as the payload of a log entry. Applying it raises the store to the feature
+    level `level`."""
     return b"".join([_ENTRY_HEAD.pack(level, _ARRAY, len(writes)), *writes])
 
 
 def encode_skip(revision: int, level: int) -> bytes:
-    """The payload of an entry that gives up the history, and continues at a higher revision. Only
-    the store in brokers has such entries, from the cluster's feature level 10 on."""
+    """Encode a log entry that discards the history, and makes the store continue at a higher
+    revision. Only the store in brokers has such entries, from the cluster's feature level 10 on."""
     return bytes([level]) + cbor2.dumps(revision)
 
 
 def changes_auth(entry: Buffer) -> bool:
-    """Whether the payload of an entry has a change of users or roles."""
+    """Return whether the payload of a log entry changes users or roles."""
     writes = _stored(entry[1:])
     return type(writes) is list and any(KINDS[write[3][0]] is ChangeAuth for write in writes)
 
 
 def changes_data(entry: Buffer) -> bool:
-    """Whether the payload of an entry has more than a store writes when it is created."""
+    """Return whether the payload of a log entry does more than record the initial members."""
     writes = _stored(entry[1:])
     return type(writes) is not list or any(
         KINDS[write[3][0]] is not FoundMembers for write in writes
@@ -193,48 +202,53 @@ def changes_data(entry: Buffer) -> bool:
 
 
 class ReplicatedObjects(Protocol):
-    """Further replicated state, whose methods are called by writes: `metadata.syncobj` has some."""
+    """This is additional replicated state, whose methods are called by writes. `metadata.syncobj`
+    implements it."""
 
     def call(self, calls: Sequence[Sequence[Any]]) -> Any:
-        """Call methods with their arguments. The result is plain data, the same on every member.
-        Raises CorruptLog."""
+        """Run method calls with their arguments. The result must be plain data, and the same on
+        every member. Raises CorruptLog."""
 
     def captured(self) -> Iterable[tuple[str, bytes]]:
-        """The whole state at the time of this call, in named parts."""
+        """Return the whole state as of this call, in named parts, for a snapshot."""
 
     def restore(self, parts: Iterable[tuple[str, bytes]]) -> None:
-        """Replace the state by `captured` parts. Raises ValueError."""
+        """Replace the state with parts that `captured` has returned. Raises ValueError."""
 
 
 class StoreMachine:
-    """Implements `StateMachine`, deterministically: its state is the same on every member."""
+    """This is the store's Raft `StateMachine`. It is deterministic, so all members that have
+    applied the same entries have the same state."""
 
     def __init__(self, objects: ReplicatedObjects | None = None) -> None:
         self.objects = objects
         self.level = LEVEL_MIN
-        """The store's feature level."""
+        """This is the store's feature level, which says what formats its members may write."""
         self.term = 0
-        """The term of the last applied command. It is not part of a snapshot."""
+        """This is the Raft term of the last applied entry. It is not part of a snapshot."""
         self.keys = Keyspace()
         self.sessions = SessionTable()
         self.members = MemberList()
         self.auth = Auth()
         self.permissions = KeyPermissions(self.auth)
         self.on_answer: OnAnswer = lambda session, number, answer: None
-        """Called after every applied write."""
+        """This is called with the session, number and answer of every write that was applied."""
         self.on_lease: Callable[[int, bool], None] = lambda lease, granted: None
-        """Called when a lease was granted (True) or has ended (False)."""
+        """This is called with True when a lease was granted, and with False when it was revoked or
+        has expired."""
         self.on_restored: Callable[[], None] = lambda: None
         self.on_allocated: Callable[[int], None] = lambda bytes_used: None
-        """Called after every few megabytes of entries or of a snapshot, or that were freed."""
+        """This is called whenever a few megabytes of entries or of a snapshot were read, or
+        freed."""
         self._allocated = self._noted = 0
         self.in_steps = False
-        """Whether `apply` only begins its work, and leaves the rest to `step`."""
+        """If this is set, `apply` only begins its work, and the caller finishes it with `step`."""
         self._work: Iterator[None] | None = None
         self._restoring = False
 
     def apply(self, command: bytes, position: LogPosition) -> None:
-        """Apply one entry. CorruptLog for one of a later release."""
+        """Apply one log entry. Raises CorruptLog if it has a feature level that this release does
+        not know."""
         if command[0] != self.level:
             if not LEVEL_MIN <= command[0] <= LEVEL_MAX:
                 raise CorruptLog(unknown_level(f"entry {position.index} of the store", command[0]))
@@ -256,7 +270,8 @@ class StoreMachine:
             self.on_allocated(used)
 
     def step(self) -> bool:
-        """Continue what `apply` or `begin_restore` has begun; False if nothing was left."""
+        """Do one step of the work that `apply` or `begin_restore` has begun, and return whether
+        more remains."""
         if self._work is not None and next(self._work, self) is self:
             self._work = None
         elif self._work is not None:
@@ -265,11 +280,13 @@ class StoreMachine:
 
     @property
     def busy(self) -> bool:
-        """Whether reading the keys would take long now, because work on them is unfinished."""
+        """Return whether work on the keys is unfinished, so that reading them now would take
+        long."""
         return self._restoring or self.keys.busy
 
     def _skip(self, revision: int) -> Iterator[None]:
-        """Move the live keys to a new keyspace, as a restore does."""
+        """Discard the history, and move the live keys to a new keyspace at a higher revision, as a
+        restore does."""
         old, new = self.keys, Keyspace()
         if revision <= old.revision:
             return
@@ -308,6 +325,8 @@ class StoreMachine:
         if not session:
             return self._answer(operation, number, actor)
         try:
+            # From feature level 2 on, the guessable session ids of level 1 accept no new writes.
+            # They only answer retries of writes that were applied before.
             if session < RANDOM_IDS and self.level > LEVEL_MIN:
                 return self.sessions.retired(session, number)
             return self.sessions.once(
@@ -319,7 +338,8 @@ class StoreMachine:
     def _write_as(
         self, actor: Actor, session: int, number: int, arrived: int, operation: Operation
     ) -> Answer:
-        """A write while authentication is enabled. Without a session, clients can only open one."""
+        """Apply a write while authentication is enabled. A write without session and actor counts
+        as a member's, because all that a client can do without a session is to open one."""
         if not session and actor is None:
             actor = MEMBER
         try:
@@ -399,7 +419,7 @@ class StoreMachine:
         self.on_lease(grant.lease, True)
 
     def _end(self, leases: Sequence[int]) -> None:
-        """End leases, each in a separate revision."""
+        """Remove leases and delete their keys, with a separate revision for each lease."""
         for lease in leases:
             self.keys.end_lease(lease)
             self.keys.commit()
@@ -409,7 +429,8 @@ class StoreMachine:
     # --- snapshots: a header and slices of five tables, as CBOR, each behind its length
 
     def snapshot(self) -> Iterator[bytes]:
-        """The current state, in parts; `apply` may be called between them. Raises CannotSave."""
+        """Return the current state in parts. `apply` may be called between two parts, and does not
+        affect them. Raises CannotSave."""
         if self._restoring:
             raise CannotSave("this member is loading the leader's snapshot")
         keys = self.keys
@@ -421,7 +442,8 @@ class StoreMachine:
         return chain(parts, _slices(_AUTH, self.auth.captured(), row_bytes))
 
     def restore(self, snapshot: bytes) -> None:
-        """Replace the state by a snapshot; ValueError when it is invalid."""
+        """Replace the state with a snapshot, in one call. Raises ValueError if the snapshot is
+        invalid."""
         keys = self.keys
         try:
             self._begin_restore(iter([snapshot]), Keyspace())
@@ -432,7 +454,8 @@ class StoreMachine:
             raise
 
     def begin_restore(self, chunks: Iterator[bytes]) -> None:
-        """Drop the keys; `step` then frees them, and reads the snapshot. Raises ValueError."""
+        """Begin to replace the state with a snapshot. `step` then frees the old keys first, and
+        reads the snapshot afterwards. Raises ValueError."""
         self._begin_restore(map(self._counted, chunks), self.keys)
 
     def _begin_restore(self, chunks: Iterator[bytes], replaced: Keyspace) -> None:
@@ -451,7 +474,8 @@ class StoreMachine:
     def _restore(
         self, level: int, sessions: Any, members: Any, tables: dict[int, list[Any]]
     ) -> Iterator[None]:
-        """Reading the keys fills the `tables`."""
+        """Finish a restore in steps. The keys come first, because reading the snapshot's parts for
+        them also fills `tables`."""
         while self.keys.step():
             yield
         if tables[_OBJECTS]:
@@ -466,7 +490,8 @@ class StoreMachine:
 def _rows(
     parts: Iterator[Any], keys: Keyspace, tables: dict[int, list[Any]]
 ) -> Iterator[StoredRows]:
-    """The rows of each part. Leases go to `keys`, and the items of other tables to their lists."""
+    """Yield the rows of each part of a snapshot. On the way, add leases to `keys`, and the items of
+    the other tables to their lists in `tables`."""
     for table, items in parts:
         if table == _LEASES:
             for lease, ttl in items:
@@ -477,13 +502,13 @@ def _rows(
 
 
 def _live_parts(rows: Iterator[Row]) -> Iterator[StoredRows]:
-    """These rows without deletions, in parts."""
+    """Yield the rows in parts, without tombstones."""
     while part := list(islice(rows, SLICE_ITEMS)):
         yield [row for row in part if row[VERSION]]
 
 
 def _actor(given: list[Any]) -> Actor:
-    """From the fields of a write after its operation."""
+    """Decode a write's actor from the optional field after its operation."""
     if not given:
         return None
     return MEMBER if given[0] is MEMBER else RequestUser(*given[0])
@@ -516,7 +541,8 @@ def _slices(table: int, items: Iterable[Item], weigh: Callable[[Item], int]) -> 
 
 
 def _fitting_parts(table: int, items: list[Item]) -> list[bytes]:
-    """One part, or several if the items are larger than estimated."""
+    """Encode the items as one part of a snapshot, or as several if they are larger than
+    estimated."""
     part, half = _part([table, items]), len(items) // 2
     if len(part) <= PART_BYTES_MAX or not half:
         return [part]
@@ -529,7 +555,8 @@ def _part(value: Any) -> bytes:
 
 
 def encoded_parts(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """The CBOR of each part of a snapshot. Raises ValueError."""
+    """Split the chunks of a snapshot into its parts, and yield the CBOR of each. Raises ValueError
+    if the snapshot is truncated."""
     data, at = b"", 0
     for chunk in chunks:
         data, at = data[at:] + chunk, 0

@@ -1,4 +1,4 @@
-"""The replicated list of members. Node ids are never reused."""
+"""This module is the store's replicated list of members. Node ids are never reused."""
 
 from __future__ import annotations
 
@@ -13,24 +13,25 @@ NODE_BITS: Final = 32
 
 
 class ListedMember(NamedTuple):
-    """A member in the replicated list."""
+    """This describes one member in the store's replicated list."""
 
     node: int
     directory: bytes
-    """The directory id; b"" until the member was started for the first time."""
+    """This is the id of the member's data directory, or b"" until its first start."""
     address: str
 
 
 class MemberList:
-    """The list of members, empty until the first leader has written it."""
+    """This is the replicated list of members. It is empty until the first leader has written it."""
 
     __slots__ = ("last", "listed")
 
     def __init__(self) -> None:
         self.last = 0
-        """The last assigned node id."""
+        """This is the last node id that was assigned."""
         self.listed: tuple[ListedMember, ...] = ()
-        """A new object after each change."""
+        """This has all members. Each change replaces the tuple, so callers can detect changes by
+        identity."""
 
     def bootstrap(self, initial_voters: Iterable[Sequence[Any]]) -> None:
         """Set the initial members, unless the list exists already."""
@@ -39,7 +40,7 @@ class MemberList:
             self.last = max(member.node for member in self.listed)
 
     def add(self, address: str) -> int:
-        """Add a new member at this address; returns its node id."""
+        """Add a new member at this address, and return its node id."""
         if not self.listed:
             raise InvalidRequest("the store is starting: retry")
         if any(member.address == address for member in self.listed):
@@ -51,7 +52,7 @@ class MemberList:
         return self.last
 
     def expected(self, address: str) -> ListedMember | None:
-        """The added member at this address that was never started, if any."""
+        """Return the member that was added at this address and has never started, or None."""
         found = (m for m in self.listed if (m.address, m.directory) == (address, b""))
         return next(found, None)
 
@@ -73,8 +74,8 @@ class MemberList:
         self.listed = tuple(changed)
 
     def remove(self, node: int, replace: bool) -> int:
-        """Remove a member for good. With `replace`, add a new one at its address, and return that
-        one's node id; else 0."""
+        """Remove a member for good. With `replace`, add a new member at its address, and return the
+        new node id. Otherwise return 0."""
         gone = next((member for member in self.listed if member.node == node), None)
         if gone is None:
             raise NotAMember(f"there is no member {node}")
@@ -84,7 +85,7 @@ class MemberList:
         return self.add(gone.address) if replace else 0
 
     def captured(self) -> list[Any]:
-        """The list as plain data, for a snapshot."""
+        """Return the list as plain data, for a snapshot."""
         return [self.last, self.listed]
 
     def restore(self, captured: Sequence[Any]) -> None:
@@ -94,10 +95,12 @@ class MemberList:
 
 
 def etcd_cluster_id(cluster_id: str) -> int:
-    """The store's id in etcd's API. It has 63 bits, because members send each other ids."""
+    """Derive the store's cluster id for etcd's API. It has only 63 bits, because members send ids
+    to each other."""
     return int.from_bytes(sha256(cluster_id.encode()).digest()[:8], "big") >> 1
 
 
 def etcd_member_id(cluster: int, node: int) -> int:
-    """A member's id there: its node id below some digits of the store's, because 0 means none."""
+    """Derive a member's id for etcd's API. The low bits are the node id. The high bits come from
+    the cluster id and are never zero, because the id 0 means no member."""
     return (cluster >> NODE_BITS | 1) << NODE_BITS | node

@@ -1,7 +1,8 @@
-"""A version of a key as one bytes object: its name, its value, and its numbers.
+"""This module packs one version of a key into a single bytes object: its name, its value, and its
+numbers.
 
-The name is the key, escaped and terminated, so packed versions sort by key, and an index needs no
-second copy of it. Python's garbage collector does not track bytes.
+The name is the key, escaped and terminated. So packed versions sort by key, and an index needs no
+second copy of the key. Python's garbage collector does not track bytes, so it never scans them.
 """
 
 from __future__ import annotations
@@ -12,12 +13,13 @@ from typing import Any, Final
 from metadata.store.state.rows import Row
 
 ROW_BYTES: Final = 256
-"""What a version counts towards the quota beside its key and value. It needs about half of that;
-the rest is for gaps in the heap."""
+"""Each version counts this many bytes towards the quota, in addition to its key and value. It needs
+about half of that, and the rest allows for fragmentation of the heap."""
 VIEW_BYTES: Final = 4096
-"""Larger values are not copied for a response."""
+"""A value that is larger than this is not copied for a response."""
 _TAIL: Final = Struct("<5QqI")
-"""Number, number of the version before, created, modified, version, lease; bytes of the name."""
+"""A packed version ends with its own number, its predecessor's number, the row's fields created,
+modified, version and lease, and the length of its name."""
 _END: Final = -_TAIL.size
 _OVERHEAD: Final = ROW_BYTES - _TAIL.size - 2
 
@@ -25,46 +27,48 @@ Numbers = tuple[int, int, int, int, int, int, int]
 
 
 def name_of(key: bytes) -> bytes:
-    """The start of the key's packed versions. It is the start of no others."""
+    """Escape and terminate a key. The key's packed versions begin with the result, and those of no
+    other key do."""
     return key.replace(b"\0", b"\0\1") + b"\0\0"
 
 
 def pack(name: bytes, value: bytes, *numbers: int) -> bytes:
-    """`numbers` are those of `numbers_of`, without the last."""
+    """Pack a version of a key. `numbers` are the fields that `numbers_of` returns, without the
+    last."""
     return b"".join((name, value, _TAIL.pack(*numbers, len(name))))
 
 
 def numbers_of(packed: bytes) -> Numbers:
-    """Its own number, that of its predecessor or 0, the last four fields of its row, and the size
-    of its name."""
+    """Return a packed version's own number, its predecessor's number (or 0), its fields created,
+    modified, version and lease, and the length of its name."""
     return _TAIL.unpack_from(packed, _END)
 
 
 def name_in(packed: bytes) -> bytes:
-    """The name of a packed version."""
+    """Return the escaped key with which a packed version begins."""
     return packed[: _TAIL.unpack_from(packed, _END)[6]]
 
 
 def key_of(packed: bytes) -> bytes:
-    """The key of a packed version."""
+    """Return the key of a packed version, unescaped."""
     return packed[: _TAIL.unpack_from(packed, _END)[6] - 2].replace(b"\0\1", b"\0")
 
 
 def row_of(packed: bytes) -> Row:
-    """Unpack a version."""
+    """Unpack a version of a key into a `Row`."""
     _, _, created, modified, version, lease, at = _TAIL.unpack_from(packed, _END)
     key = packed[: at - 2].replace(b"\0\1", b"\0")
     return (key, packed[at:_END], created, modified, version, lease)
 
 
 def bare_row_of(packed: bytes) -> Row:
-    """Unpack a version without its value."""
+    """Unpack a version of a key into a `Row` with an empty value."""
     _, _, created, modified, version, lease, at = _TAIL.unpack_from(packed, _END)
     return (packed[: at - 2].replace(b"\0\1", b"\0"), b"", created, modified, version, lease)
 
 
 def view_of(packed: bytes) -> Any:
-    """Like `row_of`, but a large value is a memoryview."""
+    """Unpack a version into a row, in which a large value is a memoryview instead of a copy."""
     if len(packed) <= VIEW_BYTES:
         return row_of(packed)
     key, _, *numbers = bare_row_of(packed)
@@ -72,5 +76,5 @@ def view_of(packed: bytes) -> Any:
 
 
 def cost_of(packed: bytes) -> int:
-    """What a version counts towards the quota."""
+    """Return how many bytes a packed version counts towards the store's quota."""
     return len(packed) + _OVERHEAD

@@ -1,4 +1,5 @@
-"""Where keys were deleted in the compacted history, in bounded memory."""
+"""This module remembers, in bounded memory, roughly which keys were deleted in the compacted
+history. A watcher that has fallen behind can then continue if it has certainly missed nothing."""
 
 from __future__ import annotations
 
@@ -9,8 +10,11 @@ PREFIX_BYTES_MAX: Final = 64
 
 
 class PastDeletions:
-    """The last deletion by prefix. Prefixes get shorter when there are too many, so it may report a
-    deletion that was only nearby, but never misses one. It is no part of the replicated state."""
+    """This keeps the revision of the last deletion for each key prefix.
+
+    Prefixes are shortened when there are too many. So this may report a deletion that only affected
+    a nearby key, but never misses one. It is not part of the replicated state.
+    """
 
     def __init__(self, unknown_until: int = 0) -> None:
         self._unknown_until = unknown_until
@@ -26,7 +30,7 @@ class PastDeletions:
             self._last = {each[: self._length]: self._last[each] for each in oldest_first}
 
     def may_have(self, key: bytes, end: bytes | None, first: int) -> bool:
-        """Whether a key of the range may have been deleted in revision `first` or later."""
+        """Return whether a key of the range may have been deleted in revision `first` or later."""
         low = key[: self._length]
         if first <= self._unknown_until:
             return True

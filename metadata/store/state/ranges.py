@@ -1,4 +1,5 @@
-"""Reads a range: counts, filters, sorts and limits it, in steps that take a millisecond or two."""
+"""This module reads a range of keys: it counts, filters, sorts and limits them, in steps that take
+a millisecond or two."""
 
 from __future__ import annotations
 
@@ -15,15 +16,15 @@ from metadata.store.state.rows import KEY, VALUE
 from raftlog.time_slices import slices
 
 SORTED_ROWS: Final = 2048
-"""So many rows are sorted at once; then these runs are merged."""
+"""This many rows are sorted in one step. The sorted runs are merged afterwards."""
 
 T = TypeVar("T")
 Steps = Generator[None, None, T]
-"""Work that yields between its steps, and returns its result."""
+"""A generator of this type yields between its steps of work, and returns its result."""
 
 
 def finished(steps: Steps[T]) -> T:
-    """Do all steps at once."""
+    """Run all steps without a pause, and return their result."""
     while True:
         try:
             next(steps)
@@ -32,10 +33,10 @@ def finished(steps: Steps[T]) -> T:
 
 
 def select(keys: Keyspace, wanted: Range, then_by: int = KEY) -> Steps[list[Any]]:
-    """`[RangeRows, more, count]` of a range whose revision can be read, as of this call.
+    """Read a range in steps, as of this call. The result is `[RangeRows, more, count]`.
 
-    `then_by` is a field by which only the first keys are sorted, one more than the limit: etcd does
-    that for a request without an order.
+    The range's revision must be readable. `then_by` imitates etcd for a request without a sort
+    order: only the first keys, one more than the limit, are sorted by that field.
     """
     keys.operations.ranges += 1
     span = wanted.key, wanted.end, wanted.revision
@@ -67,7 +68,8 @@ def _select(
 
 
 def _collect(batches: Iterable[Batch], limit: int) -> Steps[tuple[list[Batch], bool]]:
-    """The first `limit` versions, or all for 0; and whether there are more."""
+    """Collect the first `limit` versions, or all for 0, and return them with whether there are
+    more."""
     ready = type(batches) is list
     if type(batches) is list and not limit:
         return batches, False
@@ -94,7 +96,8 @@ def _filtered(batches: Iterable[Batch], wanted: Range) -> Iterator[Batch]:
 
 
 def _sorted(batches: Iterable[Batch], field: int, descending: bool) -> Steps[Iterable[Batch]]:
-    """Sort by a field; versions that are equal in it stay in the order of their keys."""
+    """Sort versions by a field. Versions that are equal in that field stay in the order of their
+    keys."""
     key: Callable[[bytes], Any] = _Value if field == VALUE else lambda each: numbers_of(each)[field]
     runs, run = list[Batch](), list[bytes]()
     for number, batch in enumerate(batches):
@@ -111,7 +114,8 @@ def _sorted(batches: Iterable[Batch], field: int, descending: bool) -> Steps[Ite
 
 
 class _Value:
-    """Compares the values of packed versions, without keeping copies of large ones."""
+    """This sort key compares the values of packed versions, without keeping copies of large
+    ones."""
 
     __slots__ = ("_start", "_whole")
 

@@ -1,6 +1,7 @@
-"""Rows and changes that are unpacked only while they are read, so that their size needs no memory.
+"""This module has results of reads and watches that are unpacked only during iteration, so large
+results need little extra memory.
 
-They refer to packed versions, and stay as they are whatever is written or compacted later.
+They refer to packed versions, and later writes or compactions do not affect them.
 """
 
 from __future__ import annotations
@@ -15,13 +16,14 @@ from metadata.store.state.rows import Row
 from metadata.store.state.versions import Versions
 
 Change = tuple[Row, Row | None]
-"""A version, and the one before it if the key existed."""
+"""A change is a new version of a key, and the previous version, or None if the key did not
+exist."""
 Pair = tuple[bytes, bytes | None]
-"""A change, packed."""
+"""This is a `Change` whose two versions are still packed."""
 
 
 class RangeRows:
-    """The rows of a range."""
+    """This is the sequence of rows in a key range. Each row is unpacked when it is read."""
 
     __slots__ = ("_batches", "_count", "_keys_only")
 
@@ -42,11 +44,11 @@ class RangeRows:
         raise IndexError(index)
 
     def views(self) -> Iterator[Any]:
-        """The rows, as `packing.view_of` returns them."""
+        """Iterate over the rows without copying large values, which come as memoryviews."""
         return map(bare_row_of if self._keys_only else view_of, chain.from_iterable(self._batches))
 
     def size(self, most: int, overhead: int) -> int:
-        """The bytes of keys and values, with `overhead` for each row; counting stops above
+        """Sum the sizes of keys and values, plus `overhead` for each row. Counting stops above
         `most`."""
         size = 0
         for row in self.views():
@@ -57,14 +59,14 @@ class RangeRows:
 
 
 class ChangeList:
-    """The changes of one revision within a range."""
+    """This has the changes that one revision has made within a range of keys."""
 
     __slots__ = ("_parts", "size")
 
     def __init__(self, parts: Sequence[Iterable[Pair]], size: int) -> None:
         self._parts = parts
         self.size = size
-        """Approximate bytes; 0: there are no changes."""
+        """This is the approximate size of the changes in bytes, and 0 if there are none."""
 
     def __iter__(self) -> Iterator[Change]:
         return self._unpacked(row_of)
@@ -75,7 +77,7 @@ class ChangeList:
     __hash__ = None  # type: ignore[assignment]
 
     def views(self) -> Iterator[Any]:
-        """The changes, with rows as `packing.view_of` returns them."""
+        """Iterate over the changes without copying large values, which come as memoryviews."""
         return self._unpacked(view_of)
 
     def _unpacked(self, unpack: Callable[[bytes], Row]) -> Iterator[Change]:
@@ -84,7 +86,8 @@ class ChangeList:
 
 
 class ChangeRun:
-    """Changes with consecutive numbers, too many to look at them at once."""
+    """This lazily yields a run of changes with consecutive version numbers, which is too long to
+    collect at once."""
 
     def __init__(self, versions: Versions, start: int, stop: int) -> None:
         self._versions = versions.frozen()
@@ -97,6 +100,6 @@ class ChangeRun:
 
 
 def live_before(versions: Versions, number: int) -> bytes | None:
-    """The predecessor with this number, unless it is a deletion or was compacted."""
+    """Return the packed version with this number, or None if it is a tombstone or was compacted."""
     packed = versions.get(number)
     return packed if packed is not None and numbers_of(packed)[4] else None

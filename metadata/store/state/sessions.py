@@ -1,12 +1,12 @@
-"""Sessions of clients, so that retried writes are applied once.
+"""This module keeps clients' sessions, so that a retried write is applied only once.
 
-A client opens a session and numbers its writes from 1. Answers are kept until a later write of the
-session acknowledges them. When there are too many sessions, or their answers need too much memory,
-the least recently used ones expire. Retries in an expired session are refused, because it is
-unknown whether the write was applied.
+A client opens a session, and numbers its writes from 1. Each answer is kept until a later write of
+the session acknowledges it. When there are too many sessions, or their answers need too much
+memory, the least recently used sessions expire. A retry in an expired session is refused, because
+it is unknown whether the write was applied.
 
-From feature level 2 on, only its client knows the id of a session: it is a hash of a number that
-the client has drawn. The counted ids of level 1 then take no new writes.
+From feature level 2 on, a session's id is a hash of a random number that the client has chosen, so
+other clients cannot guess it. The sequential ids of level 1 then accept no new writes.
 """
 
 from __future__ import annotations
@@ -19,40 +19,42 @@ from metadata.store.errors import InvalidRequest, SessionExpired
 from metadata.store.state.results import RangeRows
 
 RANDOM_IDS: Final = 1 << 62
-"""Random ids are at least this, and below twice as much."""
+"""Random session ids are at least this, and less than twice this. Smaller ids are sequential."""
 SESSIONS_MAX: Final = 10_000
 KEPT_BYTES_MAX: Final = 64 * 1024 * 1024
 ANSWER_BYTES_MAX: Final = 256 * 1024
-"""A larger answer is not kept: its own session expires, instead of many others."""
+"""A larger answer is not kept. Its own session expires, so that it does not evict many others."""
 ITEM_BYTES: Final = 64
-"""Approximate overhead of a value beside its bytes."""
+"""Each value in an answer is assumed to take this much memory in addition to its bytes."""
 
 Answer = Sequence[Any]
-"""The answers of `machine`: plain data, with the large field last."""
+"""An answer to a write is plain data, `[revision, error, value]`. Only its last field can be
+large."""
 
 
 class SessionTable:
-    """The table of sessions, as part of the replicated state."""
+    """This holds the open sessions and their stored answers, as part of the replicated state."""
 
     __slots__ = ("_last", "_open", "_owners", "bytes_kept")
 
     def __init__(self) -> None:
         self._last = 0
-        """The number of sessions so far."""
+        """This counts the sessions that were ever opened."""
         self._open: dict[int, tuple[int, dict[int, Answer]]] = {}
-        """Sessions by id, the least recently used first: the lowest unacknowledged number, and the
-        answers from there on."""
+        """This has the sessions by id, the least recently used first. Each is its lowest
+        unacknowledged write number, and the answers from that number on."""
         self._owners: dict[int, str] = {}
-        """The users of the sessions that have one."""
+        """This has the user who opened each session, for sessions that have one."""
         self.bytes_kept = 0
-        """Memory of all answers."""
+        """All stored answers take about this much memory."""
 
     def __len__(self) -> int:
         return len(self._open)
 
     def open(self, drawn: int | None = None, owner: str = "") -> int:
-        """Open a session and return its id, which is random with `drawn`. The least recently used
-        one may expire."""
+        """Open a session, and return its id. The id is derived from the client's random number
+        `drawn`, or is sequential without one. If the table is full, the least recently used session
+        expires."""
         if len(self._open) >= SESSIONS_MAX:
             self._end(next(iter(self._open)))
         self._last += 1
@@ -65,13 +67,14 @@ class SessionTable:
         return session
 
     def check_owner(self, session: int, user: str) -> None:
-        """Raises SessionExpired unless this user has opened the session."""
+        """Raise SessionExpired unless this user has opened the session."""
         if self._owners.get(session) != user:
             raise SessionExpired(f"user {user!r} has no such session")
 
     def retired(self, session: int, number: int) -> Answer:
-        """The answer to a write that was applied before its session was retired. Raises
-        SessionExpired for all others."""
+        """Answer a write in a session of feature level 1, after the store has left that level.
+        Return the stored answer if the write was applied before, and raise SessionExpired
+        otherwise."""
         known, answers = self._open.get(session, (number + 1, {}))
         if number not in answers:
             raise SessionExpired(
@@ -80,8 +83,16 @@ class SessionTable:
         return answers[number]
 
     def once(self, session: int, number: int, arrived: int, apply: Callable[[], Answer]) -> Answer:
-        """The result of `apply`, which is only called for the first attempt of a write. Answers
-        below `arrived` are dropped. Raises SessionExpired.
+        """Return the answer to a write, and call `apply` only for its first attempt.
+
+        The client has received the answers below `arrived`, so they are dropped first. Then:
+
+        | Case                               | Result                                        |
+        |------------------------------------|-----------------------------------------------|
+        | the session is unknown             | SessionExpired                                |
+        | the answer was dropped already     | InvalidRequest: this is a late duplicate      |
+        | the answer is stored               | that answer, without applying the write again |
+        | otherwise                          | the result of `apply`, which is stored        |
         """
         try:
             known, answers = self._open.pop(session)
@@ -121,14 +132,14 @@ class SessionTable:
         self.bytes_kept -= sum(map(size, answers.values()))
 
     def answer(self, session: int, number: int) -> Answer | None:
-        """The stored answer to a write, or None."""
+        """Return the stored answer to a write, or None."""
         return self._open.get(session, (0, {}))[1].get(number)
 
     # --- as a whole
 
     def captured(self) -> tuple[list[Any], list[tuple[int, int, Answer]]]:
-        """For a snapshot: the last id and all sessions; and all answers, with session and
-        number."""
+        """Return the table for a snapshot: the count and list of sessions, and all answers with
+        their session and number."""
         owners = self._owners
         sessions = [
             (session, known, owners[session]) if session in owners else (session, known)
@@ -153,12 +164,14 @@ class SessionTable:
 
 
 def _random_id(drawn: int, count: int) -> int:
-    """With the count, a repeated request never opens a session again that has expired."""
+    """Derive a session's id from the client's random number. `count` is mixed in, so a repeated
+    request never reopens a session that has expired."""
     return RANDOM_IDS + int.from_bytes(sha256(b"%d %d" % (drawn, count)).digest()) % RANDOM_IDS
 
 
 def size(answer: Answer) -> int:
-    """Approximate memory of an answer; the same on every member."""
+    """Estimate the memory of an answer. The result is the same on every member, so all expire the
+    same sessions."""
     return ITEM_BYTES if answer[-1] is None else ITEM_BYTES + _deep(answer[-1])
 
 

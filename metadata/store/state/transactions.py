@@ -1,13 +1,11 @@
-"""Applies reads, writes and transactions to a keyspace.
+"""This module applies reads, writes and transactions to a keyspace.
 
 Answers are plain data:
 
     Range   [rows, more, count]        Put  the previous row or None
     Delete  [count, previous rows]     Txn  [succeeded, answers]
 
-Rows are a list; or `results.RangeRows`, if they are too large for a session to keep them.
-
-`perform` refuses before it changes anything.
+Rows are a list, or a `results.RangeRows` if they are too large for a session to keep.
 """
 
 from __future__ import annotations
@@ -38,16 +36,19 @@ from metadata.store.state.rows import FIELDS, LEASE, VALUE, Row, deleted
 from metadata.store.state.sessions import ANSWER_BYTES_MAX, ITEM_BYTES
 
 ROW_BYTES: Final = (FIELDS + 1) * ITEM_BYTES
-"""What `sessions.size` counts for a row beside its key and value."""
+"""`sessions.size` counts this many bytes for a row, in addition to its key and value."""
 
 
 def perform(keys: Keyspace, operation: Operation) -> Any:
-    """Apply one of the four operations, as one revision if it has changes. Raises Refused."""
+    """Apply a Range, Put, Delete or Txn, and return its answer. All its changes share one revision.
+    Raises Refused before anything is changed."""
     if type(operation) is Put and not any(operation[2:]):  # most writes have no options
         keys.operations.puts += 1
         keys.put(operation.key, operation.value, 0)
         keys.commit()
         return None
+    # There is no rollback. So first choose all branches, then check every chosen operation, and
+    # only then change keys, when nothing can be refused any more.
     branches: dict[int, bool] = {}
     if type(operation) is Txn:
         _choose(keys, operation, branches)
@@ -130,7 +131,7 @@ def _listed(rows: RangeRows) -> RangeRows | list[Row]:
 
 
 def visited(keys: Keyspace, operation: Operation | Compare) -> int:
-    """The number of keys in the ranges of an operation."""
+    """Count the keys in all ranges of an operation, including both branches of a transaction."""
     if type(operation) is Txn:
         parts = (*operation.conditions, *operation.then, *operation.otherwise)
         return sum([visited(keys, each) for each in parts])
@@ -140,7 +141,8 @@ def visited(keys: Keyspace, operation: Operation | Compare) -> int:
 
 
 def read(keys: Keyspace, wanted: Range) -> list[Any]:
-    """The answer to a range whose revision can be read, at once."""
+    """Read a range without a pause, and return `[rows, more, count]`. Its revision must be
+    readable."""
     if is_plain_key(wanted):
         packed = keys.packed(wanted.key)
         if packed is None or len(packed) < ANSWER_BYTES_MAX:
@@ -151,7 +153,7 @@ def read(keys: Keyspace, wanted: Range) -> list[Any]:
 
 
 def is_plain_key(wanted: Range) -> bool:
-    """Whether it reads one key, without options. Most reads do."""
+    """Return whether the read is for one key, without options. Most reads are."""
     return wanted.end is None and not (
         wanted.revision
         or wanted.keys_only
@@ -162,7 +164,8 @@ def is_plain_key(wanted: Range) -> bool:
 
 
 def holds(keys: Keyspace, condition: Compare) -> bool:
-    """Whether the condition is true. A missing key has 0 in all fields, but no value."""
+    """Return whether a transaction's condition is true. A missing key has 0 in all numeric fields,
+    and fails every condition on its value."""
     field = condition.field
     batches: list[Batch]
     if condition.end is None:

@@ -1,6 +1,7 @@
-"""Restores a machine from a user's file, whose checksum only shows that it is as it was written.
+"""This module restores and validates a state from a user's file, whose checksum only proves that
+the file is as it was written.
 
-Members trust their own snapshots and their leader's, and spare this work.
+Members trust their own snapshots and their leader's, and skip this validation.
 """
 
 from __future__ import annotations
@@ -20,10 +21,12 @@ from raftlog.types import ZERO_POSITION, Buffer
 from raftlog.untrusted_cbor import decode_plain
 
 _WRONG_SHAPE: Final = (TypeError, LookupError, AttributeError, ArithmeticError, StructError)
-"""What the machine raises for plain data that it did not write."""
+"""The state machine raises these exceptions when it is given data of a shape that it never
+writes."""
 _MANY: Final = 2**31
 _COUNTER: Final = Int(0, 2**63 - 2**40)
-"""It leaves space for a restore, and for the life of the new store."""
+"""This bound on counters leaves room for the jump of a restore, and for the life of the new
+store."""
 _HEAD: Final = tuple_of(
     revision=_COUNTER, session=_COUNTER, auth=BOOL, auth_revision=_COUNTER, changes=_COUNTER
 )
@@ -37,7 +40,8 @@ _GRANT: Final = tuple_of(
 
 
 def restored(snapshot: bytes | None, entries: Iterable[Buffer] = ()) -> StoreMachine:
-    """The state after a snapshot, if any, and these entries. Raises ValueError."""
+    """Load a snapshot, if any, apply the entries, and return the validated state. Raises
+    ValueError."""
     machine = StoreMachine()
     try:
         if snapshot is not None:
@@ -56,7 +60,7 @@ def restored(snapshot: bytes | None, entries: Iterable[Buffer] = ()) -> StoreMac
 
 
 def _check(machine: StoreMachine) -> None:
-    """Check all that a new store takes over."""
+    """Validate everything that a restored store takes over from this state."""
     keys, auth = machine.keys, machine.auth
     (session, _), _ = machine.sessions.captured()
     _HEAD.unpack([keys.revision, session, auth.enabled, auth.revision, auth.changes])

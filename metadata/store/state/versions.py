@@ -1,4 +1,5 @@
-"""All packed versions, numbered in the order of their writes; in tuples, as `index` explains."""
+"""This module keeps all packed versions of keys, numbered in the order of their writes. They are
+stored in short tuples, for the reasons that `index` gives."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ CHUNK_MAX: Final = 56
 
 
 class Versions:
-    """Packed versions by number, starting from 1."""
+    """This finds the packed versions of keys by their numbers, which start at 1."""
 
     __slots__ = ("_chunks", "_firsts", "_frozen", "_numbers", "_tail", "_tail_first", "next")
 
@@ -22,11 +23,11 @@ class Versions:
         self.next = 1
         self._chunks: list[Batch] = []
         self._numbers: list[Sequence[int]] = []
-        """Those of each chunk's versions."""
+        """This has the numbers of each chunk's versions."""
         self._firsts = array("Q")
-        """The lowest number that belongs to each chunk."""
+        """This has the lowest number that belongs to each chunk."""
         self._tail: list[bytes] = []
-        """The newest versions, without gaps, until they become a chunk."""
+        """The newest versions collect here, without gaps, until they become a chunk."""
         self._tail_first = 1
         self._frozen: Versions | None = None
 
@@ -44,7 +45,8 @@ class Versions:
         self._tail, self._tail_first, self._frozen = [], self.next, None
 
     def get(self, number: int) -> bytes | None:
-        """The version with a number below `next`; None if it was removed, or `number` is 0."""
+        """Return the version with a number below `next`, or None if it was removed or `number` is
+        0."""
         if number >= self._tail_first:
             return self._tail[number - self._tail_first]
         chunk = bisect_right(self._firsts, number) - 1
@@ -55,7 +57,8 @@ class Versions:
         return self._chunks[chunk][at] if at < len(numbers) and numbers[at] == number else None
 
     def between(self, start: int, stop: int) -> list[Batch]:
-        """The versions from number `start` to before `stop`, as they are now."""
+        """Return the versions with numbers from `start` to before `stop`. Later changes do not
+        affect the result."""
         tail = self._tail_first
         if start >= tail:
             return [tuple(self._tail[start - tail : stop - tail])]
@@ -69,7 +72,7 @@ class Versions:
         return found
 
     def remove(self, numbers: list[int]) -> list[bytes]:
-        """Remove the versions with these sorted numbers; returns those that still existed."""
+        """Remove the versions with these sorted numbers, and return those that still existed."""
         if numbers and numbers[-1] >= self._tail_first:
             self._seal()
         self._frozen, removed, end = None, list[bytes](), len(numbers)
@@ -102,7 +105,8 @@ class Versions:
             del chunks[right], numbers[right], self._firsts[right]
 
     def frozen(self) -> Versions:
-        """A copy to read from, which keeps the present versions when they are removed here."""
+        """Return a read-only copy, which keeps the current versions even if they are removed
+        here."""
         if self._frozen is None:
             copy = self._frozen = Versions()
             copy._chunks, copy._numbers = self._chunks[:], self._numbers[:]
@@ -114,8 +118,8 @@ class Versions:
         return self._frozen
 
     def release(self) -> Iterator[int]:
-        """Free everything; yields what each step counts towards the quota. These versions cannot
-        be used any more."""
+        """Free all versions in steps, and yield how many bytes of the quota each step frees. This
+        object cannot be used afterwards."""
         self._frozen = None
         while self._chunks:
             del self._numbers[-1]
