@@ -93,7 +93,7 @@ class Held(Generic[T_co]):
 
     else:
         proclaim: Callable[[Key], None]
-        """Of a leadership: as `Leadership.proclaim`."""
+        """Change the value of an elected leader, as `Leadership.proclaim` does."""
 
         def __getattr__(self, name: str) -> Any:
             return getattr(self.it, name)

@@ -26,8 +26,8 @@ class _SingleUse:
     def _use(self) -> Any:
         if self._is_used:
             raise RuntimeError(
-                f"the result of {self._name}(...) serves one `with`, and was used before: "
-                f"call {self._name}(...) again for each"
+                f"the result of {self._name}(...) can only be entered once, and was used before: "
+                f"call {self._name}(...) again for each `with`"
             )
         self._is_used = True
         return self._inner

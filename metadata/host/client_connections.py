@@ -302,7 +302,7 @@ class StoreGuests:
                 with trio.fail_after(HELLO_S):
                     guest = await self._admit(sock, hello)
             except (PeerFault, OSError, trio.TooSlowError) as error:
-                reason = str(error) or "no proof in time"
+                reason = str(error) or "it did not prove the secret in time"
                 self.complaints.warning("client refused", peer=peer, reason=reason)
                 return
 

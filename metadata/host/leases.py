@@ -59,7 +59,7 @@ class Lease:
         self._clock = trio.lowlevel.current_clock()
         self._until = inf
         self._has_lock_ended = False
-        self._loss = f"lease {self.id} of {ttl} s was not kept alive in time, and may be over"
+        self._loss = f"lease {self.id} of {ttl} s was not kept alive in time, and may have expired"
 
     def __int__(self) -> int:
         return self.id

@@ -87,7 +87,10 @@ class Protection:
         is_shared = self.peer_secret == self.secret
         self.alternate_peer_secret = peer_secret or (secret if is_shared else "")
         if (secret and not self.secret) or (peer_secret and not self.peer_secret):
-            raise Misconfigured("an alternate secret needs the secret that it stands beside")
+            raise Misconfigured(
+                "an alternate secret needs a main one: give secret with alternate_secret, and "
+                "peer_secret with alternate_peer_secret"
+            )
 
     @classmethod
     def of_broker(cls, secret: str, context: TlsContext | None) -> Protection:

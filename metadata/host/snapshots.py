@@ -129,7 +129,7 @@ def restore(file: str | os.PathLike[str], directory: str | os.PathLike[str], add
     if directory.is_dir():
         _check_empty(OsFileSystem(directory), str(directory))
     elif directory.exists():
-        raise Misconfigured(f"{directory} exists, and is no directory: {_RULE}")
+        raise Misconfigured(f"{directory} exists, and is not a directory: {_RULE}")
     state = b"".join(_read(Path(file)).snapshot())
     if directory.exists():
         with DirectoryLock(directory):

@@ -237,7 +237,7 @@ class Store(AuthMethods):
         that is older than `max_age` seconds.
         """
         if (seconds := arguments.number("max_age", max_age)) <= 0:
-            raise InvalidRequest(f"max_age is a number of seconds above 0, not {seconds}")
+            raise InvalidRequest(f"max_age must be more than 0 seconds, not {seconds}")
         return view_of(self, Range(*_readable(*span(None, as_bytes(prefix), None, None))), seconds)
 
     # --- leases, locks and elections
@@ -530,7 +530,7 @@ def _in_ms(max_age: float) -> int | None:
     if type(max_age) is int and not max_age:
         return 0
     if (seconds := arguments.number("max_age", max_age)) < 0:
-        raise InvalidRequest(f"max_age is a number of seconds from 0 on, not {seconds}")
+        raise InvalidRequest(f"max_age must be 0 or more seconds, not {seconds}")
     return None if seconds > arguments.SECONDS_MAX else int(seconds * 1000)
 
 

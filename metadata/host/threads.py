@@ -163,7 +163,7 @@ class StoreThread:
                 (nursery or self._nursery).start_soon(run)
             except RuntimeError:  # that nursery is closed
                 if future.set_running_or_notify_cancel():
-                    future.set_exception(self.closed("it was closed"))
+                    future.set_exception(self.closed("the store or its block was closed"))
 
         if not self.soon(begin):
             raise self.closed("the store was closed")
@@ -270,7 +270,9 @@ class HeldBlock:
 
     def _not_entered(self, ended: Future[None]) -> None:
         if not self.entered.done():
-            self.entered.set_exception(self._thread.closed("it was closed before it was entered"))
+            self.entered.set_exception(
+                self._thread.closed("the store was closed before the `with` block was entered")
+            )
 
     def leave(self) -> Future[None]:
         """Leave the block, even while it is still being entered. The returned future has the

@@ -303,8 +303,8 @@ def checked(fields: Any) -> Operation:
     operation = _checked(fields, 0, OPERATIONS_MAX)
     if type(operation) is Txn:
         if _parts(operation) > PARTS_MAX:
-            most = f"{PARTS_MAX} parts, with nested ones"
-            raise TooManyOperations(f"a transaction of more than {most}")
+            most = f"{PARTS_MAX} parts, including nested ones"
+            raise TooManyOperations(f"a transaction has more than {most}: split it")
         _changed(operation)
     return operation
 
@@ -366,7 +366,9 @@ def _checked_txn(fields: list[Any], nested: int, remaining: int) -> Txn:
         raise InvalidRequest("a transaction is three lists: conditions, then, otherwise")
     remaining -= max(map(len, fields))
     if remaining < 0:
-        raise TooManyOperations(f"a transaction of more than {OPERATIONS_MAX} operations")
+        raise TooManyOperations(
+            f"a transaction has more than {OPERATIONS_MAX} operations: split it"
+        )
     conditions = tuple([_checked_condition(condition) for condition in fields[0]])
     then, otherwise = (
         tuple([_checked(each, nested + 1, remaining) for each in part]) for part in fields[1:]
@@ -382,7 +384,9 @@ def _parts(txn: Txn) -> int:
 def _checked_condition(fields: Any) -> Compare:
     condition: Compare = _unpack(_CONDITION, fields, "condition")
     if type(condition.operand) is not (bytes if condition.field == VALUE else int):
-        raise InvalidRequest(f"a condition compares with {type(condition.operand).__name__}")
+        raise InvalidRequest(
+            f"a condition cannot compare its field with {type(condition.operand).__name__}"
+        )
     if type(condition.operand) is int and not -(2**63) <= condition.operand < 2**63:
         raise InvalidRequest("a condition compares with a number of more than 64 bits")
     return condition
@@ -417,7 +421,8 @@ def _changed_by_all(branch: Sequence[Operation]) -> tuple[list[bytes], list[Dele
         for delete in deletes:
             if _covered(puts, delete) > _covered(own, delete):
                 raise DuplicateKey(
-                    f"a transaction puts what it deletes, at or after key {shown(delete.key)}"
+                    f"a transaction puts a key that it also deletes, at or after "
+                    f"{shown(delete.key)}"
                 )
     return puts, list(chain.from_iterable([deletes for _, deletes in changed]))
 

@@ -559,7 +559,7 @@ class StoreService:
 
 def _left(left: Any) -> RpcAnswer:
     if left is None:
-        return RpcAnswer(error=UNAVAILABLE, message="no member leads")
+        return RpcAnswer(error=UNAVAILABLE, message="the store has no leader that responds")
     return RpcAnswer(left)
 
 

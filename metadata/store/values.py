@@ -188,7 +188,9 @@ class Field:
         operand = as_bytes(other) if isinstance(other, str) else other
         wanted = bytes if self._field == rows.VALUE else int
         if not isinstance(operand, wanted):
-            raise TypeError(f"this is compared with {wanted.__name__}, not with {other!r}")
+            raise TypeError(
+                f"this field can only be compared with {wanted.__name__}, not with {other!r}"
+            )
         return Compare(self._key, None, self._field, relation, operand)
 
 

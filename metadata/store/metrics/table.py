@@ -43,8 +43,10 @@ PEERS: Final = _section(
         "Whether the peer is connected and was heard from recently.",
     ),
     Metric("etcd_network_peer_round_trip_time_seconds", _H, ("To",), "Round trips of heartbeats."),
-    Metric("etcd_network_peer_sent_bytes_total", _C, ("To",), "Bytes of frames for the peer."),
-    Metric("etcd_network_peer_received_bytes_total", _C, ("From",), "Bytes of frames from it."),
+    Metric("etcd_network_peer_sent_bytes_total", _C, ("To",), "Bytes sent to the peer."),
+    Metric(
+        "etcd_network_peer_received_bytes_total", _C, ("From",), "Bytes received from the peer."
+    ),
     Metric(
         "etcd_network_peer_sent_failures_total",
         _C,
@@ -54,8 +56,10 @@ PEERS: Final = _section(
 )
 CALLS: Final = _section(
     "Calls of etcd's API",
-    Metric("grpc_server_started_total", _C, _METHOD, "Calls begun, by gRPC or JSON."),
-    Metric("grpc_server_handled_total", _C, ("grpc_code", *_METHOD), "Calls ended."),
+    Metric("grpc_server_started_total", _C, _METHOD, "Calls started, over gRPC or JSON."),
+    Metric(
+        "grpc_server_handled_total", _C, ("grpc_code", *_METHOD), "Calls completed, by status code."
+    ),
     Metric("grpc_server_handling_seconds", _H, _METHOD, "Time of a call, for methods in use."),
     ("etcd_network_client_grpc_received_bytes_total", _C, "Bytes of gRPC's requests."),
     ("etcd_network_client_grpc_sent_bytes_total", _C, "Bytes of gRPC's responses."),
@@ -65,9 +69,13 @@ DATA: Final = _section(
     "Keys, watches and leases",
     ("etcd_server_quota_backend_bytes", _G, "The store's size quota."),
     ("etcd_mvcc_db_total_size_in_bytes", _G, "Bytes that count towards the quota."),
-    ("etcd_mvcc_db_total_size_in_use_in_bytes", _G, "The same: there is nothing to defragment."),
-    ("etcd_debugging_mvcc_keys_total", _G, "Keys."),
-    ("etcd_debugging_mvcc_current_revision", _G, "The revision."),
+    (
+        "etcd_mvcc_db_total_size_in_use_in_bytes",
+        _G,
+        "Equal to the total size, because the store needs no defragmentation.",
+    ),
+    ("etcd_debugging_mvcc_keys_total", _G, "Number of keys in the store."),
+    ("etcd_debugging_mvcc_current_revision", _G, "The store's current revision."),
     ("etcd_debugging_mvcc_compact_revision", _G, "The revision of the last compaction."),
     ("etcd_mvcc_range_total", _C, "Reads of keys and ranges on this member."),
     ("etcd_mvcc_put_total", _C, "Puts applied."),
@@ -78,7 +86,7 @@ DATA: Final = _section(
     ("etcd_debugging_lease_revoked_total", _C, "Leases revoked or expired."),
     ("etcd_debugging_server_lease_expired_total", _C, "Leases that expired while this member led."),
     ("etcd_debugging_auth_revision", _G, "The revision of users and roles."),
-    ("quorate_store_leases", _G, "Leases."),
+    ("quorate_store_leases", _G, "Number of leases in the store."),
     ("quorate_store_feature_level", _G, "The store's feature level."),
 )
 SECTIONS: Final = (CONSENSUS, PEERS, CALLS, DATA)

@@ -124,7 +124,8 @@ def refuse_if_large(size: int) -> None:
     """Raise TooLarge if an operation's encoded size exceeds REQUEST_BYTES_MAX."""
     if size > REQUEST_BYTES_MAX:
         raise TooLarge(
-            f"a request of {size} bytes; {REQUEST_BYTES_MAX} are the most", REQUEST_BYTES_MAX
+            f"a request of {size} bytes exceeds the limit of {REQUEST_BYTES_MAX} bytes",
+            REQUEST_BYTES_MAX,
         )
 
 
