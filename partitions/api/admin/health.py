@@ -83,7 +83,7 @@ def _health(services: AdminServices, shown: TopicFilter) -> schema.DescribeHealt
 
 
 def _remove_details(health: schema.DescribeHealthResponse) -> None:
-    more = "details take the permission DESCRIBE_CONFIGS on the cluster"
+    more = "details require the permission DESCRIBE_CONFIGS on the cluster"
     health.warnings = [each for each in health.warnings if HealthCause(each.cause) in OF_LAYOUT]
     if health.faults:
         text = f"an unexpected exception was contained; {more}"

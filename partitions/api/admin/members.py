@@ -67,7 +67,7 @@ def unregister_controller(
 ) -> wire.unregister_controller.UnregisterControllerResponse:
     """Refuse UnregisterController, because voters are registered only as brokers."""
     services.access.require(context, Operation.ALTER, CLUSTER)
-    text = "there are no controllers beside the brokers: see `quorate broker remove`"
+    text = "this cluster has no separate controllers: use `quorate broker remove`"
     raise KafkaError(ErrorCode.CONTROLLER_ID_NOT_REGISTERED, text)
 
 

@@ -71,7 +71,8 @@ def _check(
         if len(part.replicas) != present:
             raise KafkaError(
                 ErrorCode.INVALID_REPLICATION_FACTOR,
-                f"the partition has {present} replicas, and the request forbids to change that",
+                f"the partition has {present} replicas, and allow_replication_factor_change is "
+                "false",
             )
 
 

@@ -84,7 +84,9 @@ def read_folders(
     before `gather` completes."""
     store = _object_store(services, context)
     if folder and not (is_key(folder) and "/" not in folder):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "name a cluster's folder, or none")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, "folder must be empty, or the name of one cluster's folder"
+        )
     body = _Folders(error_code=ErrorCode.REQUEST_TIMED_OUT.value, error_message=_LATE)
     gather.expect()
     store.folders(folder, guarded(context, partial(_listed, gather, body, folder)))
@@ -102,7 +104,7 @@ def read_manifests(
     store, numbers = _object_store(services, context), request.partitions
     is_topic = re.fullmatch(TOPIC_FOLDER, request.folder)
     if not is_topic or not 0 < len(numbers) <= PARTITIONS_MAX or min(numbers) < 0:
-        text = f"name a topic's folder, with 1 to {PARTITIONS_MAX} partitions"
+        text = f"the request must name a topic's folder, and 1 to {PARTITIONS_MAX} partitions"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     body = _Stored(error_code=ErrorCode.REQUEST_TIMED_OUT.value, error_message=_LATE)
     unread = set(numbers)
@@ -130,7 +132,7 @@ def _listed(
     if isinstance(names, ObjectStoreError):
         fail(body, ErrorCode.KAFKA_STORAGE_ERROR, str(names))
     elif len(names) > FOLDERS_MAX:
-        text = f"there are more than {FOLDERS_MAX} folders: name that of the topic"
+        text = f"there are more than {FOLDERS_MAX} folders to list: specify the topic's folder"
         fail(body, ErrorCode.POLICY_VIOLATION, text)
     else:
         body.folders = tuple([name for name in names if not folder or name != OWNER_FOLDER])
@@ -216,7 +218,10 @@ def resume(
     topic, number = request.topic, request.partition
     services.access.require(context, Operation.DELETE, topic_resource(topic))
     if not services.configs.resume_tiering(topic, number, request.stop_id):
-        text = f"partition {number} has another leader now, or other objects: look again"
+        text = (
+            f"the leader or the stored objects of {topic}-{number} have changed since its tiering "
+            "was described: look again with `quorate topic resume --dry-run`"
+        )
         raise KafkaError(ErrorCode.INVALID_CONFIG, text)
     services.access.audit.changed(context, [(f"stored:{topic} {number}", ErrorCode.NONE.name)])
     return resume_tiering.ResumeTieringResponse()

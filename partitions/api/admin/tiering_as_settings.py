@@ -87,7 +87,10 @@ def resume(
     of its stop."""
     services.access.require(context, Operation.DELETE, topic_resource(topic))
     if validate_only or not all(_NUMBER.fullmatch(number) for number, _ in stops):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "name partitions, and do not only validate")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST,
+            "to resume tiering, each name must be a partition number, and validate_only false",
+        )
     for number, stop_id in stops:
         request = resume_tiering.ResumeTieringRequest(
             topic=topic, partition=int(number), stop_id=stop_id

@@ -149,7 +149,7 @@ def delete(
 ) -> Answer[delete_topics.DeleteTopicsResponse]:
     """Delete topics by name, or from version 6 by name or id."""
     if not services.settings.delete_topics:
-        text = "delete.topic.enable is false: no topic is deleted"
+        text = "topics cannot be deleted, because delete.topic.enable is false"
         raise KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, text)
     times = Counter(_deletions(request))
     image, items = services.image(), RequestItems[delete_topics.DeletableTopicResult]()

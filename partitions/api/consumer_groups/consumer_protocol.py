@@ -81,7 +81,7 @@ def _check(
         if not name.isascii():  # no topic has such a name, and it would take more bytes
             raise KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, "subscribed_topic_names: not ASCII")
     if request.server_assignor is not None and request.server_assignor not in assignors:
-        text = f"server_assignor: this broker has {', '.join(assignors)}"
+        text = f"server_assignor is unknown: this broker has {', '.join(assignors)}"
         raise KafkaError(ErrorCode.UNSUPPORTED_ASSIGNOR, text)
 
 

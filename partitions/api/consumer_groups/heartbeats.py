@@ -59,7 +59,7 @@ def member_faults(
         "instance_id: empty": request.instance_id == "",
         "rack_id: empty": request.rack_id == "",
         "member_epoch: less than -2": epoch < LEAVES_FOR_NOW,
-        "instance_id: only static members can leave for now": request.instance_id is None
+        "instance_id: only static members can leave temporarily": request.instance_id is None
         and epoch == LEAVES_FOR_NOW,
         "rebalance_timeout_ms: missing": epoch == JOINS and request.rebalance_timeout == -1,
     }

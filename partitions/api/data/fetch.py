@@ -65,7 +65,9 @@ def handle(
 def _check(services: DataServices, request: schema.FetchRequest) -> None:
     replica_state = request.replica_state
     if request.replica_id >= 0 or (replica_state is not None and replica_state.replica_id >= 0):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "replica_id: brokers do not fetch this way")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, "replica_id must be -1: only consumers may use Fetch"
+        )
     if not 0 <= request.isolation_level <= READ_COMMITTED:
         raise KafkaError(ErrorCode.INVALID_REQUEST, "isolation_level is neither 0 nor 1")
     asked = sum(len(topic.partitions) for topic in request.topics)

@@ -139,7 +139,7 @@ class FetchSessions:
             message = f"session epoch {request.session_epoch}, expected {session.epoch}"
             raise KafkaError(ErrorCode.INVALID_FETCH_SESSION_EPOCH, message)
         if session.by_id != (context.api_version >= TOPIC_ID_VERSION):
-            message = "a session has either names or ids of topics"
+            message = "a fetch session cannot switch between topic names and topic ids"
             raise KafkaError(ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR, message)
         session.epoch = 1 if session.epoch == EPOCH_MAX else session.epoch + 1
         session.used_us = context.received_us

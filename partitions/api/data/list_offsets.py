@@ -142,7 +142,7 @@ class _Listing(Gather[wire.list_offsets.ListOffsetsResponse]):
         self._waiting = 0
         knows = context.api_version >= NOT_AVAILABLE_VERSION
         code = ErrorCode.OFFSET_NOT_AVAILABLE if knows else ErrorCode.LEADER_NOT_AVAILABLE
-        late = KafkaError(code, "the search is long: ask again")
+        late = KafkaError(code, "the search for the offset has not finished in time: try again")
         self._response = refuse_list_offsets(context, request, late)
         times = _times(request.topics)
         for wanted, topic in zip(request.topics, self._response.topics, strict=True):

@@ -124,7 +124,7 @@ class SchemaChecks:
             return False
         size = len(batch) + _BATCH_BYTES + _RECORD_BYTES * sum(map(len, uses.values()))
         if self._waiting_bytes and self._waiting_bytes + size > WAITING_BYTES_MAX:
-            raise _unknown("too many batches wait for that")
+            raise _unknown("too many batches are already waiting for a lookup")
         self._waiting_bytes += size
         waiting = _Waiting(topic.name, bytearray(batch), size, uses, go_on)
         waiting.refused = {use: numbers for use, numbers in uses.items() if not use.schema}

@@ -129,7 +129,7 @@ class _Parser:
                 items[-1] = Repetition(items[-1], *_counts(repeat))
             repeated = repeat is not None
         if len(self._groups) > 1:
-            raise ValueError("a group has no end")
+            raise ValueError("a group lacks its closing parenthesis")
         return self._groups[0].node()
 
     def _take(self, expected: re.Pattern[str]) -> re.Match[str] | None:
@@ -171,7 +171,7 @@ class _Parser:
             group.alternatives.append([])
         elif self._skip(")"):
             if len(self._groups) == 1:
-                raise ValueError("a group has no beginning")
+                raise ValueError("a closing parenthesis has no opening one")
             self._groups.pop()
             self._groups[-1].alternatives[-1].append(group.node())
         elif found := self._take(_OPEN):
@@ -192,7 +192,7 @@ class _Parser:
         negated, members, first = self._skip("^"), _NONE, True
         while first or not self._skip("]"):
             if self._at == len(self._text):
-                raise ValueError("a class has no end")
+                raise ValueError("a character class lacks its closing bracket")
             members |= self._class_member()
             first = False
         return self._alphabet - members if negated else members

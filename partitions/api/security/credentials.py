@@ -80,7 +80,7 @@ def _checked(number: int, salt: bytes, *keys: bytes) -> ScramMechanism:
         )
     if not 0 < len(salt) <= SALT_BYTES_MAX:
         raise KafkaError(
-            ErrorCode.UNACCEPTABLE_CREDENTIAL, f"the salt has 1 to {SALT_BYTES_MAX} bytes"
+            ErrorCode.UNACCEPTABLE_CREDENTIAL, f"the salt must have 1 to {SALT_BYTES_MAX} bytes"
         )
     return mechanism
 

@@ -30,7 +30,9 @@ def handle(services: SecurityServices, context: RequestContext, request: _Reques
     if context.principal == ANONYMOUS:
         text = "delegation tokens are for clients that have authenticated"
         raise KafkaError(ErrorCode.DELEGATION_TOKEN_REQUEST_NOT_ALLOWED, text)
-    raise KafkaError(ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED, "there are no delegation tokens")
+    raise KafkaError(
+        ErrorCode.DELEGATION_TOKEN_AUTH_DISABLED, "delegation tokens are not supported"
+    )
 
 
 def refuse_create(

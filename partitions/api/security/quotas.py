@@ -121,7 +121,7 @@ def _filter(components: Iterable[describing.ComponentData]) -> dict[int, str | N
         if kind not in (EXACT, DEFAULT, ANY):
             raise _invalid(f"match_type {kind} is none of exact (0), default (1) and any (2)")
         if (kind == EXACT) != bool(match):
-            raise _invalid("match: a name is required for match_type 0, and only there")
+            raise _invalid("match: match_type 0 requires a name, and the other types take none")
         wanted[at] = {EXACT: match, DEFAULT: "", ANY: None}[kind]
     address = ENTITY_TYPES["ip"]
     if address in wanted and len(wanted) > 1:

@@ -88,7 +88,7 @@ def check_member(services: ShareServices, context: RequestContext, request: _Req
         code = ErrorCode.INVALID_REQUEST if group_id is None else ErrorCode.INVALID_GROUP_ID
         raise KafkaError(code, "group_id: empty")
     if not member_id or len(member_id) > MEMBER_ID_CHARACTERS_MAX:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "member_id: 1 to 36 characters")
+        raise KafkaError(ErrorCode.INVALID_REQUEST, "member_id must have 1 to 36 characters")
     partitions = [
         (topic.topic_id, part.partition_index)
         for topic in request.topics
@@ -149,7 +149,9 @@ def _acknowledgements(batches: Iterable[_Batch], renews: bool) -> list[Acknowled
             text = "acknowledgement_batches: empty, not in order, or without types"
             raise KafkaError(ErrorCode.INVALID_REQUEST, text)
         if AcknowledgeType.RENEW in batch.acknowledge_types and not renews:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "type 4 needs is_renew_ack")
+            raise KafkaError(
+                ErrorCode.INVALID_REQUEST, "acknowledge type 4 (RENEW) needs is_renew_ack"
+            )
         after = batch.last_offset + 1
         found.append(
             Acknowledgement(batch.first_offset, batch.last_offset, batch.acknowledge_types)

@@ -87,7 +87,10 @@ def handle(
 def _check(services: ShareServices, request: _Request) -> None:
     asked = sum(len(topic.partitions) for topic in request.topics)
     if asked > services.settings.fetch_partitions_max:
-        text = f"{asked} partitions; {services.settings.fetch_partitions_max} at most"
+        text = (
+            f"{asked} partitions in one ShareFetch; "
+            f"{services.settings.fetch_partitions_max} at most"
+        )
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     limits = request.max_wait, request.min_bytes, request.max_bytes, request.max_records
     if request.is_renew_ack and any(limits):

@@ -286,7 +286,9 @@ def alter(
     coordinator = find_coordinator(services, context, group_id, Operation.READ)
     _check_empty(coordinator, group_id)
     if sum(len(topic.partitions) for topic in request.topics) > PARTITIONS_MAX:
-        raise KafkaError(ErrorCode.INVALID_REQUEST, f"{PARTITIONS_MAX} partitions at most")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, f"one request may alter {PARTITIONS_MAX} partitions at most"
+        )
     answers = [_not_altered(wanted) for wanted in request.topics]
     change = _Change[altering.AlterShareGroupOffsetsResponse](services, context, group_id)
 

@@ -66,7 +66,7 @@ class ShareSessions:
         broker has `sessions_max` already."""
         self._remove(name)
         if len(self._sessions) >= sessions_max:
-            text = f"{sessions_max} members of share groups read from this broker"
+            text = f"this broker is at its limit of {sessions_max} (group.share.max.share.sessions)"
             raise KafkaError(ErrorCode.SHARE_SESSION_LIMIT_REACHED, text)
         session = self._sessions[name] = ShareSession(name, connection)
         self._of_connection.setdefault(connection, {})[name] = None

@@ -27,7 +27,10 @@ _Request = (
 def handle(services: ShareServices, context: RequestContext, request: _Request) -> NoReturn:
     """Refuse the request, even if the client has a broker's permission (CLUSTER_ACTION)."""
     services.access.require(context, Operation.CLUSTER_ACTION, CLUSTER)
-    raise KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, "only for brokers")
+    raise KafkaError(
+        ErrorCode.CLUSTER_AUTHORIZATION_FAILED,
+        "clients may not access the state of share groups directly",
+    )
 
 
 def refuse(context: RequestContext, request: _Request, error: KafkaError) -> wire.Response:

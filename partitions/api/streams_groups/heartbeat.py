@@ -93,7 +93,7 @@ def _topology(asked: beats.Topology) -> Topology:
     parts = [_subtopology(part) for part in asked.subtopologies]
     topology = Topology(asked.epoch, tuple(sorted(parts)))
     if any(part.source_patterns for part in parts):
-        text = "source_topic_regex: these groups have no regular expressions"
+        text = "source_topic_regex: streams groups do not support regular expressions"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     for name in sorted(topology.topics):
         if name in INTERNAL_TOPICS:

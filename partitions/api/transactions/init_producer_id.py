@@ -65,7 +65,9 @@ def handle(
         services.access.require(context, Operation.IDEMPOTENT_WRITE, CLUSTER)
     expected = Producer(request.producer_id, request.producer_epoch)
     if (expected.id < 0) != (expected.epoch < 0):
-        raise KafkaError(ErrorCode.INVALID_REQUEST, "producer_id and producer_epoch do not match")
+        raise KafkaError(
+            ErrorCode.INVALID_REQUEST, "producer_id and producer_epoch: give both or neither"
+        )
     if name is None:
         services.controller.allocate_producer_id(guarded(context, allocation.allocated))
         return allocation

@@ -100,7 +100,9 @@ class DelayRequest:
     def _check(self) -> None:
         self.state.check_current()
         if self._answer.done:
-            raise KafkaError(ErrorCode.REQUEST_TIMED_OUT, "nobody waits for the answer any more")
+            raise KafkaError(
+                ErrorCode.REQUEST_TIMED_OUT, "the request has timed out or was cancelled"
+            )
 
     async def read(self, read: Callable[[], T]) -> T:
         """Call `read`, and repeat the call until it returns without having to wait for the disk."""
@@ -130,8 +132,8 @@ class DelayRequest:
             if reactor.now_us() >= due_us:
                 raise KafkaError(
                     ErrorCode.REQUEST_TIMED_OUT,
-                    f"{left} of the records are on their way, and the target has not said whether "
-                    "it has them: ask again later",
+                    f"{left} of the records are on their way, and the target topic has not "
+                    "confirmed or refused them yet: try again later",
                 )
             await self.pause(_LOOK_AGAIN_US)
 
