@@ -1,4 +1,4 @@
-"""Addresses as people write them."""
+"""Parses the addresses that users type: `host:port`, or a host with a default port."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _PROTOCOL: Final = re.compile(r"^(plaintext|ssl|sasl_plaintext|sasl_ssl)://", re
 
 
 def parse_address(text: str, port: int) -> Address:
-    """`host:port`, or a host alone, which has `port`. Raises InvalidAddress."""
+    """Parse `host:port`, or a bare host, which gets the default `port`. Raises InvalidAddress."""
     if not text.isdecimal():
         with suppress(InvalidAddress):
             return Address(*split(f"{text}:{port}"))
@@ -24,8 +24,11 @@ def parse_address(text: str, port: int) -> Address:
 
 
 def parse_addresses(text: str, port: int) -> tuple[Address, ...]:
-    """Addresses between commas or spaces. Those of brokers may begin with a security protocol, as
-    listeners do: see `protocols_in`. Raises InvalidAddress."""
+    """Parse a list of addresses separated by commas or spaces. Raises InvalidAddress.
+
+    If `port` is Kafka's, an address may begin with a security protocol, as in SSL://host:9093. That
+    prefix is dropped here; `protocols_in` returns it.
+    """
     parts = _parts(text)
     if not parts:
         raise InvalidAddress("no address given; expected host:port")
@@ -35,7 +38,7 @@ def parse_addresses(text: str, port: int) -> tuple[Address, ...]:
 
 
 def protocols_in(text: str) -> set[str]:
-    """The security protocols before addresses, as in SSL://host:9093."""
+    """Return the security protocols that prefix the addresses, such as SSL in SSL://host:9093."""
     return {found[1].upper() for part in _parts(text) if (found := _PROTOCOL.match(part))}
 
 

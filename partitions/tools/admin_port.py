@@ -21,11 +21,11 @@ if TYPE_CHECKING:
 
 BODY_BYTES_MAX = 64 * 1024 * 1024
 _MORE_MAX = 1024 * 1024
-"""For the head, and for the sizes of chunks."""
+"""A response may have this many bytes beyond its body, for headers and chunk sizes."""
 
 
 class AdminPortRequest(NamedTuple):
-    """What to send. The path is percent-encoded."""
+    """An HTTP request to send. The caller must have percent-encoded the path."""
 
     method: str
     path: str
@@ -34,21 +34,22 @@ class AdminPortRequest(NamedTuple):
 
 
 class AdminPortResponse(NamedTuple):
-    """A response of any status: that of /readyz has the reasons why a broker is not ready."""
+    """An HTTP response. An error status is returned too, because the body of a failed /readyz says
+    why the broker is not ready."""
 
     status_line: str
     body: bytes
     is_whole: bool
-    """False if the body is too long, or if it has not the length that was announced."""
+    """This is False if the body exceeds the size limit, or does not have its announced length."""
 
     @property
     def status(self) -> int:
-        """The number in the status line."""
+        """Return the HTTP status code."""
         return int(self.status_line.split()[1])
 
 
 class _Input(io.RawIOBase):
-    """What a socket receives until a deadline, and up to a limit."""
+    """Reads from a socket, and raises once a deadline has passed or a byte limit is exceeded."""
 
     def __init__(self, connection: socket.socket, deadline: float, bytes_max: int) -> None:
         self._bytes_left = bytes_max
@@ -79,7 +80,7 @@ def get(
     accept: str = "*/*",
     bytes_max: int = BODY_BYTES_MAX,
 ) -> AdminPortResponse:
-    """Request a page, as `ask` does."""
+    """Send a GET request for `path` over a new connection; see `ask` for the deadline."""
     request = AdminPortRequest("GET", path, {"Accept": accept})
     return ask(connection, address, request, deadline, bytes_max=bytes_max)
 
@@ -92,9 +93,10 @@ def ask(
     *,
     bytes_max: int = BODY_BYTES_MAX,
 ) -> AdminPortResponse:
-    """Send a request over a new connection to `address` (host:port), which has a time-out.
+    """Send one HTTP request over `connection`, a new socket to `address` (host:port) that has a
+    timeout set.
 
-    Raises OSError; TimeoutError after `deadline`, which is of the monotonic clock, in seconds.
+    Raises OSError, or TimeoutError after `deadline`, which is in seconds of the monotonic clock.
     """
     try:
         client = HTTPConnection(address)
@@ -113,7 +115,7 @@ def ask(
 
 
 def address_of(text: object) -> Address | None:
-    """`host:port`, with or without `http://` before and a path behind; None for anything else."""
+    """Parse `host:port`, ignoring a leading `http://` and a path. Return None if it is invalid."""
     if not isinstance(text, str):
         return None
     try:

@@ -1,8 +1,8 @@
-"""Where a command or `read_table` connects, and how: the one place that decides it.
+"""Decides which cluster a command or `read_table` connects to, and with which client settings.
 
 An address that is given as an argument wins. Otherwise the environment, the client file and the
-profile have to agree, and the default counts only if none of them names an address. Settings are
-those of the profile, then of the client file, then of `-X`.
+profile have to agree, and the default is used only if none of them names an address. The client
+file's settings override the profile's, and `-X` overrides both.
 """
 
 from __future__ import annotations
@@ -36,11 +36,13 @@ _ALTERNATIVES: Final = (
     ("ssl.keystore.location", "ssl.certificate.location", "ssl.certificate.pem"),
     ("ssl.keystore.location", "ssl.key.location", "ssl.key.pem"),
 )
-"""Ways to give one thing. A later one replaces an earlier one."""
+"""The settings of each tuple are alternative ways to supply one CA, certificate or key. If a later
+source sets one of them, `merged` drops all of that tuple from the earlier sources."""
 
 
 class ClusterChoice(NamedTuple):
-    """The arguments with which a user names a cluster. None leaves one to the environment."""
+    """The options with which a user selects a cluster. For an option that is None, the environment
+    decides."""
 
     bootstrap: str | None = None
     registry: str | None = None
@@ -50,18 +52,20 @@ class ClusterChoice(NamedTuple):
 
 
 class CommandDestination(NamedTuple):
-    """A cluster or a store."""
+    """The addresses and settings with which a command connects to a cluster or to a key-value
+    store."""
 
     addresses: tuple[Address, ...]
     origin: str
-    """What names the addresses; empty for an argument."""
+    """This names the source of the addresses, such as a profile. It is empty for an argument."""
     settings: dict[str, str]
-    """A Kafka client's settings, without addresses; for a store, the variables of its profile."""
+    """For a cluster, these are the Kafka client settings without the addresses. For a key-value
+    store, they are the profile's QUORATE_META variables."""
     warnings: tuple[str, ...] = ()
     registry: RegistrySettings = RegistrySettings()
 
     def target(self, timeout_s: float) -> Target:
-        """This cluster for operations, whose requests get `timeout_s`."""
+        """Return the `Target` that operations need, with `timeout_s` as the request timeout."""
         return Target(self.addresses, timeout_s, tuple(self.settings.items()), self.registry)
 
     def __str__(self) -> str:
@@ -70,14 +74,15 @@ class CommandDestination(NamedTuple):
 
 
 class _Named(NamedTuple):
-    """Addresses as one place has them."""
+    """An unparsed list of addresses, with the name of its source, such as a profile or a
+    variable."""
 
     origin: str
     text: str
 
 
 def cluster_of(choice: ClusterChoice) -> CommandDestination:
-    """The cluster that these arguments mean. Raises Failed and InvalidFile."""
+    """Resolve the user's options to one cluster. Raises Failed and InvalidFile."""
     named, layers, profile, is_chosen = _places(choice)
     if not named and is_chosen:
         raise _usage(f"{layers[0].origin} has no address of a cluster: give --bootstrap")
@@ -86,7 +91,8 @@ def cluster_of(choice: ClusterChoice) -> CommandDestination:
 
 
 def registry_of(choice: ClusterChoice) -> CommandDestination:
-    """For a command that only asks a schema registry: it has settings, but no addresses."""
+    """Resolve the options of a command that only uses a schema registry. The result has client
+    settings and the registry's settings, but no broker addresses."""
     named, layers, profile, _ = _places(choice)
     found = _cluster([], layers, profile, "")
     return found._replace(addresses=(), registry=_registry(choice, named, layers))
@@ -95,8 +101,11 @@ def registry_of(choice: ClusterChoice) -> CommandDestination:
 def _registry(
     choice: ClusterChoice, clusters: list[_Named], layers: list[ClientSettings]
 ) -> RegistrySettings:
-    """The default is only that of a cluster at the default address: ids mean other schemas in
-    another cluster's registry."""
+    """Collect the schema registry's URLs and settings from all sources.
+
+    The default URL is allowed only if the cluster is at the default address too, because the same
+    schema id means another schema in another cluster's registry.
+    """
     settings = registries.taken_from(merged([each.settings for each in layers]))
     named = [(each.origin, each.settings.get(registries.URL, "")) for each in layers[::-1]]
     named.append((registries.VARIABLE, os.environ.get(registries.VARIABLE, "")))
@@ -117,7 +126,8 @@ def _registry(
 def _places(
     choice: ClusterChoice,
 ) -> tuple[list[_Named], list[ClientSettings], profiles.Profile | None, bool]:
-    """Who names the cluster, the layers of settings, the profile, and whether that was named."""
+    """Return the sources of broker addresses, the layers of settings (lowest precedence first), the
+    profile, and whether the user chose that profile explicitly."""
     typed = typed_settings(choice.client_settings)
     file = choice.client_config or os.environ.get(CLIENT_CONFIG_VARIABLE)
     layers = [_of_file(file)] if file else []
@@ -141,8 +151,8 @@ def _places(
 def other_cluster(
     addresses: str | None, profile_name: str | None, file: Path | None, option: str
 ) -> CommandDestination:
-    """A second cluster of a command, whose addresses `option` gives. The environment and the
-    current profile describe the first one, so they do not count."""
+    """Resolve a command's second cluster, whose addresses are given with the option `option`. The
+    environment and the current profile are ignored, because they describe the first cluster."""
     profile = None if profile_name in (None, profiles.NONE) else profiles.load(profile_name or "")
     layers = [_of_profile(profile)] if profile is not None else []
     layers += [_of_file(file)] if file else []
@@ -169,7 +179,7 @@ def _cluster(
 
 
 def store_of(addresses: Sequence[str], profile_name: str | None) -> CommandDestination:
-    """The key-value store that these arguments mean. Raises Failed and InvalidFile."""
+    """Resolve the user's options to one key-value store. Raises Failed and InvalidFile."""
     profile, is_chosen = _profile(profile_name, implied=True)
     variables = {} if profile is None else profile.meta
     origin = "" if profile is None else f"profile {profile.name}"
@@ -186,13 +196,13 @@ def store_of(addresses: Sequence[str], profile_name: str | None) -> CommandDesti
 
 
 def has_profile() -> bool:
-    """Whether commands without options use a profile."""
+    """Return whether a command without options would use a profile."""
     return (os.environ.get(PROFILE_VARIABLE) or profiles.current()) not in (None, profiles.NONE)
 
 
 def is_preset() -> bool:
-    """Whether the environment may send commands without options to another cluster than the
-    default."""
+    """Return whether an environment variable may point a command without options at a cluster other
+    than the default."""
     return any(map(os.environ.get, (BOOTSTRAP_VARIABLE, CLIENT_CONFIG_VARIABLE)))
 
 
@@ -207,7 +217,7 @@ def typed_settings(given: Sequence[tuple[str, str]]) -> ClientSettings | None:
 
 
 def merged(layers: Sequence[dict[str, str]]) -> dict[str, str]:
-    """The settings of all; a later one wins."""
+    """Merge layers of client settings. A later layer overrides an earlier one."""
     found: dict[str, str] = {}
     for layer in layers:
         replaced = {name for some in _ALTERNATIVES if layer.keys() & some for name in some}
@@ -220,7 +230,8 @@ def _usage(message: str) -> Failed:
 
 
 def _profile(given: str | None, *, implied: bool) -> tuple[profiles.Profile | None, bool]:
-    """The profile, and whether it was named. `implied`: else the current one counts."""
+    """Return the profile to use, and whether an option or QUORATE_PROFILE has named it. If neither
+    has, `implied` falls back to the current profile."""
     chosen = (os.environ.get(PROFILE_VARIABLE) or None) if given is None else given
     name = profiles.current() if chosen is None and implied else chosen
     if name is None or name == profiles.NONE:
@@ -244,7 +255,8 @@ def _of_profile(profile: profiles.Profile) -> ClientSettings:
 
 
 def _agreed(named: list[_Named], port: int, option: str) -> tuple[tuple[Address, ...], str]:
-    """The addresses that all places name, and the first of these places."""
+    """Return the addresses that all sources have in common, and the name of the first source.
+    Raises Invalid if the sources share no address."""
     if not named:
         return (Address("127.0.0.1", port),), "the default"
     lists = []
@@ -266,7 +278,8 @@ def _compared(address: Address) -> tuple[str, int]:
 
 
 def _check_protocol(named: list[_Named], settings: dict[str, str]) -> None:
-    """Kafka's clients ignore a protocol before an address; it must not seem to turn TLS on."""
+    """Reject an address such as SSL://host while TLS is off. Kafka clients ignore the prefix, so
+    the user would wrongly believe that the connection is encrypted."""
     protocol = settings.get("security.protocol", "PLAINTEXT").upper()
     for origin, text in named:
         for wanted in sorted(protocols_in(text)):

@@ -1,7 +1,7 @@
-"""Why an operation has failed. The type says what kind of failure it is.
+"""The exceptions that operations raise, with one class for each kind of failure.
 
-Operations raise these, and do not know who has asked. A command turns one into a line and an exit
-code (`cli.exits`), and the console into a page with a status.
+Operations do not know who has called them. A command turns the exception into a message and an exit
+code (`cli.exits`), and the console into a page with an HTTP status.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from typing import ClassVar, Final, Self
 
 
 class Failed(Exception):
-    """An operation has failed, and none of the subclasses says why.
+    """An operation has failed. This base class is raised when no subclass fits the cause.
 
     `reason` says in one line what is wrong, and with which thing. `advice` says what to do at a
-    terminal, so pages leave it out.
+    terminal, so the console's pages leave it out.
     """
 
     kind: ClassVar[str] = "failed"
-    """The value of `error_kind` in JSON; scripts may rely on it."""
+    """JSON output has this value as `error_kind`. Scripts may rely on it."""
 
     def __init__(self, reason: str, advice: str = "") -> None:
         super().__init__(reason)
@@ -29,7 +29,7 @@ class Failed(Exception):
 
     @property
     def message(self) -> str:
-        """The reason and the advice, in one line."""
+        """Return the reason and the advice in one line."""
         return f"{self.reason}; {self.advice}" if self.advice else self.reason
 
     def adding(self, remark: str) -> Self:
@@ -52,30 +52,30 @@ class SettingsRefused(Invalid):
 
 
 class AuthenticationFailed(Failed):
-    """The server wants other credentials, or other settings of TLS."""
+    """The server has rejected the client's credentials or TLS settings."""
 
     kind = "login_failed"
 
 
 class Denied(Failed):
-    """The user lacks a permission. That says nothing about whether the thing exists."""
+    """The user lacks a permission. This does not reveal whether the resource exists."""
 
     kind = "denied"
 
 
 class NotFound(Failed):
-    """The server has said that the thing does not exist. Absence from a list does not prove that,
-    because brokers list only what the user may describe."""
+    """The server has reported that a resource does not exist. Absence from a list does not prove
+    that, because brokers list only what the user may describe."""
 
     kind = "not_found"
 
 
 class BadReference(NotFound):
-    """A partition or a profile does not exist, which counts as a wrong argument."""
+    """An argument names a partition or a profile that does not exist, which is a usage error."""
 
 
 class AlreadyExists(Failed):
-    """The thing that was to be created exists."""
+    """The resource that was to be created already exists."""
 
     kind = "already_exists"
 
@@ -99,19 +99,20 @@ class TimedOut(Failed):
 
 
 class PreconditionFailed(Failed):
-    """Something on this machine is in the way, and trying again does not help."""
+    """A condition on this machine, such as a missing package, prevents the operation. A retry does
+    not help."""
 
     kind = "precondition"
 
 
 class Differs(Failed):
-    """A copy is complete, but something is not as in its source."""
+    """A copy has finished, but the result differs from its source."""
 
     kind = "differs"
 
 
 class Terminated(Failed):
-    """The process has got SIGTERM."""
+    """The process has received SIGTERM."""
 
     kind = "terminated"
 
@@ -135,13 +136,13 @@ _KINDS: Final = (
 
 
 def common_type(failures: Sequence[Failed]) -> type[Failed]:
-    """The type that stands for several failures: `Failed` unless all are of one kind."""
+    """Return the error class that all `failures` share, or `Failed` if their kinds differ."""
     kinds = {each.kind for each in failures}
     return next((each for each in _KINDS if {each.kind} == kinds), Failed)
 
 
 def error_fields(failure: Failed | None) -> dict[str, str | None]:
-    """The fields with which JSON reports a failure, of a command or of one of its items."""
+    """Return the JSON fields `error` and `error_kind` for a failure. Both are None on success."""
     if failure is None:
         return {"error": None, "error_kind": None}
     return {"error": failure.message, "error_kind": failure.kind}

@@ -1,4 +1,4 @@
-"""Says which packages of an extra are missing, without importing any."""
+"""Finds the missing packages of an optional extra, such as `console`, without importing them."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ TABLES: Final = {
 
 
 def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:
-    """A sentence, unless all are installed. `packages` has their names by those of modules."""
+    """Return a message that says which packages `what` still needs, or None if all are installed.
+    `packages` maps module names to the names on PyPI."""
     absent = [package for module, package in packages.items() if not _is_installed(module)]
     if not absent:
         return None
@@ -34,7 +35,7 @@ def missing(what: str, extra: str, packages: Mapping[str, str]) -> str | None:
 
 
 def require(what: str, extra: str, packages: Mapping[str, str]) -> None:
-    """Raises PreconditionFailed with the sentence of `missing`."""
+    """Raise PreconditionFailed, with a `pip install` line, if a package of the extra is missing."""
     if sentence := missing(what, extra, packages):
         raise PreconditionFailed(sentence)
 
@@ -42,5 +43,6 @@ def require(what: str, extra: str, packages: Mapping[str, str]) -> None:
 def _is_installed(module: str) -> bool:
     try:
         return find_spec(module) is not None
+    # For a dotted name, `find_spec` raises if the parent package is missing.
     except ModuleNotFoundError:  # its parent
         return False

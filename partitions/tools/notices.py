@@ -1,7 +1,7 @@
-"""What operations have to tell while they run: warnings, progress and long waits.
+"""Passes warnings, progress and reports of long waits from a running operation to its program.
 
-The program that runs them chooses one callback with `send_to`, as it would configure logging. The
-commands print each notice on stderr. Without a callback, notices are dropped.
+The program chooses one callback with `send_to`, as it would configure logging. The commands print
+each notice on stderr. Without a callback, notices are dropped.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 SILENT_S = 2.0
-"""Longest wait without a message to the user."""
+"""A wait that takes longer than this many seconds is reported to the user."""
 PROGRESS_S = 5.0
 
 _callback: Callable[[str], object] | None = None
@@ -29,7 +29,7 @@ def send_to(callback: Callable[[str], object] | None, *, waits: bool = True) -> 
 
 
 def note(text: str) -> None:
-    """Give one line to the callback."""
+    """Pass one line of text to the callback that `send_to` has set, if any."""
     if _callback is not None:
         _callback(text)
 
@@ -57,7 +57,8 @@ class ProgressReporter:
         self._last = 0
 
     def look(self, count: int, more: str = "") -> None:
-        """Call it often; it reports nothing while the count does not change."""
+        """Report `count` and its rate, if the interval has passed and the count has changed. Call
+        this as often as you like."""
         now = time.monotonic()
         if now - self._said < self._every_s or count == self._last:
             return

@@ -1,4 +1,4 @@
-"""The cluster that an operation uses, and the time that its requests get."""
+"""Defines `Target`: the cluster that an operation uses, and the timeout of its requests."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ PROFILE_VARIABLE: Final = "QUORATE_PROFILE"
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """The cluster that a command uses, and the time limit of requests."""
+    """The bootstrap addresses, request timeout and client settings that an operation uses."""
 
     bootstrap: tuple[Address, ...]
     timeout_s: float
@@ -30,15 +30,17 @@ class Target:
 
     @property
     def servers(self) -> str:
-        """The addresses as Kafka clients write them."""
+        """Return the addresses as a value for `bootstrap.servers`."""
         return ",".join(map(str, self.bootstrap))
 
     def without(self, *names: str) -> Target:
-        """The same without these client settings, so that the command's own values count."""
+        """Return a copy without the named client settings, so that the command's own values
+        apply."""
         rest = tuple([each for each in self.client_settings if each[0] not in names])
         return replace(self, client_settings=rest)
 
 
 def step_s(usual_s: float, timeout_s: float) -> float:
-    """The time for a step that gets `usual_s` with the default `--timeout`: it grows with that."""
+    """Return the timeout of one step, which is `usual_s` at the default `--timeout`. It grows in
+    proportion to a larger `timeout_s`, and never exceeds `timeout_s`."""
     return min(timeout_s, usual_s * max(1.0, timeout_s / DEFAULT_TIMEOUT_S))

@@ -30,7 +30,7 @@ def run_in_background(call: Callable[[], Value], check: Callable[[], object]) ->
 
 
 def started(call: Callable[[], Value]) -> Future[Value]:
-    """Run `call` on a thread for which the end of the process does not wait."""
+    """Start `call` on a daemon thread, which does not delay the exit, and return its future."""
     from concurrent.futures import Future
 
     future: Future[Value] = Future()

@@ -1,4 +1,4 @@
-"""Numbers, sizes and times as pages and commands show them."""
+"""Formats numbers, sizes and times for the output of commands and the console's pages."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ _TIMES: Final = (("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 100
 
 
 def number(value: float | None) -> str:
-    """With commas between the thousands."""
+    """Format a number with commas between the thousands, and None as a dash."""
     if value is None:
         return UNKNOWN
     return f"{value:,}" if isinstance(value, int) else f"{value:,.1f}".removesuffix(".0")
 
 
 def size(count: float | None) -> str:
-    """Of bytes."""
+    """Format a number of bytes in binary units, such as `1.5 MiB`, and None as a dash."""
     if count is None:
         return UNKNOWN
     power = min(max(0, int(abs(count)).bit_length() - 1) // 10, len(_SIZES) - 1)
@@ -26,7 +26,7 @@ def size(count: float | None) -> str:
 
 
 def duration(ms: float | None) -> str:
-    """In the largest unit that fits."""
+    """Format milliseconds in the largest unit that fits, such as `2.5 min`, and None as a dash."""
     if ms is None:
         return UNKNOWN
     unit, length = next((each for each in _TIMES if abs(ms) >= each[1]), ("ms", 1))
@@ -34,7 +34,8 @@ def duration(ms: float | None) -> str:
 
 
 def moment(ms: int | None) -> str:
-    """In UTC. Producers choose their records' times, so it may be any number."""
+    """Format a Unix time in milliseconds as UTC, and None or a negative time as a dash. Producers
+    choose their records' timestamps, so one that is out of range is shown as a number."""
     if ms is None or ms < 0:
         return UNKNOWN
     try:
@@ -45,19 +46,20 @@ def moment(ms: int | None) -> str:
 
 
 def sentence(text: str) -> str:
-    """The message of a command or a broker, with a capital and a full stop."""
+    """Turn the message of a command or a broker into a sentence, with a capital and a full stop."""
     first = text.partition(" ")[0]
     text = text[0].upper() + text[1:] if first.isalpha() and first.islower() else text
     return text if text.endswith((".", "?", "!")) else f"{text}."
 
 
 def counted(count: int, noun: str) -> str:
-    """`1 broker`, `3 brokers`."""
+    """Return a count with its noun, such as `1 broker` or `3,000 brokers`."""
     return f"{count:,} {noun_for(count, noun)}"
 
 
 def noun_for(count: int, noun: str) -> str:
-    """The singular or the plural, for a number that scripts may read, and that is not grouped."""
+    """Return the singular or the plural of `noun`. Unlike `counted`, this lets the caller print the
+    number without commas, for scripts."""
     return noun if count == 1 else f"{noun}s"
 
 

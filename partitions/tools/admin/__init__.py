@@ -1,6 +1,13 @@
 """Admin operations on a cluster, over the Kafka protocol.
 
-`connecting` gives an operation its client (`partitions.client`), and gives errors their types.
-The other modules are operations by subject: coroutines that take this client, and also run in
-simulation. `broker_views` queries every broker, and `health` evaluates the answers.
+`connecting` gives an operation its client (`partitions.client`), and with `error_codes` turns the
+client's errors into subclasses of `Failed`. Operations are coroutines that take this client, so
+they also run in simulation. They are grouped by subject:
+
+- Topics: `topics`, `topic_partitions`, `configs`, `compaction`, `refused_records`, `subjects`,
+  `two_replicas`, `delays` (delay topics), and the folder `tiering`.
+- Groups: `groups`, `group_rows`, and the folder `queues`.
+- Brokers: `brokers`, `broker_metrics`, `log_dirs`, `draining`, and the folder `reassignments`.
+- The cluster: `cluster_description`, `quorum`, `voters`, `redundancy` and `store`. `broker_views`
+  queries every broker, and `health` evaluates the responses.
 """

@@ -1,4 +1,4 @@
-"""What brokers say on their admin ports."""
+"""Finds the brokers' HTTP admin ports, and reads their metrics."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ ANYWHERE = ("", "0.0.0.0", "::")
 
 
 class MetricsEndpoint(NamedTuple):
-    """Where a broker's metrics are."""
+    """The address of a broker's admin port, with the settings in which it was found."""
 
     address: Address | None
-    """None: it has no admin.listener."""
+    """This is None if the broker has no `admin.listener`."""
     settings: Mapping[str, str]
-    """All settings of the broker, by name."""
+    """This maps the names of all the broker's settings to their values."""
 
 
 async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, MetricsEndpoint]:
-    """The admin port of each broker. Raises Failed."""
+    """Look up the admin port of each broker in its settings. Raises Failed."""
     found, there = {}, await cluster_description.brokers(client)
     for broker in sorted(brokers):
         rows = await describe(client, ConfigOwner(BROKER, str(broker)))
@@ -43,7 +43,7 @@ async def admin_ports(client: Client, brokers: Iterable[int]) -> dict[int, Metri
 
 
 def samples(port: Address, limit_s: float, tls: ssl.SSLContext | None) -> list[MetricSample]:
-    """The metrics of a broker. Raises OSError."""
+    """Fetch and parse a broker's /metrics page within `limit_s` seconds. Raises OSError."""
     page = get(port, "/metrics", time.monotonic() + limit_s, tls).body
     return [sample for family in families(page) for sample in family.samples()]
 
@@ -55,7 +55,7 @@ def get(
     tls: ssl.SSLContext | None,
     bytes_max: int = BODY_BYTES_MAX,
 ) -> AdminPortResponse:
-    """As `admin_port.get`. With `tls`, HTTPS is tried if the port has no HTTP."""
+    """Request a page from an admin port. If plain HTTP fails and `tls` is given, try HTTPS."""
     try:
         with dial(port, left_s(deadline)) as plain:
             return admin_port.get(plain, str(port), path, deadline, bytes_max=bytes_max)

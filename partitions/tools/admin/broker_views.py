@@ -32,13 +32,15 @@ from partitions.tools.target import step_s
 
 T = TypeVar("T")
 ASK_S = 3.0
-"""Time limit of a response."""
+"""Each broker gets this many seconds to respond, at the default `--timeout`."""
 ROUNDS_MAX = 3
-"""Rounds of discovery: the bootstrap brokers, those they list, and those these list."""
+"""Discovery queries the bootstrap brokers, the brokers that they list, and then any further brokers
+that the second round lists."""
 TELLS_LAG = 8
-"""Releases that support this feature level say which replicas are behind, at any level."""
+"""A broker that supports this feature level reports lagging replicas, whatever the cluster's
+current level is."""
 TELLS_OUTAGES = 9
-"""Those that support this one also say what they would refuse their clients."""
+"""A broker that supports this feature level reports which client requests it would refuse."""
 VOTERS, DRAINING = "controller.quorum.voters", "broker.drain.enable"
 
 
@@ -51,38 +53,40 @@ class BrokerView:
     brokers: dict[int, Address]
     topics: tuple[wire.metadata.MetadataResponseTopic, ...]
     voters: tuple[int, ...] | None
-    """Node ids of the voters; None if unknown."""
+    """These are the node ids of the metadata quorum's voters, or None if they are unknown."""
     draining: bool | None = None
-    """Whether the broker is being drained; None if unknown."""
+    """This says whether the broker is being drained, or is None if that is unknown."""
     levels: Levels | None = None
-    """The cluster's feature level; None if unknown."""
+    """This has the cluster's feature level and the broker's highest, or is None if unknown."""
     store: BrokerStoreView | None = None
-    """The embedded store; None if the broker has nothing to do with one."""
+    """This is the broker's view of the embedded key-value store, or None if it has no part in
+    one."""
     tiering_problem: str = ""
-    """What fails between the broker and the object store."""
+    """This describes the broker's trouble with the object store, and is empty if there is none."""
     faults: tuple[str, ...] = ()
-    """A sentence for each place at which the broker has lately contained an exception."""
+    """Each sentence names a location where the broker has lately caught an unexpected exception."""
     lagging: tuple[LaggingGroup, ...] | None = None
-    """The groups that it leads and that have replicas which are not in sync; None if unknown."""
+    """These Raft groups are led by the broker and have lagging replicas. None means unknown."""
     racks: Mapping[int, str] = field(default_factory=dict)
-    """The racks of the listed brokers that have one."""
+    """This maps node ids to racks, for the listed brokers that have a rack."""
     warnings: tuple[str, ...] = ()
-    """A sentence for each thing that the broker finds wrong while it still works."""
+    """Each sentence describes a problem that the broker reports although it still works."""
     is_denied: bool = False
     """The user may not describe the cluster, so the controller is unknown, and not missing."""
     node: int | None = None
-    """The broker that has responded, if it says so."""
+    """This is the id of the broker that has responded, or None if it does not report its id."""
     stores_nothing: bool = False
     outages: tuple[str, ...] = ()
-    """A sentence for each thing that the broker would refuse its clients."""
+    """Each sentence describes a kind of client request that the broker would refuse now."""
     degradations: tuple[str, ...] = ()
-    """A sentence for each thing that is missing although clients are served."""
+    """Each sentence describes something that is missing although clients are still served."""
     hidden_topics: int = 0
-    """The number of topics that the user may not describe."""
+    """This counts the topics that the user may not describe."""
     hidden: tuple[wire.metadata.MetadataResponsePartition, ...] = ()
-    """The partitions of these topics."""
+    """These are the partitions of the topics that the user may not describe."""
     registered: Mapping[int, Address] = field(default_factory=dict)
-    """All brokers, also fenced ones. They are only asked for to explain a silent address."""
+    """This has the addresses of all registered brokers, including fenced ones. It is filled only
+    when an address that no broker lists has failed to respond, to identify that address."""
 
 
 Found = Mapping[Address, BrokerView | ClientError]
@@ -125,14 +129,14 @@ async def ask_brokers(
 
 
 def require_view(found: Found) -> None:
-    """Fails if no broker has answered."""
+    """Raise Failed if no broker has responded."""
     errors = [answer for answer in found.values() if isinstance(answer, ClientError)]
     if len(errors) == len(found):
         raise connecting.nobody_responds(errors)
 
 
 async def view_of(client: Client, address: Address) -> BrokerView:
-    """One broker's view. What other Kafka servers do not tell is left unknown."""
+    """Query one broker for its view. Fields that other Kafka servers do not report stay unknown."""
     answer = await metadata(client, address)
     listed = {each.node_id: Address(each.host, each.port) for each in answer.brokers}
     racks = {each.node_id: each.rack for each in answer.brokers if each.rack}
@@ -168,7 +172,8 @@ async def view_of(client: Client, address: Address) -> BrokerView:
 
 
 async def _with_findings(client: Client, address: Address, view: BrokerView) -> BrokerView:
-    """Add what the broker finds wrong. Earlier releases tell a part of that as settings."""
+    """Add the problems that the broker reports about itself. Earlier releases lack DescribeHealth,
+    and report some of these problems as settings."""
     try:
         found = await health.describe(client, address)
     except ClientError as error:
@@ -214,7 +219,8 @@ def _as_in_metadata(
 
 
 def _raise_if_silent(error: ClientError) -> None:
-    """An error code, or a response that cannot be read, only leaves something unknown."""
+    """Re-raise `error` if the broker did not respond. An error code or a malformed response is
+    ignored, because it only leaves one field of the view unknown."""
     is_malformed = isinstance(error.__cause__, wire.MalformedFrame)
     if error.failure is not FailureStage.ERROR_CODE and not is_malformed:
         raise error
@@ -223,10 +229,12 @@ def _raise_if_silent(error: ClientError) -> None:
 async def _quorum(
     client: Client, address: Address, named: int
 ) -> tuple[int | None, tuple[int, ...] | None, bool]:
-    """The leader of the metadata quorum and its voters, as far as known, and whether the user may
-    not know them. The controller in a Metadata response (`named`) may be any broker that forwards
-    requests, so it is only used if the broker does not support DescribeQuorum. Without a
-    controller, there is no response in time."""
+    """Return the metadata quorum's leader, its voters, and whether the user was denied access.
+
+    The controller in a Metadata response (`named`) may be any broker that forwards requests, so it
+    is used only if the broker does not support DescribeQuorum. Without a controller, DescribeQuorum
+    times out, and leader and voters are None.
+    """
     try:
         found = await quorum.describe(client, address)
     except ClientError as error:
@@ -242,10 +250,11 @@ async def own_settings(
     listed: Iterable[int],
     keys: Sequence[str] = (VOTERS, DRAINING),
 ) -> dict[str, str]:
-    """The broker's values of these settings; empty if it does not tell them.
+    """Return the values of `keys` on the broker at `address`, or nothing if it does not report
+    them.
 
-    A broker only describes its own settings, but its id may be unknown: it may be listed under
-    another address than the one that was connected to, or not at all.
+    A broker describes only its own settings, and its id may be unknown: it may be listed under
+    another address, or not at all. So the request names every broker, and only one gets values.
     """
 
     async def of(nodes: Iterable[int]) -> dict[str, str]:

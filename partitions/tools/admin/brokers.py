@@ -1,4 +1,4 @@
-"""The list of the registered brokers."""
+"""Lists the registered brokers with their state and role, for `quorate broker list`."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from partitions.tools.target import step_s
 
 
 class BrokerRow(TypedDict):
-    """A broker in `broker list`."""
+    """One broker, as `quorate broker list` prints it."""
 
     id: int
     address: str
@@ -22,11 +22,11 @@ class BrokerRow(TypedDict):
     state: str
     role: str | None
     unknown: NotRequired[dict[str, str]]
-    """If `role` is None, this has the kind of the failure under that name."""
+    """If the role could not be determined, this maps "role" to the kind of the error."""
 
 
 async def listed(client: Client) -> list[BrokerRow]:
-    """A row for each broker, by id."""
+    """Return a row for each registered broker, sorted by id."""
     brokers = sorted((await describe(client)).brokers, key=lambda each: each.broker_id)
     limit_s = step_s(ASK_S, client.timeout_s)
     said = await ask(client, await client.locate(ANY), limit_s, quorum.describe)

@@ -1,4 +1,5 @@
-"""The brokers, topics and feature level of the cluster, as one broker knows them."""
+"""Requests the cluster's brokers, topics and feature level from one broker, and raises the
+level."""
 
 from __future__ import annotations
 
@@ -13,12 +14,12 @@ from partitions.tools.errors import ClusterUnavailable, Failed
 
 UPDATE_TIMEOUT_MS = 30_000
 FEATURES_VERSIONS = range(3, 4)
-"""Of ApiVersions."""
+"""The feature levels are requested with this version of ApiVersions, the first that has them."""
 
 
 async def metadata(client: Client, to: Destination = ANY) -> wire.metadata.MetadataResponse:
-    """The running brokers and all topics, without the leaders that the broker has only guessed:
-    those without an epoch."""
+    """Return the running brokers and all topics. A leader without an epoch is only the broker's
+    guess, so its partition is reported as leaderless."""
     response = await client.metadata(None, to)
     parts = [part for topic in response.topics for part in topic.partitions]
     guessed = [part for part in parts if part.leader_epoch < 0 <= part.leader_id]
@@ -31,20 +32,20 @@ async def metadata(client: Client, to: Destination = ANY) -> wire.metadata.Metad
 
 
 async def running(client: Client, to: Destination = ANY) -> frozenset[int]:
-    """The ids of the running brokers."""
+    """Return the ids of the running brokers."""
     return frozenset([broker.node_id for broker in (await client.metadata([], to)).brokers])
 
 
 async def describe(
     client: Client, to: Destination = ANY
 ) -> wire.describe_cluster.DescribeClusterResponse:
-    """The registered brokers, also fenced ones."""
+    """Request DescribeCluster for all registered brokers, including fenced ones."""
     request = wire.describe_cluster.DescribeClusterRequest(include_fenced_brokers=True)
     return await client.request(to, request)
 
 
 async def brokers(client: Client, to: Destination = ANY) -> dict[int, Address]:
-    """The addresses of all brokers, running or not, by node id."""
+    """Return the addresses of all registered brokers, running or not, by node id."""
     found = (await describe(client, to)).brokers
     return {each.broker_id: Address(each.host, each.port) for each in found}
 
@@ -57,7 +58,8 @@ class Levels(NamedTuple):
 
 
 async def levels(client: Client, to: Destination = ANY) -> Levels | None:
-    """None if the broker has no feature levels: it runs the first release, or is no quorate."""
+    """Return the cluster's feature level and the highest that the broker supports. Return None if
+    the broker has no feature levels, because it runs the first release or is not quorate."""
     request = wire.api_versions.ApiVersionsRequest(
         client_software_name="quorate-cli", client_software_version="1"
     )
@@ -70,7 +72,8 @@ async def levels(client: Client, to: Destination = ANY) -> Levels | None:
 
 
 async def _highest_of_all(client: Client) -> Levels:
-    """Fails if a broker that does not respond may support more than the others."""
+    """Return the cluster's feature level and the highest that any broker supports. Fail if there
+    seems nothing to raise, but an unresponsive broker might support more."""
     found = await levels(client)
     if found is None:
         raise Failed(
@@ -90,7 +93,8 @@ async def _highest_of_all(client: Client) -> Levels:
 
 
 async def raise_level(client: Client, *, validate_only: bool) -> Levels:
-    """Raise the level to the highest one that any broker supports; the levels before that."""
+    """Raise the feature level to the highest that any broker supports. Return the former level and
+    that highest one."""
     found = await _highest_of_all(client)
     update = wire.update_features.FeatureUpdateKey(
         feature=LEVEL_FEATURE, max_version_level=found.highest

@@ -1,4 +1,4 @@
-"""How far a topic's replicas are compacted."""
+"""Requests the compaction of a topic, and watches the progress of its replicas."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ from partitions.tools.notices import note
 
 LOOK_S = 0.5
 SETTLE_S = 2.0
-"""Until then, the reason of an earlier failure may still be there."""
+"""For this many seconds after a request, a replica's error may still be that of an earlier
+compaction, so it does not end the wait."""
 DISABLED = "log.cleaner.enable is false on this broker"
 NOT_RUNNING = "unknown: this broker is not running"
 PREFIX = "quorate_partition_"
@@ -30,11 +31,11 @@ _METRICS = (
     "uncleanable",
 )
 _Told = Sequence[wire.describe_compaction.CompactedReplica] | str
-"""A broker's replicas, or why it tells nothing."""
+"""A broker's result is either its replicas, or a message that says why they are unknown."""
 
 
 class CompactionRow(TypedDict):
-    """What `quorate topic compact` prints of a `ReplicaState`."""
+    """One replica, as `quorate topic compact` prints it."""
 
     topic: str
     partition: int
@@ -46,22 +47,23 @@ class CompactionRow(TypedDict):
 
 @dataclass
 class ReplicaState:
-    """The compaction of one replica."""
+    """The compaction state of one replica."""
 
     topic: str
     partition: int
     broker: int
     dirty_ratio: float | None = None
-    """Share of the bytes that were never compacted; None: unknown."""
+    """This is the fraction of the bytes that were never compacted, or None if it is unknown."""
     compacted: str | None = None
-    """When the last compaction ended, since the broker's start."""
+    """This is the ISO time at which the last compaction ended, or None if none has since the broker
+    started."""
     requested_ms: int = 0
-    """The last request that was carried out."""
+    """This is the timestamp of the last compaction request that the replica has completed."""
     error: str | None = None
-    """Why it cannot be compacted, or why nothing is known."""
+    """This says why the replica cannot be compacted, or why its state is unknown."""
 
     def take(self, told: wire.describe_compaction.CompactedReplica) -> None:
-        """Take over what the broker says."""
+        """Update this state from the broker's response."""
         self.dirty_ratio = round(told.dirty_ratio, 3)
         self.requested_ms, self.error = told.completed_time, told.failure
         if told.ended_time:
@@ -69,7 +71,7 @@ class ReplicaState:
             self.compacted = ended.isoformat(timespec="seconds")
 
     def row(self) -> CompactionRow:
-        """The columns of `quorate topic compact`."""
+        """Return the columns that `quorate topic compact` prints."""
         return {
             "topic": self.topic,
             "partition": self.partition,
@@ -81,7 +83,7 @@ class ReplicaState:
 
 
 class CompactionWatch:
-    """Asks the brokers of a topic's replicas."""
+    """Polls the brokers for the compaction state of a topic's replicas."""
 
     def __init__(
         self,
@@ -90,13 +92,13 @@ class CompactionWatch:
         replicas: Sequence[tuple[int, int]],
         tls: ssl.SSLContext | None,
     ) -> None:
-        """`replicas`: (partition, broker) of each. `tls` is for the admin ports of brokers of
-        earlier releases, which only tell this in their metrics."""
+        """`replicas` has a (partition, broker) pair for each replica. `tls` is used for the admin
+        ports of earlier releases, which report compaction only in their metrics."""
         self._client, self._topic, self._replicas, self._tls = client, topic, replicas, tls
         self._ports: dict[int, MetricsEndpoint] = {}
 
     async def look(self) -> list[ReplicaState]:
-        """The current state of every replica."""
+        """Query the brokers, and return the current state of every replica."""
         states = [ReplicaState(self._topic, *where) for where in self._replicas]
         running = await self._client.brokers()
         for broker in sorted({each.broker for each in states}):
@@ -153,10 +155,8 @@ class CompactionWatch:
         return list(told.values())
 
     async def wait(self, requested_ms: int, wait_s: float) -> list[ReplicaState]:
-        """Look until all replicas have carried out a request or failed, or `wait_s` have passed.
-
-        Progress is printed on stderr.
-        """
+        """Poll until every replica has completed the request of `requested_ms` or failed, or until
+        `wait_s` have passed. Progress goes to `notices`."""
         network = self._client.network
         began, told = network.now_s(), -1
         while True:
@@ -173,9 +173,10 @@ class CompactionWatch:
 
 
 async def request(client: Client, topic: str, states: Sequence[ReplicaState]) -> int:
-    """Ask all brokers to compact a topic; returns the time of the request.
+    """Request all brokers to compact a topic, and return the request's timestamp.
 
-    It is later than the last compaction, also if the clock here is late.
+    The timestamp is later than every completed request in `states`, even if the local clock is
+    behind.
     """
     owner = ConfigOwner(TOPIC, topic)
     policy = {row["name"]: row["value"] for row in await describe(client, owner)}["cleanup.policy"]

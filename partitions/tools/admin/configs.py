@@ -16,7 +16,7 @@ from partitions.tools.errors import Failed, NotFound
 TOPIC, BROKER, GROUP = ConfigOwnerType.TOPIC, ConfigOwnerType.BROKER, ConfigOwnerType.GROUP
 
 SOURCES = {1: "topic", 2: "broker", 3: "cluster", 4: "file", 5: "default", 8: "group"}
-"""Sources of values (DescribeConfigs' config_source)."""
+"""This maps the `config_source` of DescribeConfigs to the name that commands print."""
 TYPES = {
     1: "boolean",
     2: "string",
@@ -45,7 +45,8 @@ class ConfigOwner(NamedTuple):
 
     @property
     def is_one_broker(self) -> bool:
-        """Only that broker knows the settings of its file."""
+        """Return whether the owner is a single broker. Only that broker can describe the settings
+        in its own file."""
         return self.kind == BROKER and bool(self.name)
 
 
@@ -61,7 +62,7 @@ class SettingChange(NamedTuple):
 
 
 class SettingValue(TypedDict):
-    """A value of a setting, and where it was set. That of a secret is None."""
+    """The value of a setting, and where it was set. A secret's value is None."""
 
     name: str
     value: str | None
@@ -69,17 +70,18 @@ class SettingValue(TypedDict):
 
 
 class SettingRow(SettingValue):
-    """A setting with the value that counts, as `config list` prints it."""
+    """A setting with its effective value, as `quorate config list` prints it."""
 
     type: str
     read_only: bool
     given: list[SettingValue]
-    """Kafka's synonyms: the values of all sources, in the order of their precedence."""
+    """These are Kafka's synonyms: the values from all sources, in order of precedence."""
     documentation: str | None
 
 
 def plain_value(kind: ConfigOwnerType, name: str, text: str) -> str:
-    """A setting's value without units, as brokers take it. They also judge names and ranges."""
+    """Convert a value with a unit to the plain number that brokers accept. Unknown names and ranges
+    are left for the brokers to validate."""
     from metadata.settings import table
     from metadata.settings.errors import InvalidConfig
 
@@ -95,7 +97,7 @@ def plain_value(kind: ConfigOwnerType, name: str, text: str) -> str:
 
 
 async def describe(client: Client, owner: ConfigOwner) -> list[SettingRow]:
-    """Every setting of `owner` with value, source, type, documentation and synonyms."""
+    """Return every setting of `owner` with its value, source, type, documentation and synonyms."""
     with doing(f"describing {owner}", takes="a broker that serves clients"):
         to = await _address(client, owner) if owner.is_one_broker else ANY
         found = await configs.describe(client, owner.kind, [owner.name], to=to, in_detail=True)
@@ -105,9 +107,9 @@ async def describe(client: Client, owner: ConfigOwner) -> list[SettingRow]:
 async def given(
     client: Client, kind: ConfigOwnerType, names: Iterable[str], to: Destination
 ) -> dict[str, list[SettingValue]]:
-    """Settings that are not defaults, of several owners at once: rows of name, value and source.
+    """Return the non-default settings of several owners, by owner name.
 
-    Secret values are None. A topic that was deleted in the meantime has none.
+    Secret values are None. A topic that was deleted in the meantime has no settings.
     """
     gone = [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]
     return {
@@ -127,7 +129,7 @@ async def alter(
     *,
     validate_only: bool = False,
 ) -> None:
-    """Change settings, all or none; Failed has the refused one and the reason."""
+    """Apply all the changes or none. On a refusal, raise Failed with the setting and the reason."""
     edits = {
         owner.name: [(c.name, AlterConfigOperation[c.operation.upper()], c.value) for c in changes]
     }
@@ -158,7 +160,7 @@ def _row(entry: wire.describe_configs.DescribeConfigsResourceResult) -> SettingR
 
 
 def no_broker(broker: int, there: Iterable[int]) -> Failed:
-    """The error for an unknown broker id."""
+    """Build the error for an unknown broker id. `there` has the ids that exist."""
     ids = ", ".join(map(str, sorted(there)))
     return NotFound(f"there is no broker {broker}; the brokers of this cluster are {ids}")
 

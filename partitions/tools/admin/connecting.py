@@ -25,7 +25,7 @@ K = TypeVar("K")
 T = TypeVar("T")
 P = ParamSpec("P")
 Work = Callable[[Client, Address], Coroutine[Any, Any, T]]
-"""Requests to the broker at one address."""
+"""A coroutine function of this type sends requests to the broker at one address."""
 
 CLIENT_ID: Final = "quorate-cli"
 GREETING_S: Final = 1.0
@@ -34,7 +34,8 @@ WHY_SILENT: Final = (
     "that has just started waits for a majority of the voters: its log says so. Peer and admin "
     "listeners never respond to clients"
 )
-"""Possible reasons why an address accepts connections but does not respond."""
+"""This advice is shown when an address accepts connections but does not respond. Callers put the
+word "one", meaning a broker, before it."""
 ADVICE: Final[Mapping[int, str]] = {
     ErrorCode.OFFSET_OUT_OF_RANGE: "`quorate topic describe TOPIC --offsets` shows the valid range",
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: "`quorate topic list` lists the topics",
@@ -45,7 +46,7 @@ ADVICE: Final[Mapping[int, str]] = {
     ErrorCode.INCONSISTENT_GROUP_PROTOCOL: "the group is of another type, or its members have "
     "other assignors; `quorate group list` shows its type",
 }
-"""Advice for error codes whose message from the broker has none."""
+"""This advice is added to errors whose message from the broker does not say what to do."""
 ADVERTISED: Final = "do the brokers advertise addresses that you can reach?"
 _TIMED_OUT: Final = (
     ErrorCode.REQUEST_TIMED_OUT,
@@ -53,7 +54,7 @@ _TIMED_OUT: Final = (
     ErrorCode.LEADER_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
 )
-"""The cluster has not found a leader or a majority in time."""
+"""These codes mean that the cluster has not found a leader or a majority in time."""
 
 
 # --- the client
@@ -66,7 +67,8 @@ def run(
     *args: P.args,
     **kwargs: P.kwargs,
 ) -> T:
-    """The result of an operation with a new client. Raises Failed."""
+    """Connect to the cluster, run `operation` with the new client, and return its result. Raises
+    Failed."""
     with connected(target) as client:
         complete(greet(client))
         return complete(operation(client, *args, **kwargs))
@@ -74,7 +76,7 @@ def run(
 
 @contextmanager
 def connected(target: Target) -> Iterator[Client]:
-    """A client for several operations. Its errors leave the block as Failed."""
+    """Provide a client for several operations, and turn a ClientError in the block into Failed."""
     client = Client(network(target), target.bootstrap, timeout_s=target.timeout_s)
     try:
         with closing(client):
@@ -84,12 +86,13 @@ def connected(target: Target) -> Iterator[Client]:
 
 
 def complete(work: Coroutine[Any, Any, T]) -> T:
-    """Run an operation of a client that `connected` has made."""
+    """Run a coroutine to its end, and return its result. It must use a client from `connected`."""
     return sockets.run(work)
 
 
 def network(target: Target) -> Network:
-    """Sockets with the client's settings. Raises Invalid if one is wrong."""
+    """Create the client's socket layer from the target's settings. Raises Invalid if one is
+    wrong."""
     return sockets.Sockets(
         dict(target.client_settings).get("client.id", CLIENT_ID),
         security(target),
@@ -101,7 +104,7 @@ def network(target: Target) -> Network:
 
 @lru_cache(maxsize=1)
 def security(target: Target) -> Security:
-    """What the client's settings ask for. Raises Invalid if one is wrong."""
+    """Parse the target's TLS and SASL settings. Raises Invalid if one is wrong."""
     if not target.client_settings:
         return Security()
     from partitions.tools.client_settings.security import parse
@@ -110,8 +113,8 @@ def security(target: Target) -> Security:
 
 
 async def greet(client: Client) -> None:
-    """Find a broker that serves, so that a wrong address or password is told before anything is
-    changed. One that hangs, or whose machine is off, must not take the whole time limit."""
+    """Contact a working broker first, so that a wrong address or password is reported before
+    anything changes. A broker that hangs, or whose machine is off, must not use up the timeout."""
     addresses = client.routes.in_turn()
     with waiting(f"waiting for a response from {','.join(map(str, addresses))}"):
         if len(addresses) > 1:
@@ -121,7 +124,8 @@ async def greet(client: Client) -> None:
 
 
 async def _responding(client: Client, addresses: Sequence[Address]) -> Address:
-    """Each address gets a moment. If that is too short for all, they get the time limit at once."""
+    """Return an address that responds. Each is tried briefly in turn; if none responds, all are
+    tried in parallel with the full timeout."""
     request = wire.api_versions.ApiVersionsRequest()
     limit_s = min(step_s(GREETING_S, client.timeout_s), client.timeout_s / len(addresses))
     for address in addresses:
@@ -141,7 +145,8 @@ async def _responding(client: Client, addresses: Sequence[Address]) -> Address:
 
 
 async def ask(client: Client, address: Address, limit_s: float, work: Work[T]) -> T | ClientError:
-    """The result of `work` with a client that never retries, and waits `limit_s` for a response."""
+    """Run `work` against one broker, without retries and with a timeout of `limit_s`. A ClientError
+    is returned instead of raised."""
     with closing(Client(client.network, [address], timeout_s=limit_s, retry=NO_RETRY)) as single:
         try:
             return await work(single, address)
@@ -152,12 +157,13 @@ async def ask(client: Client, address: Address, limit_s: float, work: Work[T]) -
 async def ask_each(
     client: Client, addresses: Mapping[K, Address], limit_s: float, work: Work[T]
 ) -> dict[K, T | ClientError]:
-    """`ask` several brokers at once."""
+    """Run `work` against several brokers in parallel, and return each one's result or
+    ClientError."""
     return await client.gather({k: ask(client, at, limit_s, work) for k, at in addresses.items()})
 
 
 def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> list[Failed]:
-    """The brokers that did not answer, with addresses and reasons."""
+    """Return a failure, with the broker's address, for each answer that is a ClientError."""
     return [
         retold(answer, f"broker {node} at {addresses[node]}: {told(answer)}")
         for node, answer in sorted(answers.items())
@@ -172,8 +178,11 @@ def silent(addresses: Mapping[int, Address], answers: Mapping[int, object]) -> l
 def doing(
     text: str, takes: str = "a majority of the voters", *, down: type[Failed] = Unreachable
 ) -> Iterator[None]:
-    """Name the work of the block in its errors, and during a long wait. `takes`: what the cluster
-    needs for a response. See `failure` for `down`."""
+    """Prefix the block's errors with `text`, and report `text` if the block takes long.
+
+    `takes` names what the cluster needs in order to respond. `down` is the error class for a broker
+    that cannot be reached.
+    """
     try:
         with waiting(f"{text}: waiting for the response; it takes {takes}"):
             yield
@@ -182,7 +191,7 @@ def doing(
 
 
 def told(error: ClientError) -> str:
-    """The reason, and the name of the broker's code, as listed in docs/reference/apis.md."""
+    """Return an error's reason, with the name of its code as in docs/reference/apis.md."""
     is_code = error.failure is FailureStage.ERROR_CODE
     return f"{error.reason} [{error.code.name}]" if is_code else error.reason
 
@@ -194,8 +203,8 @@ def failure(
     down: type[Failed] = Unreachable,
     address_option: str = "--bootstrap",
 ) -> Failed:
-    """What went wrong and what to do. `down` is the type for a particular broker, such as a leader,
-    that cannot be connected to."""
+    """Convert a ClientError to the fitting subclass of Failed, with advice. `down` is the class to
+    use if a particular broker, such as a leader, cannot be reached."""
     if error.causes and not error.unknown:
         return nobody_responds(error.causes, address_option)
     kind, advice = type_of(error.code), ADVICE.get(error.code, "")
@@ -212,18 +221,18 @@ def failure(
 
 
 def retold(error: ClientError | Failed, reason: str) -> Failed:
-    """A failure of the same kind as `error`, in other words."""
+    """Return a failure of the same kind as `error`, with `reason` as its message."""
     return common_type([failure(error) if isinstance(error, ClientError) else error])(reason)
 
 
 def timeout_advice(*, unknown: bool) -> str:
-    """`unknown`: the request is a change that may have been made."""
+    """Return the advice for a timeout. `unknown` means that the change may have been applied."""
     still = "it may still be applied. " if unknown else ""
     return f"{still}Raise --timeout, or see `quorate cluster status`"
 
 
 def nobody_responds(errors: Sequence[ClientError], address_option: str = "--bootstrap") -> Failed:
-    """The failure when none of several addresses has responded."""
+    """Build the failure to raise when the requests to all of several addresses have failed."""
     reasons = ", ".join(f"{each.address} ({told(each)})" for each in errors)
     if responded := [
         e for e in errors if e.failure in (FailureStage.SETTINGS, FailureStage.ERROR_CODE)
@@ -237,7 +246,8 @@ def nobody_responds(errors: Sequence[ClientError], address_option: str = "--boot
 
 
 def failed_of(failures: list[Failed], asked: int) -> Failed:
-    """Combine failures into one: the message of a single one, otherwise their number."""
+    """Summarize the failures among `asked` items. A single item keeps its own failure; otherwise
+    the message only counts them."""
     if asked == 1:
         return failures[0]
     kind = common_type(failures) if len(failures) == asked else Failed

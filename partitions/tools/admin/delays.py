@@ -1,4 +1,4 @@
-"""Delay topics: finds and creates them, and tells what waits in them."""
+"""Finds and creates delay topics, and lists the records that wait in them until they are due."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from partitions.tools.admin.topic_partitions import why_unlisted
 from partitions.tools.errors import AlreadyExists, Failed, NotFound
 
 DELAY_PREFIX: Final = "delay."
-"""With the target's name, the usual name of its delay topic."""
+"""By default, a delay topic is named with this prefix and the name of its target topic."""
 TOPICS_PER_REQUEST: Final = 500
 LEADERS: Final = "the leaders of its partitions"
-"""What a response about a delay topic takes."""
+"""Messages about a long wait name this as what a delay topic's response depends on."""
 _SIZE_LIMIT: Final = "max.message.bytes"
 
 
@@ -30,15 +30,15 @@ class DelayTopic(NamedTuple):
     partitions: int
     target: str
     target_partitions: int | None
-    """None if the target is gone, or the user may not describe it."""
+    """This is None if the target topic is deleted, or the user may not describe it."""
     is_orphan: bool = False
-    """Its target was deleted, and another topic has that name now."""
+    """This is True if the target topic was deleted, and a new topic has taken its name."""
     max_ms: int | None = None
-    """None if the user may not read its settings."""
+    """This is the longest allowed delay, or None if the user may not read the topic's settings."""
 
 
 class DelayedRecord(NamedTuple):
-    """A record in a delay topic. Records sort in the order of their times."""
+    """A record in a delay topic. Records sort by their due time."""
 
     due_ms: int
     room: str
@@ -51,7 +51,7 @@ class DelayedRecord(NamedTuple):
 
 
 class RefusalRow(TypedDict):
-    """A record that the target has refused."""
+    """A delayed record that the target topic has refused."""
 
     offset: int
     due_ms: int
@@ -59,7 +59,7 @@ class RefusalRow(TypedDict):
 
 
 class DelayTotals(TypedDict):
-    """What waits in some partitions of delay topics."""
+    """The counts of waiting, overdue and refused records in some partitions of delay topics."""
 
     waiting: int
     overdue: int
@@ -69,7 +69,7 @@ class DelayTotals(TypedDict):
 
 
 class DelayStateRow(DelayTotals):
-    """What waits in one partition."""
+    """The counts of one partition of a delay topic, with its latest refused records."""
 
     room: str
     partition: int
@@ -77,8 +77,11 @@ class DelayStateRow(DelayTotals):
 
 
 async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[DelayTopic]:
-    """The delay topics whose settings the user may read. Of the `likely` topics and their usual
-    delay topics, the leaders are asked too, which only takes the permission to describe them."""
+    """Return the delay topics whose settings the user may read.
+
+    For the topics in `likely` and their `delay.` topics, the leaders are queried if the settings
+    are hidden. That only needs the permission to describe the topic.
+    """
     listed = {x.name: x for x in (await client.metadata()).topics if x.name and x.partitions}
     names = sorted(name for name in listed if not name.startswith("__"))
     keys = [DELAY_TARGET, DELAY_TARGET_ID, DELAY_MAX]
@@ -107,7 +110,7 @@ async def all_delay_topics(client: Client, likely: Iterable[str] = ()) -> list[D
 
 
 async def _target_of(client: Client, name: str) -> str:
-    """Empty if the topic is not a delay topic."""
+    """Request a delay topic's target from its leader. Return "" if it is not a delay topic."""
     try:
         return (await delays.describe(client, name, 0)).target
     except ClientError as error:
@@ -117,15 +120,16 @@ async def _target_of(client: Client, name: str) -> str:
 
 
 def belonging_to(delay_topics: Sequence[DelayTopic], name: str) -> list[DelayTopic]:
-    """The topic itself if it is a delay topic, or else the delay topics that deliver to it, the
-    usual one first."""
+    """Select the delay topic `name`, or else the delay topics that deliver to the topic `name`. The
+    one with the default name comes first, and orphans last."""
     own = [each for each in delay_topics if each.name == name]
     before = [each for each in delay_topics if each.target == name]
     return own or sorted(before, key=lambda x: (x.is_orphan, x.name != DELAY_PREFIX + name))
 
 
 async def delay_topics_of(client: Client, name: str) -> list[DelayTopic]:
-    """See `belonging_to`. Fails if there are none, and no such topic either."""
+    """Return the delay topic `name`, or else the delay topics that deliver to the topic `name`.
+    Fail if that topic does not exist."""
     found = belonging_to(await all_delay_topics(client, [name]), name)
     if not found:
         await _described(client, name)
@@ -133,7 +137,7 @@ async def delay_topics_of(client: Client, name: str) -> list[DelayTopic]:
 
 
 async def required_delay_topics(client: Client, name: str) -> list[DelayTopic]:
-    """The same, and at least one."""
+    """Return the delay topics of `name` as `delay_topics_of` does, but raise NotFound for none."""
     if found := await delay_topics_of(client, name):
         return found
     raise NotFound(
@@ -152,8 +156,8 @@ async def _described(client: Client, name: str) -> wire.metadata.MetadataRespons
 async def create(
     client: Client, target: str, name: str, settings: dict[str, str], if_not_exists: bool
 ) -> tuple[DelayTopic, bool]:
-    """A delay topic with the partitions, replicas and size limit of its target; and whether it is
-    new."""
+    """Create a delay topic with its target's partition count, replication factor and size limit.
+    Return it, and whether it was newly created."""
     parts = (await _described(client, target)).partitions
     of_target = await configs.describe(
         client, ConfigOwnerType.TOPIC, [target], [_SIZE_LIMIT], accept=ALL_ERRORS
@@ -183,14 +187,15 @@ async def create(
 
 
 async def checks_schemas(client: Client, topic: str) -> bool:
-    """Does the topic refuse records without its schemas, as far as the user may know?"""
+    """Return whether the topic validates schemas. This is False if the user may not read that."""
     keys = [f"confluent.{field}.schema.validation" for field in ("key", "value")]
     said = await configs.describe(client, ConfigOwnerType.TOPIC, [topic], keys, accept=ALL_ERRORS)
     return any(each.value == "true" for each in said.get(topic, {}).values())
 
 
 def require_bound(delay_topic: DelayTopic) -> None:
-    """Fails if the delay topic would never deliver to the topic that has its target's name."""
+    """Fail if the delay topic's target was deleted and recreated, since the new topic would never
+    receive its records."""
     if delay_topic.is_orphan:
         setting = f"{DELAY_TARGET}={delay_topic.target}"
         raise Failed(
@@ -202,7 +207,7 @@ def require_bound(delay_topic: DelayTopic) -> None:
 
 
 async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]:
-    """A row for each partition."""
+    """Query the leaders, and return the counts of each partition of the delay topic."""
     asked = {n: delays.describe(client, delay_topic.name, n) for n in range(delay_topic.partitions)}
     return [
         {
@@ -223,7 +228,8 @@ async def states(client: Client, delay_topic: DelayTopic) -> list[DelayStateRow]
 
 
 def totals(rows: Sequence[DelayTotals]) -> DelayTotals:
-    """The sum of some rows of `states`."""
+    """Add up the counts of several partitions, keeping the earliest due time and the first
+    problem."""
     times = [row["next_due_ms"] for row in rows if row["next_due_ms"] is not None]
     return {
         "waiting": sum(row["waiting"] for row in rows),
@@ -261,13 +267,14 @@ async def scan(
 async def next_due(
     client: Client, partitions: Iterable[tuple[str, int]], limit: int, key: bytes | None = None
 ) -> list[DelayedRecord]:
-    """The first `limit` records of these partitions of delay topics; with `key`, of those that have
-    it."""
+    """Return the `limit` records that are due first in these partitions of delay topics. With
+    `key`, consider only the records that have this key."""
     found: list[DelayedRecord] = []
 
     def take(page: list[DelayedRecord]) -> bool:
         found.extend(each for each in page if key is None or each.key == key)
         found[:] = sorted(found, key=lambda each: each[:4])[:limit]
+        # Pages come in due order, so stop once a page reaches the last record that is kept.
         return not (page and len(found) == limit and page[-1][:4] >= found[-1][:4])
 
     size = min(limit, delays.PAGE_RECORDS) if key is None else delays.PAGE_RECORDS
@@ -277,7 +284,7 @@ async def next_due(
 
 
 def partitions_in(delay_topics: Iterable[DelayTopic]) -> list[tuple[str, int]]:
-    """All their partitions."""
+    """Return a (topic, partition) pair for every partition of the delay topics."""
     return [
         (delay_topic.name, number)
         for delay_topic in delay_topics

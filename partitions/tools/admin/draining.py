@@ -1,4 +1,4 @@
-"""The remaining leaderships of a draining broker, and the wait for them to move."""
+"""Drains a broker: makes it hand over its leaderships, and waits until they have moved."""
 
 from __future__ import annotations
 
@@ -21,20 +21,21 @@ class Leaderships(NamedTuple):
     """The leaderships of a broker, as one broker of the cluster knows them."""
 
     controller: bool
-    """Whether the broker leads the metadata quorum."""
+    """This says whether the broker leads the metadata quorum."""
     partitions: tuple[str, ...]
-    """The partitions that it leads, as `topic-number`."""
+    """The broker leads these partitions, named as `topic-number`."""
     single: tuple[str, ...] = ()
-    """Those of them without another replica, whose leadership cannot move."""
+    """These led partitions have no other replica, so their leadership cannot move."""
 
     @property
     def nothing(self) -> bool:
-        """Whether the broker is drained."""
+        """Return whether the broker leads nothing, and so is drained."""
         return not self.partitions and not self.controller
 
     @property
     def stuck(self) -> bool:
-        """Whether none of the remaining leaderships can move."""
+        """Return whether the broker still leads partitions, and none of its leaderships can
+        move."""
         return bool(self.partitions) and self.partitions == self.single and not self.controller
 
     def __str__(self) -> str:
@@ -81,7 +82,7 @@ async def drain(
 
 
 async def look(client: Client, broker: int) -> Leaderships:
-    """The leaderships of `broker`, as any broker knows them."""
+    """Query any broker for the leaderships of `broker`."""
     answer = await metadata(client)
     led = {
         f"{topic.name}-{part.partition_index}": part.replica_nodes
@@ -97,7 +98,8 @@ async def look(client: Client, broker: int) -> Leaderships:
 
 
 async def _leads_quorum(client: Client, broker: int) -> bool:
-    """True also if the leader is unknown: the leadership may be moving."""
+    """Return whether `broker` leads the metadata quorum. An unknown leader counts as True, because
+    the leadership may still be moving."""
     try:
         return bool((await quorum.describe(client))["leader"] == broker)
     except ClientError as error:
@@ -109,10 +111,8 @@ async def _leads_quorum(client: Client, broker: int) -> bool:
 async def wait_until_drained(
     network: Network, broker: int, ask: Callable[[], Awaitable[Leaderships]], wait_s: float
 ) -> Leaderships:
-    """Poll until `broker` leads nothing that can move, or `wait_s` have passed.
-
-    Progress is printed on stderr.
-    """
+    """Poll until `broker` leads nothing that can move, or `wait_s` have passed. Progress goes to
+    `notices`."""
     due, told = network.now_s() + wait_s, ""
     while True:
         leads = await ask()

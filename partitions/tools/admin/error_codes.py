@@ -1,4 +1,4 @@
-"""The error codes that brokers send: their names, and the types of their failures."""
+"""Maps Kafka's error codes to their names and to subclasses of `Failed`."""
 
 from __future__ import annotations
 
@@ -29,14 +29,15 @@ _TYPES: Final[dict[int, type[Failed]]] = {
 
 
 def type_of(code: int) -> type[Failed]:
-    """The type of the failure that a broker reports with this code."""
+    """Return the subclass of Failed that fits a broker's error code."""
     if code in _TYPES:
         return _TYPES[code]
     return ClusterUnavailable if ClientError.of(code).retriable else Failed
 
 
 def code_name(code: int) -> str:
-    """Kafka's name of an error code; later releases may have unknown ones."""
+    """Return Kafka's name for an error code, or `error N` for one that this release does not
+    know."""
     try:
         return ErrorCode(code).name
     except ValueError:

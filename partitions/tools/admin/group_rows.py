@@ -1,4 +1,4 @@
-"""What `groups` returns, with the fields that the commands print as JSON."""
+"""Defines the rows that `admin.groups` returns. The commands print their fields as JSON."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import NotRequired, TypedDict, final
 
 
 class OffsetRow(TypedDict):
-    """A group's progress in one partition."""
+    """A consumer, share or streams group's offset and lag in one partition."""
 
     topic: str
     partition: int
@@ -27,7 +27,7 @@ class OffsetRow(TypedDict):
 
 
 class MemberRow(TypedDict):
-    """A member of a group."""
+    """One member of a consumer, share or streams group, with its assignment."""
 
     member: str
     instance_id: str | None
@@ -57,13 +57,13 @@ class SubtopologyRow(TypedDict):
 
 
 class ProgressRow(TypedDict):
-    """A group's progress in all its partitions."""
+    """A consumer, share or streams group's offsets in all its partitions, and its total lag."""
 
     lag: int | None
     offsets: list[OffsetRow]
     hidden_partitions: int
     failures: list[str]
-    """Why the end offsets of some partitions are unknown; `error_kind` is their kind."""
+    """These messages say why some end offsets are unknown. `error_kind` has their common kind."""
     error_kind: str | None
 
 
@@ -77,14 +77,14 @@ class _Described(ProgressRow):
 
 @final
 class ConsumerGroupDescription(_Described):
-    """A consumer group or a share group."""
+    """A consumer group or a share group, as `quorate group describe` prints it."""
 
     assignor: str | None
 
 
 @final
 class StreamsGroupDescription(_Described):
-    """A streams group. `problem` is what keeps it from running."""
+    """A streams group, as `quorate group describe` prints it. `problem` says why it cannot run."""
 
     problem: str | None
     epoch: int
@@ -94,7 +94,7 @@ class StreamsGroupDescription(_Described):
 
 
 GroupDescription = ConsumerGroupDescription | StreamsGroupDescription
-"""What `group describe` prints."""
+"""`quorate group describe` prints one of these descriptions, according to the group's type."""
 
 
 class ResetRow(TypedDict):

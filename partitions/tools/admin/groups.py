@@ -1,4 +1,7 @@
-"""Groups for the commands, the console and the debug bundle: a document for each, and resets."""
+"""Lists and describes consumer, share and streams groups, and resets their offsets.
+
+The commands, the console and the debug bundle share these operations.
+"""
 
 from __future__ import annotations
 
@@ -49,14 +52,14 @@ from partitions.tools.errors import Failed, NotFound, TimedOut, common_type
 from partitions.tools.target import step_s
 
 Plan = Goal | Mapping[TopicPartition, Goal]
-"""For all partitions of a group, or for each."""
+"""An offset reset has either one goal for all partitions, or a goal for each partition."""
 
 
 LOCKED, REDELIVERED, BACKOFF = "locked", "redelivered", "backoff"
 METRICS_S = 3.0
-"""Time limit of one admin port."""
+"""Each admin port gets this many seconds to deliver its metrics, at the default `--timeout`."""
 COORDINATOR = "its coordinator and the leaders of its partitions"
-"""What a response about a group takes."""
+"""Messages about a long wait name this as what a group's description depends on."""
 
 
 class NoSuchGroup(NotFound):
@@ -64,7 +67,7 @@ class NoSuchGroup(NotFound):
 
 
 async def listing(client: Client) -> tuple[list[ListedGroupSummary], list[Failed]]:
-    """All groups by name, and the brokers that did not answer, with the reasons."""
+    """Return all groups sorted by name, and a failure for each broker that did not respond."""
     found, failures = await descriptions.list_groups(client)
     return found, silent(client.routes.brokers, failures)
 
@@ -72,8 +75,10 @@ async def listing(client: Client) -> tuple[list[ListedGroupSummary], list[Failed
 async def lags(
     client: Client, listed: Sequence[ListedGroupSummary]
 ) -> dict[str, int | Failed | None]:
-    """The total lag of each group, or why it is unknown; None if no partition counts. Nothing is
-    asked twice, so that a missing leader does not hold up a list."""
+    """Return each group's total lag, the failure that hides it, or None if it has no lag to count.
+
+    This turns the client's retries off, so that a missing leader does not hold up the list.
+    """
     client.retry = NO_RETRY
     kinds = {
         each.group: GroupProtocol.SHARE
@@ -94,9 +99,10 @@ async def lags(
 
 
 async def describe(client: Client, name: str, *, with_locks: bool = True) -> GroupDescription:
-    """The whole of one group of any kind; fails when it does not exist.
+    """Describe a group of any type, with its members and offsets. Raises NoSuchGroup.
 
-    `with_locks`: ask the admin ports for a share group's locked records, which blocks.
+    With `with_locks`, a share group's locked records are counted from the admin ports, which
+    blocks.
     """
     with doing(f"describing group {name!r}", COORDINATOR, down=TimedOut):
         group = await descriptions.describe(client, name)
@@ -193,8 +199,12 @@ async def record_counts(
     partitions: Iterable[TopicPartition],
     kinds: Sequence[str] = (LOCKED, REDELIVERED),
 ) -> dict[TopicPartition, dict[str, int]]:
-    """How many records of these kinds there are, from the metrics of the leaders that have just
-    told the partitions' offsets, as far as they answer."""
+    """Read a share group's counts of locked, redelivered or backed-off records from the leaders'
+    metrics.
+
+    The client must have looked up the partitions' leaders before. Partitions whose leader does not
+    respond are left out.
+    """
     leaders = filter(
         None, [client.routes.known.get(LeaderDestination(*each)) for each in partitions]
     )
@@ -226,7 +236,7 @@ async def _of_streams(
     group: DescribedGroup,
     about: wire.streams_group_describe.DescribedGroup,
 ) -> StreamsGroupDescription:
-    """Members have tasks in place of partitions."""
+    """Describe a streams group, whose members have tasks instead of partitions."""
     sources = {topic for part in group.subtopologies for topic in sources_of(part)}
     changelogs = {t.name for part in group.subtopologies for t in part.state_changelog_topics}
     topics = (await client.metadata(sorted(sources | changelogs))).topics
@@ -255,8 +265,8 @@ def _problems(
     about: wire.streams_group_describe.DescribedGroup,
     missing: Collection[str],
 ) -> Iterator[str]:
-    """What an operator has to change. Only members get the broker's own words, and they stop soon
-    without source topics."""
+    """Yield the problems of a streams group that an operator must fix. They are inferred here,
+    because the broker reports them only to members, which soon exit without source topics."""
     if sources := group.source_topics.intersection(missing):
         yield f"missing source topics: {', '.join(sorted(sources))}"
     elif group.state == "NotReady" and missing:
@@ -306,10 +316,12 @@ async def reset(
     *,
     whole_topics: bool = False,
 ) -> list[ResetRow]:
-    """Move the offsets of one group, or only plan it; a row for each partition.
+    """Reset a group's offsets, or without `execute` only plan that. Return a row for each
+    partition.
 
-    Without `wanted`, the partitions with committed offsets move, as in Kafka's tool. With
-    `whole_topics` the others of these topics do too, unless there is no offset to shift.
+    Without `wanted`, the partitions with committed offsets are reset, as in Kafka's tool.
+    `whole_topics` adds the other partitions of those topics, except for a shift, which needs a
+    committed offset.
     """
     group = await descriptions.describe(client, name)
     if group is not None and group.state != "Empty":
@@ -368,7 +380,8 @@ def _active(group: DescribedGroup) -> Failed:
 def _all_topics(
     name: str, group: DescribedGroup | None, current: Mapping[TopicPartition, int]
 ) -> list[TopicPartition]:
-    """Without repartition topics: what they have was made from the old offsets."""
+    """Return the partitions with committed offsets. A streams group's repartition topics are left
+    out, because their records were derived from the old offsets."""
     sources = (
         group.source_topics if group is not None and group.kind is GroupProtocol.STREAMS else None
     )

@@ -1,4 +1,4 @@
-"""Evaluates the health of the cluster from the answers of its brokers; pure."""
+"""Evaluates the cluster's health from the brokers' responses (`broker_views`), without any I/O."""
 
 from __future__ import annotations
 
@@ -18,26 +18,27 @@ from partitions.tools.admin.store import StoreStatus
 from raftlog.addresses import Address
 
 Partitions = list[tuple[str, wire.metadata.MetadataResponsePartition]]
-"""With the names of their topics."""
+"""Each partition's metadata is paired with the name of its topic."""
 OK, DEGRADED, UNAVAILABLE = "ok", "degraded", "unavailable"
 UNKNOWN = "unknown"
-"""The verdict when no broker lets this user ask."""
+"""The verdict is unknown when every broker denies this user's requests."""
 QUORUMS = {QUORUM_TOPIC: "the metadata quorum", STORE_TOPIC: "the store"}
 DENIED, UNSUPPORTED = "denied", "unsupported"
-"""Why something could not be checked."""
+"""A check is skipped if the user lacks a permission, or a broker runs an earlier release."""
 OUT_OF_SERVICE = (
     "damaged or out of reach (its log says which, and the cure), or lost with a former directory"
 )
 
 
 class BrokerStatus(TypedDict):
-    """A broker in `cluster status`. A silent address that no broker has gets a row without id."""
+    """One broker in `quorate cluster status`. An unresponsive address that belongs to no known
+    broker gets a row without an id."""
 
     id: int | None
     address: str | None
     reachable: bool
     reason: str | None
-    """Why clients cannot use it."""
+    """This says why clients cannot use the broker, and is None if they can."""
     controller: bool
     names_controller: int | None
     draining: bool | None
@@ -46,21 +47,21 @@ class BrokerStatus(TypedDict):
 
 
 class Unchecked(TypedDict):
-    """A check that was not made; `cause` is DENIED or UNSUPPORTED."""
+    """A health check that was skipped. `cause` is DENIED or UNSUPPORTED."""
 
     cause: str
     text: str
 
 
 class ClusterStatus(TypedDict):
-    """What `cluster status` prints as JSON. Partitions are named `TOPIC-NUMBER`."""
+    """The JSON document of `quorate cluster status`. Partitions are named `TOPIC-NUMBER`."""
 
     cluster_id: str | None
     controller: int | None
     healthy: bool
     reasons: list[str]
     outages: list[str]
-    """The reasons for which clients fail although their partitions have leaders."""
+    """These are the reasons why clients fail although their partitions have leaders."""
     warnings: list[str]
     unchecked: list[Unchecked]
     voters: list[int] | None
@@ -71,17 +72,18 @@ class ClusterStatus(TypedDict):
     leaderless: list[str]
     under_replicated: list[str]
     behind: list[int]
-    """The running brokers that have not caught up."""
+    """These are the ids of the running brokers whose replicas have not caught up."""
     brokers: list[BrokerStatus]
     store: StoreStatus | None
 
 
 def verdict(summary: ClusterStatus) -> str:
-    """One word for a summary.
+    """Reduce a cluster's status to `ok`, `degraded` or `unavailable`.
 
-    unavailable: something does not work, for example writes to one partition, groups, or new
-    topics. degraded: everything works, but a broker, a disk or a replica is missing or behind, the
-    object store fails, or a broker has lately contained an exception.
+    - `unavailable`: something does not work, for example writes to one partition, groups, or new
+      topics.
+    - `degraded`: everything works, but a broker, a disk or a replica is missing or behind, the
+      object store fails, or a broker has lately caught an unexpected exception.
     """
     store_is_down = summary["store"] is not None and summary["store"]["leader"] is None
     is_denied = any(each["cause"] == DENIED for each in summary["unchecked"])
@@ -92,10 +94,11 @@ def verdict(summary: ClusterStatus) -> str:
 
 
 def summarize(found: Found) -> ClusterStatus:
-    """The document of `cluster status`, from at least one view. `reasons` is empty when healthy.
+    """Build the document of `quorate cluster status`. At least one broker must have responded.
 
-    Topics and partitions are as the controller sees them, or else the first broker that answered.
-    Those that the user may not describe count too, as partitions of the topic `HIDDEN`.
+    `reasons` is empty if the cluster is healthy. Topics and partitions are taken from the
+    controller's view, or else from another broker's. Partitions that the user may not describe
+    count too, under the topic name `HIDDEN`.
     """
     brokers = _addresses(found)
     views = {n: v for n, a in sorted(brokers.items()) if isinstance(v := found.get(a), BrokerView)}
@@ -167,13 +170,13 @@ def summarize(found: Found) -> ClusterStatus:
 
 
 def is_quorate(view: BrokerView) -> bool:
-    """False for Apache Kafka."""
+    """Return whether the broker runs quorate rather than Apache Kafka."""
     return bool(view.levels) or view.draining is not None
 
 
 def _leaderless(main: BrokerView, rows: list[BrokerStatus], partitions: Partitions) -> list[str]:
-    """Without a controller, brokers go on naming the last leaders of partitions that have lost
-    their majority."""
+    """Return the partitions without a working leader. Without a controller, brokers keep naming the
+    last leader, so a partition that has lost its majority then counts as leaderless too."""
     is_outdated = is_quorate(main) and main.controller not in {row["id"] for row in rows} - {None}
     down = {row["id"] for row in rows if row["reason"] and is_outdated}
     return [
@@ -184,7 +187,7 @@ def _leaderless(main: BrokerView, rows: list[BrokerStatus], partitions: Partitio
 
 
 def _misdirected(brokers: Mapping[int, Address], views: Mapping[int, BrokerView]) -> dict[int, str]:
-    """The brokers at whose advertised address clients may find another one, with a reason."""
+    """Find the brokers whose advertised address may lead to another broker, with a reason each."""
     reasons = {}
     for node, view in views.items():
         sharing = [other for other, at in brokers.items() if at == brokers[node] and other != node]
@@ -201,7 +204,8 @@ def _outages(
     partitions: Partitions,
     leaderless: set[str],
 ) -> list[str]:
-    """What fails for clients in spite of a leader: what brokers say, and what none sees alone."""
+    """List why clients fail although their partitions have leaders: the outages that brokers
+    report, and those that only show when the views are combined."""
     unreachable = {row["id"] for row in rows if row["reason"]}
     stalled = {node for node, view in views.items() if view.stores_nothing}
     failing: dict[str, list[str]] = {}
@@ -218,7 +222,8 @@ def _outages(
 
 
 def _incomplete(views: Mapping[int, BrokerView], partitions: Partitions) -> list[str]:
-    """The partitions that lack a replica. A leader's own word on lag is newer than `isr`."""
+    """Return the partitions that lack a replica. A short ISR is ignored if the leader reports lag
+    itself, which is more recent, unless a replica is offline."""
     telling = {node for node, view in views.items() if view.lagging is not None}
     return [
         f"{topic}-{p.partition_index}"
@@ -231,8 +236,8 @@ def _incomplete(views: Mapping[int, BrokerView], partitions: Partitions) -> list
 def _behind(
     views: Mapping[int, BrokerView], partitions: Partitions
 ) -> dict[int, list[tuple[str, int]]]:
-    """For each running broker, the groups whose leaders say that it has not caught up. Replicas
-    that are out of service have a reason of their own."""
+    """Map each running broker to the Raft groups whose leaders report it as lagging. Offline
+    replicas are left out, because they are reported separately."""
     offline = {(t, p.partition_index): p.offline_replicas for t, p in partitions}
     found: dict[int, list[tuple[str, int]]] = {}
     for view in views.values():
@@ -251,7 +256,7 @@ def _groups(groups: list[tuple[str, int]]) -> str:
 
 
 def _unchecked(main: BrokerView, views: Mapping[int, BrokerView]) -> list[Unchecked]:
-    """What is unknown, which does not count as missing."""
+    """List the checks that could not be made. They are warnings, and do not affect the verdict."""
     if main.is_denied:
         text = (
             "the controller, the store, disks and the lag of replicas were not checked: this user "
@@ -270,7 +275,8 @@ def _unchecked(main: BrokerView, views: Mapping[int, BrokerView]) -> list[Unchec
 
 
 def _crowded_racks(main: BrokerView, voters: tuple[int, ...], partitions: Partitions) -> list[str]:
-    """Groups that lose their majority with one rack."""
+    """Warn of partitions, and of a metadata quorum, that would lose their majority with one
+    rack."""
     crowded = [
         f"{topic}-{p.partition_index}"
         for topic, p in partitions
@@ -285,18 +291,19 @@ def _crowded_racks(main: BrokerView, voters: tuple[int, ...], partitions: Partit
 
 
 def store_views(found: Found) -> dict[int, store.BrokerStoreView]:
-    """The embedded store as each broker sees it that has to do with it."""
+    """Return each broker's view of the embedded key-value store, for the brokers that have one."""
     answers = {node: found.get(address) for node, address in _addresses(found).items()}
     return {n: v.store for n, v in sorted(answers.items()) if isinstance(v, BrokerView) and v.store}
 
 
 def store_follows(found: Found) -> bool:
-    """Whether the cluster's feature level lets the store follow the voters."""
+    """Return whether the feature level lets the key-value store's members follow the voters of the
+    metadata quorum."""
     return any(view.levels and view.levels.present >= STORE_MEMBERS for view in _all(found))
 
 
 def _addresses(found: Found) -> dict[int, Address]:
-    """Every broker that any answer names."""
+    """Return the address of every broker that any response lists."""
     brokers: dict[int, Address] = {}
     for view in _all(found):
         brokers.update(view.brokers)
@@ -308,7 +315,7 @@ def _all(found: Found) -> list[BrokerView]:
 
 
 def _most_reliable(views: Mapping[int, BrokerView], found: Found) -> BrokerView:
-    """The view of the controller, else of a broker that knows the controller, else any."""
+    """Pick the controller's view, else that of a broker that knows the controller, else any."""
     known = [*views.values(), *_all(found)]
     own = [view for node, view in views.items() if view.controller == node]
     return next(iter([*own, *(view for view in known if view.controller is not None), *known]))
@@ -338,7 +345,7 @@ def _gone(
     voters: tuple[int, ...] | None,
     partitions: Partitions,
 ) -> list[int]:
-    """Voters and brokers with replicas that no broker lists."""
+    """Return the voters and replica holders that no broker lists as running."""
     holders = {node for _, p in partitions for node in p.replica_nodes}
     return sorted(holders.union(voters or ()) - set(brokers))
 
@@ -355,7 +362,7 @@ def _absent(node: int, partitions: Partitions) -> BrokerStatus:
 
 
 def _nobodys(found: Found, brokers: Mapping[int, Address], gone: list[int]) -> list[Address]:
-    """Bootstrap addresses that do not answer, and belong to no broker that has a row."""
+    """Return the bootstrap addresses that do not respond and belong to no known broker."""
     known = {*brokers.values(), *(v.registered.get(node) for v in _all(found) for node in gone)}
     silent = [address for address, answer in found.items() if isinstance(answer, ClientError)]
     return [each for each in silent if each not in known]
@@ -398,7 +405,7 @@ def _quorum_lost(
 
 
 def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[str]:
-    """Addresses that answer but are not advertised, while a broker is unreachable."""
+    """If a broker is unreachable, report the addresses that respond but are not advertised."""
     listed = set(brokers.values())
     if not any(isinstance(found.get(address), ClientError) for address in listed):
         return []
@@ -411,7 +418,8 @@ def _wrongly_advertised(found: Found, brokers: Mapping[int, Address]) -> list[st
 
 
 def _disagreements(views: Mapping[int, BrokerView]) -> list[str]:
-    """Contradictions between brokers, which are normal for a moment after a change."""
+    """Report where the brokers' views contradict each other, which is normal just after a
+    change."""
     reasons = []
     said = {node: view.controller for node, view in views.items()}
     if len(set(said.values())) > 1:
@@ -431,7 +439,7 @@ def _disagreements(views: Mapping[int, BrokerView]) -> list[str]:
 
 
 def _out_of_service(rows: list[BrokerStatus], partitions: Partitions) -> list[str]:
-    """Running brokers with replicas that are out of service."""
+    """Report the running brokers that have offline replicas."""
     reasons = []
     for row in rows:
         count = sum(row["id"] in p.offline_replicas for _, p in partitions)

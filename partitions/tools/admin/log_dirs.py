@@ -1,4 +1,4 @@
-"""The data directories of all brokers: replicas and free space."""
+"""Queries every broker for the replica sizes and the free space of its data directory."""
 
 from __future__ import annotations
 
@@ -30,7 +30,8 @@ class ReplicaSize(TypedDict):
 
 
 class LogDirRow(TypedDict):
-    """The data directory of one broker. Its figures are None if the broker has not told them."""
+    """The data directory of one broker. The numbers are None if the broker has not reported
+    them."""
 
     id: int
     address: str
@@ -46,7 +47,8 @@ class LogDirRow(TypedDict):
 
 
 async def collect(client: Client, topics: Iterable[str]) -> list[LogDirRow]:
-    """One row per broker, by id; only replicas of `topics`, unless it is empty."""
+    """Return a row for each broker, sorted by id. If `topics` is not empty, count only their
+    replicas."""
     wanted, addresses = set(topics), await brokers(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), ask)
     return [row(node, addresses[node], answers[node], wanted) for node in sorted(answers)]
@@ -68,7 +70,8 @@ async def require_all_topics_visible(client: Client, listed: Container[str]) -> 
 
 
 def without_copies(rows: Iterable[LogDirRow], topics: Iterable[str]) -> list[str]:
-    """Those of `topics` without any replica; empty unless every broker has answered."""
+    """Return the `topics` of which no broker has a replica, or nothing if a broker's row has an
+    error."""
     rows = list(rows)
     held = {copy["topic"] for row in rows for copy in row["partitions"]}
     return [] if any(row["reason"] for row in rows) else [t for t in topics if t not in held]
@@ -77,7 +80,8 @@ def without_copies(rows: Iterable[LogDirRow], topics: Iterable[str]) -> list[str
 async def ask(
     client: Client, address: Address, partitions: Iterable[TopicAndPartition] | None = None
 ) -> wire.describe_log_dirs.DescribeLogDirsResponse:
-    """These replicas of one broker, or all. The size of the answer is limited by their number."""
+    """Send DescribeLogDirs to one broker, for `partitions` or for all. Naming the partitions keeps
+    the response small."""
     request = wire.describe_log_dirs.DescribeLogDirsRequest(topics=None)
     if partitions is not None:
         request.topics = [
@@ -90,7 +94,7 @@ async def ask(
 def sizes(
     answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError,
 ) -> dict[TopicAndPartition, int]:
-    """Bytes of each replica on one broker; empty without an answer."""
+    """Return the size in bytes of each replica in a broker's response, or nothing for an error."""
     if isinstance(answer, ClientError):
         return {}
     return {
@@ -107,7 +111,7 @@ def row(
     answer: wire.describe_log_dirs.DescribeLogDirsResponse | ClientError,
     wanted: set[str],
 ) -> LogDirRow:
-    """A broker's row. `reason` is the error if it did not answer, else None."""
+    """Build a broker's row from its response. If the request failed, `reason` has the error."""
     if isinstance(answer, ClientError):
         return _failed_row(node, address, f"unreachable, {told(answer)}", failure(answer).kind)
     if answer.error_code or not answer.results:

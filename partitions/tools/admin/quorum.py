@@ -1,8 +1,8 @@
-"""The metadata quorum as one document, from DescribeQuorum: voters, observers and their lag.
+"""Describes the metadata quorum with DescribeQuorum: its voters, its observers and their lag.
 
-Any broker forwards this question to the controller. `store` asks the same of the brokers' embedded
-store, which follows these voters; there each broker answers with its own view, so that a store
-without a leader can be described too.
+Any broker forwards this request to the controller. The module `store` sends the same request about
+the embedded key-value store; there each broker responds with its own view, so that a store without
+a leader can be described too.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ _UNKNOWN = -1
 
 
 class QuorumMemberRow(TypedDict):
-    """A voter or an observer. A number is None if the leader does not know it."""
+    """A voter or an observer of the metadata quorum. A number is None if the leader does not know
+    it."""
 
     id: int
     role: str
@@ -33,7 +34,7 @@ class QuorumMemberRow(TypedDict):
 
 
 class QuorumStatus(TypedDict):
-    """What `cluster quorum` prints as JSON."""
+    """The metadata quorum, as `quorate cluster quorum` prints it in JSON."""
 
     leader: int
     epoch: int
@@ -42,7 +43,7 @@ class QuorumStatus(TypedDict):
 
 
 async def describe(client: Client, to: Destination = ANY) -> QuorumStatus:
-    """The quorum, as one broker describes it."""
+    """Request the state of the metadata quorum through one broker. Raises ClientError."""
     answer = await describe_quorum(client, to)
     partitions = [part for topic in answer.topics for part in topic.partitions]
     codes = [answer.error_code, *(part.error_code for part in partitions)]
@@ -54,12 +55,12 @@ async def describe(client: Client, to: Destination = ANY) -> QuorumStatus:
 
 
 def voters(description: QuorumStatus) -> set[int]:
-    """The node ids of the members with a vote."""
+    """Return the node ids of the metadata quorum's voters, including its leader."""
     return {each["id"] for each in description["members"] if each["role"] != "observer"}
 
 
 def addresses(nodes: Iterable[wire.describe_quorum.Node]) -> dict[int, str]:
-    """`host:port` of the first listener of each node."""
+    """Return the `host:port` of each node's first listener, by node id."""
     return {
         node.node_id: join(node.listeners[0].host, node.listeners[0].port)
         for node in nodes
@@ -70,7 +71,8 @@ def addresses(nodes: Iterable[wire.describe_quorum.Node]) -> dict[int, str]:
 def summarize(
     partition: wire.describe_quorum.ResponsePartitionData, places: Mapping[int, str]
 ) -> QuorumStatus:
-    """The quorum as one document. Times and ages are both by the leader's clock."""
+    """Convert a DescribeQuorum response into a status document. `places` maps node ids to
+    addresses. Ages are measured on the leader's clock."""
     leader = partition.leader_id
     unknown = wire.describe_quorum.ReplicaState(
         log_end_offset=_UNKNOWN, last_fetch_timestamp=_UNKNOWN, last_caught_up_timestamp=_UNKNOWN

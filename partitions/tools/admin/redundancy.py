@@ -24,7 +24,7 @@ CAUSES: Final[dict[int, str]] = {
 
 
 class LaggingGroup(NamedTuple):
-    """A partition or a quorum, and the brokers whose replicas of it are not in sync."""
+    """A partition or a quorum, with the brokers whose replicas lag behind its leader."""
 
     topic: str
     partition: int
@@ -32,18 +32,19 @@ class LaggingGroup(NamedTuple):
 
 
 class Risk(NamedTuple):
-    """A partition or a quorum that may take no writes without the broker."""
+    """A partition or a quorum that may stop accepting writes if a given broker stops."""
 
     topic: str
     partition: int
     cause: str
     reason: str
     brokers: list[int]
-    """Those of its other replicas that are down or behind."""
+    """These brokers hold other replicas of the Raft group, and are down or lagging."""
 
 
 async def lagging(client: Client, address: Address) -> tuple[LaggingGroup, ...] | None:
-    """Of the groups that this broker leads. None if it is of a release that cannot tell."""
+    """Return the lagging replicas of the Raft groups that the broker at `address` leads, or None if
+    its release cannot report them."""
     found = await _ask(client, address, LAGGING_TOPIC, 0)
     if found is None:
         return None
@@ -58,8 +59,9 @@ async def lagging(client: Client, address: Address) -> tuple[LaggingGroup, ...] 
 
 
 async def risks(client: Client, broker: int, wait_s: float, *, strict: bool) -> list[Risk]:
-    """What needs `broker`, after waiting up to `wait_s` for that to end. Groups with too few
-    replicas end the wait if it is `strict`, since no wait helps them."""
+    """Wait up to `wait_s` until `broker` can stop safely, and return the Raft groups that still
+    need it. With `strict`, a group with too few replicas ends the wait, since waiting cannot
+    help."""
     if broker not in (there := await brokers(client)):
         raise no_broker(broker, there)
     due, told = client.network.now_s() + wait_s, 0
@@ -75,7 +77,8 @@ async def risks(client: Client, broker: int, wait_s: float, *, strict: bool) -> 
 
 
 async def _risks(client: Client, broker: int) -> list[Risk]:
-    """The broker itself is asked if it runs, because it certainly knows all its groups."""
+    """Request the Raft groups that need `broker`. If it is running, it is asked itself, because it
+    certainly knows all its groups."""
     to: Destination = NodeDestination(broker) if broker in await client.brokers() else ANY
     try:
         found = await _ask(client, to, NEEDING_TOPIC, broker)
@@ -103,7 +106,8 @@ async def _risks(client: Client, broker: int) -> list[Risk]:
 async def _ask(
     client: Client, to: Destination, name: str, number: int
 ) -> list[tuple[str, schema.ResponsePartitionData]] | None:
-    """None if the broker does not know the name, which it then repeats in its response."""
+    """Send DescribeQuorum for the pseudo-topic `name`. Return None if the broker does not support
+    that name, in which case it echoes the name in its response."""
     answer = await describe_quorum(client, to, name, number)
     if answer.error_code:
         raise ClientError.of(answer.error_code, answer.error_message or "it cannot be described")

@@ -1,4 +1,5 @@
-"""The records that delay topics keep because their targets have refused them."""
+"""Lists, retries and drops the records that delay topics keep because their targets refused
+them."""
 
 from __future__ import annotations
 
@@ -17,7 +18,8 @@ NOT_KEPT: Final = "is not kept"
 
 
 class Kept(NamedTuple):
-    """A refused record, under the offset at which it was acknowledged."""
+    """A delayed record that its target has refused. `record.offset` is the offset that its producer
+    was given, and `stored_at` is where the delay topic stores it now."""
 
     record: DelayedRecord
     reason: str
@@ -37,7 +39,7 @@ class RefusedOutcome(TypedDict):
 async def listed(
     client: Client, partitions: Iterable[tuple[str, int]], limit: int, *, with_contents: bool = True
 ) -> list[Kept]:
-    """Return the first `limit` records of these partitions of delay topics."""
+    """Return the first `limit` refused records of these partitions of delay topics."""
     found: list[Kept] = []
     for delay_topic, partition in partitions:
         for each in await _kept_in(
@@ -54,7 +56,8 @@ async def listed(
 async def _kept_in(
     client: Client, delay_topic: str, partition: int, limit: int, with_contents: bool
 ) -> list[wire.list_refused.KeptRecord]:
-    """A leader of release 857b1237 only names its latest refusals, without their contents."""
+    """Request a partition's refused records. A leader of release 857b1237 only names its latest
+    refusals, without their contents."""
     try:
         return await delays.refused(
             client, delay_topic, partition, with_contents=with_contents, limit=limit
@@ -71,7 +74,7 @@ async def _kept_in(
 
 
 async def offsets_in(client: Client, delay_topic: str, partition: int) -> list[int]:
-    """Return the offsets of all kept records, in the order in which they were due."""
+    """Return the offsets of a partition's refused records, in the order in which they were due."""
     found = await delays.refused(client, delay_topic, partition)
     return [each.offset for each in sorted(found, key=lambda each: each.due_time)]
 
@@ -79,7 +82,7 @@ async def offsets_in(client: Client, delay_topic: str, partition: int) -> list[i
 async def retry(
     client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
 ) -> list[RefusedOutcome]:
-    """Give records to the target again, and return a row for each."""
+    """Deliver refused records to the target topic again, and return the outcome of each."""
     obstacles = await delays.retry(client, delay_topic, partition, offsets)
     outcomes = {offset: STAYS if obstacle else DELIVERED for offset, obstacle in obstacles.items()}
     rows = rows_of(delay_topic, partition, offsets, outcomes)
@@ -89,7 +92,7 @@ async def retry(
 async def drop(
     client: Client, delay_topic: str, partition: int, offsets: Sequence[int]
 ) -> list[RefusedOutcome]:
-    """Give records up, and return a row for each."""
+    """Discard refused records for good, and return the outcome of each."""
     dropped = await delays.drop(client, delay_topic, partition, offsets)
     return rows_of(delay_topic, partition, offsets, dict.fromkeys(dropped, DROPPED))
 
@@ -97,7 +100,7 @@ async def drop(
 def rows_of(
     delay_topic: str, partition: int, offsets: Sequence[int], outcomes: dict[int, str]
 ) -> list[RefusedOutcome]:
-    """Return a row for each offset. One without an outcome is not kept."""
+    """Build a result row for each offset. One that `outcomes` lacks is reported as not kept."""
     return [
         {
             "room": delay_topic,

@@ -1,4 +1,5 @@
-"""The brokers' embedded store as a Raft group: its health, and which brokers it needs."""
+"""Checks the Raft group of the brokers' embedded key-value store: its health, and which brokers it
+needs."""
 
 from __future__ import annotations
 
@@ -14,7 +15,7 @@ UPGRADE: Final = "it follows them after `quorate cluster upgrade`"
 
 
 class BrokerStoreView(NamedTuple):
-    """The store as one broker sees it."""
+    """The Raft state of the embedded key-value store, as one broker sees it."""
 
     leader: int | None = None
     term: int = 0
@@ -22,13 +23,14 @@ class BrokerStoreView(NamedTuple):
     voters: tuple[int, ...] = ()
     learners: tuple[int, ...] = ()
     serving: frozenset[int] = frozenset()
-    """Members that this broker reaches, and whose copies are intact."""
+    """The broker can reach these members, and their replicas are intact."""
     damage: str = ""
-    """Why its own copy is out of service."""
+    """This says why the broker's own replica is offline, and is empty if it is not."""
 
 
 class StoreStatus(TypedDict):
-    """The store in `cluster status` and `cluster health`."""
+    """The key-value store's members, as `quorate cluster status` and `cluster health` print
+    them."""
 
     leader: int | None
     voters: list[int]
@@ -36,7 +38,8 @@ class StoreStatus(TypedDict):
 
 
 async def describe(client: Client, address: Address) -> BrokerStoreView | None:
-    """None if the broker has nothing to do with a store, or cannot tell."""
+    """Request one broker's view of the key-value store. Return None if the broker has no part in a
+    store, or cannot report on it."""
     answer = await describe_quorum(client, address, STORE_TOPIC)
     part = next((part for topic in answer.topics for part in topic.partitions), None)
     if part is not None and part.error_code == ErrorCode.KAFKA_STORAGE_ERROR:
@@ -55,7 +58,8 @@ async def describe(client: Client, address: Address) -> BrokerStoreView | None:
 
 
 def best(views: Mapping[int, BrokerStoreView]) -> BrokerStoreView | None:
-    """The leader's view, or else the newest one; None if there is no store."""
+    """Pick the most recent view of the key-value store, preferring the leader's. Return None if no
+    broker has one."""
 
     def rank(node: int) -> tuple[int, bool, int, int]:
         view = views[node]
@@ -65,7 +69,7 @@ def best(views: Mapping[int, BrokerStoreView]) -> BrokerStoreView | None:
 
 
 def document(view: BrokerStoreView | None) -> StoreStatus | None:
-    """The part of a view that users are shown."""
+    """Return the fields of a view that commands print, or None if there is no key-value store."""
     if view is None:
         return None
     return {"leader": view.leader, "voters": list(view.voters), "learners": list(view.learners)}
@@ -74,8 +78,8 @@ def document(view: BrokerStoreView | None) -> StoreStatus | None:
 def problems(
     views: Mapping[int, BrokerStoreView], voters: Collection[int] | None, *, follows: bool
 ) -> list[str]:
-    """What is wrong with the store. `voters` are those of the metadata quorum, which it `follows`
-    from a certain feature level on."""
+    """List the key-value store's problems. `voters` are the metadata quorum's, and `follows` says
+    whether the feature level lets the store adopt them as its own voters."""
     view = best(views)
     if view is None:
         return []
@@ -105,8 +109,8 @@ def problems(
 def obstacle(
     broker: int, views: Mapping[int, BrokerStoreView], voters: Collection[int], *, follows: bool
 ) -> str:
-    """Why the store still needs a broker that is none of the metadata's `voters` any more; "" if
-    it does not."""
+    """Say why the key-value store still needs a broker that has left the metadata quorum's
+    `voters`. Return "" if the store can do without it."""
     view = best(views)
     if view is None or broker not in view.voters:
         return ""
@@ -121,5 +125,5 @@ def obstacle(
 
 
 def listed(nodes: Iterable[int]) -> str:
-    """Node ids in a sentence."""
+    """Format node ids for a message, sorted and separated by commas."""
     return ",".join(map(str, sorted(nodes)))

@@ -1,4 +1,4 @@
-"""Whose schemas a record has: a delay topic uses its target's, a dead letter its origin's."""
+"""Finds the topic whose schemas apply to a record: a delay topic uses those of its final target."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Partitions in arguments (`topic[:partition,...]`), and their first and end offsets."""
+"""Resolves arguments of the form `topic[:partition,...]`, and requests partitions' offsets."""
 
 from __future__ import annotations
 
@@ -22,11 +22,11 @@ from partitions.tools.errors import (
 from partitions.tools.notices import waiting
 
 TopicAndPartition = tuple[str, int]
-"""Topic and partition."""
+"""A partition is identified by its topic's name and its number."""
 SIMILAR = 0.75
-"""Names that have this share of their letters in common are taken for a slip."""
+"""A topic whose name is at least this similar (0 to 1) to a missing one is suggested instead."""
 EXPLAINED_MAX = 5
-"""So many names are compared with all topics."""
+"""At most this many missing names get a suggestion, since each is compared with all topics."""
 
 
 class PartitionSelection(NamedTuple):
@@ -38,7 +38,7 @@ class PartitionSelection(NamedTuple):
 
 
 async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list[TopicPartition]:
-    """All given partitions; fails for a topic or a partition that does not exist."""
+    """Expand the selections into partitions. Fail if a topic or a partition does not exist."""
     counts = {x.name or "": len(x.partitions) for x in (await client.metadata()).topics}
     await require_listed(client, [each.topic for each in wanted], counts)
     return existing_in(counts, wanted)
@@ -47,7 +47,8 @@ async def existing(client: Client, wanted: Sequence[PartitionSelection]) -> list
 def existing_in(
     counts: Mapping[str, int], wanted: Iterable[PartitionSelection]
 ) -> list[TopicPartition]:
-    """The same, from the numbers of partitions of these topics."""
+    """Expand the selections into partitions, given each topic's partition count. Fail if a
+    partition does not exist."""
     found: set[TopicPartition] = set()
     for topic, partitions in wanted:
         for number in partitions:
@@ -58,14 +59,17 @@ def existing_in(
 
 
 async def require_listed(client: Client, names: Iterable[str], listed: Container[str]) -> None:
-    """Raise why some of these topics are not among the `listed` ones."""
+    """Fail, with the reason, if any of the topics in `names` is missing from `listed`."""
     if unlisted := [name for name in dict.fromkeys(names) if name not in listed]:
         raise await why_unlisted(client, *unlisted)
 
 
 async def why_unlisted(client: Client, *names: str) -> Failed:
-    """Brokers list only the topics that the user may describe. Asked by name, they say whether the
-    permission or the topic is missing."""
+    """Return the failure that explains why topics are missing from the cluster's list.
+
+    Brokers list only the topics that the user may describe. A request by name shows whether the
+    permission or the topic is missing.
+    """
     topics = (await client.metadata(names)).topics
     denied = [x.name or "" for x in topics if x.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
     if denied:
@@ -83,13 +87,13 @@ async def why_unlisted(client: Client, *names: str) -> Failed:
 
 
 def no_topic(*names: str, advice: str = "") -> NotFound:
-    """The failure for topics of which a broker has said that they do not exist."""
+    """Build the error for topics that a broker has reported as nonexistent."""
     advice = advice or "`quorate topic list` lists the topics"
     return NotFound(f"no such topic: {', '.join(names)}", advice)
 
 
 async def advice_for(client: Client, names: Sequence[str]) -> dict[str, str]:
-    """Ask for the topics, and say what the user may have meant by the first of these names."""
+    """Suggest what the user may have meant by each of the first few missing topic names."""
     try:
         listed = [each.name or "" for each in (await client.metadata()).topics]
     except ClientError:
@@ -100,7 +104,8 @@ async def advice_for(client: Client, names: Sequence[str]) -> dict[str, str]:
 
 
 def what_was_meant(name: str, listed: Iterable[str]) -> str:
-    """Point to a topic with a similar name, or explain a pattern. It is empty if neither fits."""
+    """Suggest a topic with a similar name, or explain that a name is not a pattern. Return "" if
+    neither applies."""
     if _is_pattern(name):
         return f"a name is no pattern: {hint('quorate topic list', name)} shows those that match"
     by_folded = {each.casefold(): each for each in listed}
@@ -119,20 +124,21 @@ def _is_pattern(name: str) -> bool:
 
 
 def no_partition(topic: str, partition: int, count: int) -> Failed:
-    """The failure for a partition that the topic does not have."""
+    """Build the error for a partition number that the topic does not have."""
     return BadReference(f"topic {topic} has no partition {partition}; it has {count}")
 
 
 class Positions(NamedTuple):
-    """Offsets of partitions, and errors of those that have none."""
+    """The offsets that leaders have returned for some partitions, and the failures of the
+    others."""
 
     offsets: dict[TopicPartition, int]
     gone: set[TopicPartition]
-    """Partitions that do not exist (any more)."""
+    """These partitions do not exist, or no longer do."""
     failures: dict[TopicPartition, Failed]
 
     def required(self) -> dict[TopicPartition, int]:
-        """The offsets of all partitions; raises the first failure."""
+        """Return the offsets of all partitions, or raise the first failure."""
         for partition in self.gone:
             raise NotFound(f"{partition[0]} has no partition {partition[1]} any more")
         for failed in self.failures.values():
@@ -143,8 +149,8 @@ class Positions(NamedTuple):
 async def positions(
     client: Client, times: Mapping[TopicPartition, int], *, committed: bool = False
 ) -> Positions:
-    """The offsets at these times, `EARLIEST` or `LATEST`, from all leaders at once. With
-    `committed`, partitions end at the last stable offset."""
+    """Request each partition's offset at a timestamp, `EARLIEST` or `LATEST`, from all leaders in
+    parallel. With `committed`, `LATEST` is the last stable offset."""
     found = Positions({}, set(), {})
     with waiting("asking for offsets: waiting for the leaders of all these partitions"):
         answers = await list_offsets(client, times, committed=committed)
@@ -161,8 +167,8 @@ async def positions(
 def offsets_failure(
     partition: TopicPartition, error: ClientError, doing: str = "asking for offsets of"
 ) -> Failed:
-    """For a partition whose leader does not tell or move its offsets. That it has no leader is an
-    answer of the cluster, and no timeout."""
+    """Build the error for a failed request about a partition's offsets. A missing leader is
+    reported as ClusterUnavailable rather than as a timeout, since the cluster did respond."""
     text = f"{doing} {partition.topic} {partition.partition}"
     failed = failure(error, text, down=TimedOut)
     has_no_leader = error.code is ErrorCode.LEADER_NOT_AVAILABLE

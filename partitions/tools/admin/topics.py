@@ -1,4 +1,4 @@
-"""What the commands of `quorate topic` ask of the cluster."""
+"""Describes, creates, deletes, grows and trims topics, for the commands of `quorate topic`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,8 @@ class TieringStop(TypedDict):
 
 
 class TierState(TypedDict):
-    """Both tiers of a partition. A field that an earlier release does not tell is None."""
+    """A tiered partition's data on disk and in the object store, and its upload lag. A field that
+    an earlier release does not report is None."""
 
     local_start: int
     local_bytes: int
@@ -55,8 +56,11 @@ class TierState(TypedDict):
 
 
 class PartitionRow(TypedDict):
-    """A partition. The optional fields exist once their operation has run, and are None if it has
-    failed. `unknown` then has the kind of the failure for `bytes` and `settings`."""
+    """A partition, as `quorate topic describe` prints it.
+
+    The optional fields are added by functions such as `add_sizes`, and are None if the request has
+    failed. For `bytes` and `settings`, `unknown` then has the kind of the error.
+    """
 
     topic: str
     partition: int
@@ -72,12 +76,12 @@ class PartitionRow(TypedDict):
 
 
 async def described(client: Client) -> dict[str, Sequence[wire.metadata.MetadataResponsePartition]]:
-    """The partitions of all topics."""
+    """Return the partitions of every topic that the user may describe, by topic name."""
     return {each.name or "": each.partitions for each in (await client.metadata()).topics}
 
 
 async def partition_rows(client: Client, names: Sequence[str]) -> list[PartitionRow]:
-    """One row per partition of the named topics; fails for those that are not listed."""
+    """Return a row for each partition of the named topics. Fail if a topic is not listed."""
     found = await described(client)
     await require_listed(client, names, found)
     return [
@@ -94,8 +98,8 @@ async def partition_rows(client: Client, names: Sequence[str]) -> list[Partition
 
 
 async def add_offsets(client: Client, rows: list[PartitionRow]) -> list[Failed]:
-    """Add offsets, None where a leader does not respond; returns the reasons. Silent leaders are
-    asked only once."""
+    """Add the first and next offsets to the rows, and return the failures. An offset is None if its
+    leader does not respond, and that partition is not requested a second time."""
     failures: dict[TopicPartition, Failed] = {}
     wanted = [TopicPartition(row["topic"], row["partition"]) for row in rows]
     for time in (EARLIEST, LATEST):
@@ -112,8 +116,8 @@ async def add_offsets(client: Client, rows: list[PartitionRow]) -> list[Failed]:
 
 
 async def add_sizes(client: Client, rows: list[PartitionRow]) -> None:
-    """Add `bytes`, the size on the leader's disk. Where that is None, `unknown` has the kind of
-    the failure."""
+    """Add `bytes`, the partition's size on its leader's disk, to the rows. Where that is None,
+    `unknown` has the kind of the error."""
     led: dict[int, list[TopicPartition]] = {}
     for row in rows:
         if row["leader"] is not None and row["leader"] in client.routes.brokers:
@@ -147,8 +151,8 @@ async def _sizes(
 
 
 async def add_settings(client: Client, rows: list[PartitionRow]) -> None:
-    """Add `settings`, those that the topic itself sets. Where that is None, `unknown` has the kind
-    of the failure."""
+    """Add `settings`, the topic's own overrides, to the rows. Where that is None, `unknown` has the
+    kind of the error."""
     names = dict.fromkeys(row["topic"] for row in rows)
     answers = await client.gather(
         {name: configs.given(client, configs.TOPIC, [name], ANY) for name in names}
@@ -172,7 +176,7 @@ async def create(
     *,
     exist_ok: bool,
 ) -> dict[str, ClientError | None]:
-    """The error of each topic, if it has one."""
+    """Create the topics, and return each one's error, or None where it has succeeded."""
     with doing(f"creating {_named(names)}"):
         return await topics.create_all(
             client, names, partitions, replication_factor, settings, idempotent=exist_ok
@@ -182,13 +186,14 @@ async def create(
 async def delete(
     client: Client, names: Sequence[str], *, missing_ok: bool
 ) -> dict[str, ClientError | None]:
-    """The error of each topic, if it has one."""
+    """Delete the topics, and return each one's error, or None where it has succeeded."""
     with doing(f"deleting {_named(names)}"):
         return await topics.delete_all(client, names, idempotent=missing_ok)
 
 
 async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, ClientError | None]:
-    """The errors that `delete` would return, as far as metadata and settings tell them."""
+    """Predict the errors that `delete` would return, from metadata and settings, without
+    deleting."""
     request = wire.metadata.MetadataRequest(
         topics=[wire.metadata.MetadataRequestTopic(name=name) for name in dict.fromkeys(names)],
         allow_auto_topic_creation=False,
@@ -208,8 +213,8 @@ async def preview_deletion(client: Client, names: Sequence[str]) -> dict[str, Cl
 
 
 async def _kept_for_registry(client: Client, names: Sequence[str]) -> dict[str, ClientError]:
-    """The refusal for the schema registry's topic, if it is among these and the user may read the
-    settings. Apache Kafka names no such topic, and refuses nothing."""
+    """Predict the broker's refusal to delete the schema registry's topic, if it is among `names`
+    and the user may read the settings. Apache Kafka has no such protection."""
     if not names:
         return {}
     # The broker that is asked describes only itself.
@@ -236,7 +241,7 @@ def _named(names: Sequence[str]) -> str:
 
 
 async def grow(client: Client, name: str, total: int) -> None:
-    """Add partitions."""
+    """Add partitions to a topic until it has `total`."""
     with doing(f"adding partitions to topic {name!r}"):
         await topics.grow(client, name, total)
 
@@ -253,7 +258,7 @@ async def trim(
 async def preview_trim(
     client: Client, wanted: PartitionSelection, before: int | None
 ) -> dict[TopicPartition, int | ClientError]:
-    """The first offsets that `trim` would leave."""
+    """Predict each partition's first offset, or its error, after `trim`, without deleting."""
     topic_partitions = await existing(client, [wanted])
     firsts = await list_offsets(client, dict.fromkeys(topic_partitions, EARLIEST))
     ends = await list_offsets(client, dict.fromkeys(topic_partitions, LATEST))

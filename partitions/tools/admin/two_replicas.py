@@ -1,4 +1,5 @@
-"""Warns those who give a topic two replicas, which is a usual choice in Kafka."""
+"""Warns about topics with two replicas: a usual choice in Kafka, but no majority survives one
+loss."""
 
 from __future__ import annotations
 
@@ -12,8 +13,11 @@ from partitions.tools.notices import note
 
 
 async def warning(client: Client, names: Sequence[str], factor: int = -1) -> str | None:
-    """Return the warning for these topics, if they need it. With the factor -1, a broker is
-    asked. The topics exist already, so a failure of that question is no failure of the command."""
+    """Return a warning if any of the topics has two replicas, or else None.
+
+    With the `factor` -1, the actual factor is requested from a broker. A failure of that request is
+    ignored, because the topics have already been created.
+    """
     with suppress(ClientError):
         found = list(names) if factor == 2 else []
         if names and factor == -1:
@@ -29,6 +33,6 @@ async def warning(client: Client, names: Sequence[str], factor: int = -1) -> str
 
 
 async def warn(client: Client, names: Sequence[str], factor: int = -1) -> None:
-    """Print the `warning`, if there is one."""
+    """Send a warning to `notices` if any of the topics has two replicas."""
     if text := await warning(client, names, factor):
         note(f"quorate: warning: {text}")

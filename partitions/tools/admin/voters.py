@@ -1,4 +1,4 @@
-"""Gives and takes votes in the metadata quorum."""
+"""Adds and removes voters of the metadata quorum."""
 
 from __future__ import annotations
 
@@ -14,11 +14,12 @@ from partitions.tools.notices import note
 TIMEOUT_MS = 30_000
 LOOK_S = 0.2
 QUIET_S = 2.0
-"""A wait that is shorter is not mentioned."""
+"""A wait for the key-value store is reported only after this many seconds."""
 
 
 async def change(client: Client, broker: int, *, vote: bool) -> None:
-    """Give a broker a vote, or take it. Returns when the quorum has changed."""
+    """Add the broker to the metadata quorum's voters, or remove it. Return once the change is
+    made."""
     members = (await describe(client))["members"]
     found = next((each for each in members if each["id"] == broker), None)
     if found is None:
@@ -37,7 +38,8 @@ async def change(client: Client, broker: int, *, vote: bool) -> None:
 
 
 async def check_removal(client: Client, broker: int) -> list[int]:
-    """The voters that would be left. Raises why the controller would not take the broker's vote."""
+    """Return the voters that would remain without `broker`. Raise Failed if the controller would
+    refuse to remove it."""
     present = voters(await describe(client))
     if broker not in present:
         raise NotFound(f"broker {broker} has no vote")
@@ -50,8 +52,8 @@ async def check_removal(client: Client, broker: int) -> list[int]:
 
 
 async def wait_for_store(client: Client, broker: int, wait_s: float) -> None:
-    """Return when the brokers' store, if there is one, can do without a broker that has lost its
-    vote. Raises Failed after `wait_s`."""
+    """Wait until the embedded key-value store, if there is one, no longer needs a broker that has
+    left the metadata quorum. Raises TimedOut after `wait_s`."""
     began, told = client.network.now_s(), ""
     while why := await _store_obstacle(client, broker):
         waited_s = client.network.now_s() - began

@@ -1,4 +1,5 @@
-"""Takes the steps that a cluster lacks, and checks the result."""
+"""Takes the steps that bring a cluster in line with a file's declarations, and verifies the
+result."""
 
 from __future__ import annotations
 
@@ -30,8 +31,12 @@ def apply_declarations(
     dry_run: bool = False,
     wait_s: float = WAIT_S,
 ) -> None:
-    """Nothing changes before all steps are validated. Returns when the cluster shows the changes,
-    and the new partitions have leaders. Raises Failed; a repetition takes the remaining steps."""
+    """Create and change what the cluster lacks of `declared`, calling `on_change` for each change.
+
+    Nothing changes before all steps are validated. The call returns when the cluster shows the
+    changes and the new partitions have leaders. It raises Failed; running it again takes the
+    remaining steps.
+    """
     registry = RegistryClient(registry_of(target)) if declared.schemas else None
     with connected(target) as client:
         complete(greet(client))
@@ -57,7 +62,8 @@ class _Run:
     def __init__(self, on_change: Callable[[Difference], object], dry_run: bool) -> None:
         self._on_change, self._dry_run = on_change, dry_run
         self.changes: set[Difference] = set()
-        """They are without their former values, which another run may change."""
+        """These changes were reported. Their former values are dropped, since another run may alter
+        them."""
         self._warnings: set[str] = set()
 
     def take(self, steps: Sequence[ApplyStep]) -> None:
@@ -83,9 +89,12 @@ def _take(take: Callable[[], object], location: str) -> None:
 def _verify(
     client: Client, compare: Callable[[], list[ApplyStep]], run: _Run, wait_s: float
 ) -> None:
-    """A difference may remain because a broker lags, or because a run with another file came in
-    between, and created a topic with fewer partitions, say. So it gets some time to go away, and
-    then its step is taken again."""
+    """Wait until the cluster matches the declarations, and the new partitions have leaders.
+
+    A difference may remain because a broker lags, or because a concurrent run with another file
+    has, say, created a topic with fewer partitions. So it gets some time to go away, and then its
+    step is taken again.
+    """
     now_s = client.network.now_s
     deadline, taken_s, retakes = now_s() + wait_s, now_s(), 0
     while True:

@@ -1,4 +1,7 @@
-"""What a file declares, and the steps that lead there. A `location` is a key of the file."""
+"""Defines what a file of `quorate apply` declares, and the steps that bring a cluster there.
+
+A `location` is the file's name and the key of a declaration in it, for error messages.
+"""
 
 from __future__ import annotations
 
@@ -14,18 +17,19 @@ from partitions.tools.errors import Failed
 
 @dataclass(frozen=True)
 class DeclaredSettings:
-    """The settings of a group or a topic."""
+    """The settings that a file of `quorate apply` declares for a group or a topic."""
 
     location: str
     name: str
     config: Mapping[str, str]
     defaults: Mapping[str, str] = field(default_factory=dict)
-    """These are set only where the group or topic has no value of its own."""
+    """These settings are applied only where the group or topic has no value of its own."""
 
 
 @dataclass(frozen=True)
 class DeclaredTopic(DeclaredSettings):
-    """-1 leaves a number to the cluster. A topic with a `target` is a delay topic."""
+    """A topic that a file of `quorate apply` declares. A count of -1 means the cluster's default,
+    and a topic with a `target` is a delay topic."""
 
     partitions: int = -1
     replication_factor: int = -1
@@ -38,20 +42,22 @@ class DeclaredSchema(NamedTuple):
     type: str
     text: str
     references: Mapping[str, tuple[str, int | None]]
-    """The subject and the version, by the name that the text uses."""
+    """This maps each name that the schema refers to onto a subject and a version, if one is
+    given."""
     compatibility: str
     normalize: bool
 
 
 class Declarations(NamedTuple):
-    """Each delay topic comes after its target, and each schema after those that it refers to."""
+    """Everything that a file of `quorate apply` declares, in dependency order: a delay topic comes
+    after its target, and a schema after those that it refers to."""
 
     groups: list[DeclaredSettings]
     topics: list[DeclaredTopic]
     schemas: list[DeclaredSchema]
 
     def with_at_most(self, replicas: int) -> Declarations:
-        """The same for a cluster with so few brokers."""
+        """Return the declarations with every replication factor lowered to at most `replicas`."""
         topics = [
             replace(each, replication_factor=min(replicas, each.replication_factor))
             for each in self.topics
@@ -60,7 +66,7 @@ class Declarations(NamedTuple):
 
 
 class Difference(NamedTuple):
-    """A row of the command's result."""
+    """One change that `quorate apply` makes, as a row of its output."""
 
     kind: str
     name: str
@@ -71,9 +77,9 @@ class Difference(NamedTuple):
 
 
 class ApplyStep(NamedTuple):
-    """One operation, and the differences that it removes. It does no harm to take it twice.
+    """One idempotent operation of `quorate apply`, with the differences that it removes.
 
-    A step without `take` only has a `warning`, about a difference that has to stay.
+    A step without `take` only carries a `warning`, about a difference that cannot be removed.
     """
 
     location: str
@@ -84,7 +90,7 @@ class ApplyStep(NamedTuple):
 
 @contextmanager
 def at(location: str) -> Iterator[None]:
-    """Name the location in the failures of the block."""
+    """Prefix any failure in the block with `location`, the declaration's key in the file."""
     try:
         yield
     except ClientError as error:

@@ -62,7 +62,8 @@ _TYPES: Final[dict[type, str]] = {
 
 
 def read_declarations(path: Path) -> Declarations:
-    """Raises InvalidFile, or SettingsRefused with a line for each mistake."""
+    """Read and validate a file of `quorate apply`. Raises InvalidFile, or SettingsRefused with a
+    line for each mistake."""
     values = files.parse_toml(files.read_text(path, files.SETTINGS), path)
     root = _Table(f"{files.name_of(path)}: ", values, [])
     root.allow(KEYS)
@@ -97,7 +98,8 @@ def read_declarations(path: Path) -> Declarations:
 
 
 class _Table:
-    """A table of the file. A wrong value is noted in `mistakes`, and counts as left out."""
+    """A TOML table of the file. An invalid value is recorded in `mistakes`, and reading
+    continues."""
 
     def __init__(self, prefix: str, values: Mapping[str, Any], mistakes: list[str]) -> None:
         self._prefix, self.values, self.mistakes = prefix, values, mistakes
@@ -173,7 +175,8 @@ class _Table:
             yield name, table
 
     def dotted(self, key: str) -> _Table:
-        """A table whose keys have dots, with or without quotes."""
+        """Return a sub-table with flattened keys, so that dotted names work with or without
+        quotes."""
         table, values = self.table(key), {}
         for name, value in flattened(table.values):
             if name in values:
@@ -185,7 +188,8 @@ class _Table:
     def options(
         self, names: Mapping[str, str], definition_of: Callable[[str], ConfigDef]
     ) -> dict[str, str]:
-        """The values of these keys as brokers take them, by the names of their settings."""
+        """Validate the keys that `names` maps to settings, and return their values without units,
+        by setting name."""
         found = {}
         for key in [each for each in names if each in self.values]:
             with self.checking(key):
@@ -218,7 +222,7 @@ def _topic(name: str, table: _Table) -> DeclaredTopic:
 
 
 def _size_limit(topic: DeclaredTopic) -> dict[str, str]:
-    """A topic's dead letters and delay topics take records of the same size."""
+    """Return a topic's `max.message.bytes`, which its dead-letter and delay topics inherit."""
     return {key: value for key, value in topic.config.items() if key == "max.message.bytes"}
 
 
@@ -260,7 +264,8 @@ def _schema(subject: str, table: _Table, folder: Path) -> DeclaredSchema:
 
 
 def _check_names(topics: list[DeclaredTopic], root: _Table) -> None:
-    """As in Kafka, names that differ only in dots and underscores collide."""
+    """Record invalid and colliding topic names. As in Kafka, names that differ only in dots and
+    underscores collide."""
     seen: dict[str, DeclaredTopic] = {}
     for each in topics:
         first = seen.setdefault(each.name.replace(".", "_"), each)

@@ -1,7 +1,7 @@
-"""Compares declared schemas with a registry.
+"""Compares declared schemas with a schema registry, and yields the steps that register them.
 
-A registry cannot judge a schema whose references or level of compatibility are still to come. So
-new schemas are parsed and compared here, by the rules of our own registry.
+A registry cannot validate a schema whose references or compatibility level are still to be applied.
+So new schemas are parsed and checked here, by the rules of our own registry.
 """
 
 from __future__ import annotations
@@ -30,18 +30,21 @@ _READ_ONLY: Final = ("READONLY", "READONLY_OVERRIDE")
 
 
 class SchemaComparison:
-    """One look at the registry."""
+    """Compares the declared schemas with the registry's current subjects, once."""
 
     def __init__(self, client: RegistryClient, declared: Sequence[DeclaredSchema]) -> None:
         self._client = client
         self._declared = {each.subject: each for each in declared}
         self._versions: dict[str, int | None] = {}
-        """The version that has a subject's declared schema; None until it is registered."""
+        """This maps each subject to the version that has its declared schema, or to None until it
+        is registered."""
         self._texts: dict[str, dict[str, str]] = {}
-        """All that a new schema refers to, directly or not."""
+        """For each new schema's subject, this has the texts of its direct and indirect
+        references."""
 
     def steps(self) -> Iterator[ApplyStep]:
-        """A subject's level is set before its schema is registered."""
+        """Yield the missing steps. A subject's compatibility level is set before its schema is
+        registered."""
         for subject, schema in self._declared.items():
             with at(schema.location):
                 level = schema.compatibility or self._client.level(subject)
@@ -67,7 +70,7 @@ class SchemaComparison:
 
     @cached_property
     def _types(self) -> Sequence[str]:
-        """A registry that does not tell its types is assumed to have all."""
+        """Return the schema types that the registry supports, or all if it does not report them."""
         with suppress(RegistryRefused):
             return self._client.ask(list[str], path_of("schemas", "types"))
         return formats.TYPES
@@ -89,7 +92,8 @@ class SchemaComparison:
             return []
 
     def _unregistered(self, schema: DeclaredSchema) -> dict[str, str]:
-        """The subjects of the references that this run has yet to register, by name."""
+        """Return the subjects of the schema's references that this run has yet to register, by
+        name."""
         return {
             name: subject
             for name, (subject, version) in schema.references.items()
@@ -97,7 +101,8 @@ class SchemaComparison:
         }
 
     def _entry(self, schema: DeclaredSchema) -> SchemaEntry:
-        """The schema with those of its references that are registered."""
+        """Build the registry's form of a schema, with only the references that are already
+        registered."""
         references, later = [], self._unregistered(schema)
         for name, (subject, version) in schema.references.items():
             if name not in later:

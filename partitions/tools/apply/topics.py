@@ -32,17 +32,19 @@ from partitions.tools.errors import AlreadyExists, Failed
 
 POLL_S: Final = 0.1
 LAG_S: Final = 5.0
-"""How long a broker may take to show a change that the controller has made for another run."""
+"""A broker gets this many seconds to show a change that the controller has already made."""
 
 
 class TopicComparison:
-    """One look at the cluster. A step also succeeds if another run has taken it since then."""
+    """Compares the declared groups and topics with the cluster's current state, once. Each
+    resulting step also succeeds if another run has taken it in the meantime."""
 
     def __init__(self, client: Client, declared: Declarations) -> None:
         self._client, self._declared = client, declared
         self._present = complete(described(client))
         self._counts = {name: len(partitions) for name, partitions in self._present.items()}
-        """The partitions that each topic has after the steps so far; -1 is the default."""
+        """This is each topic's partition count after the steps so far; -1 is the cluster's
+        default."""
         self._own = self._settings(GROUP, declared.groups)
         self._own |= self._settings(TOPIC, [x for x in declared.topics if x.name in self._present])
         has_delay_topics = any(each.target for each in declared.topics)
@@ -53,7 +55,8 @@ class TopicComparison:
         }
 
     def steps(self) -> Iterator[ApplyStep]:
-        """Groups come first, so that no worker of a queue begins with the default settings."""
+        """Yield the missing steps. Groups come first, so that no worker of a queue starts with the
+        default settings."""
         for group in self._declared.groups:
             with at(group.location):
                 yield from self._altering(ConfigOwner(GROUP, group.name), group)
@@ -79,7 +82,8 @@ class TopicComparison:
         return found
 
     def _delay_topic_partitions(self, delay_topic: DeclaredTopic) -> int:
-        """A delay topic grows with its target, so that a key stays in one partition."""
+        """Validate a delay topic, and return its partition count. That follows its target's, so
+        that a key stays in one partition."""
         self._require_delay_topics()
         if delay_topic.target not in self._counts:
             raise complete(why_unlisted(self._client, delay_topic.target))
@@ -93,8 +97,8 @@ class TopicComparison:
         return self._counts[delay_topic.target]
 
     def _require_delay_topics(self) -> None:
-        """A cluster cannot validate a delay topic whose target is still to come, so it is asked for
-        its feature level."""
+        """Fail unless the feature level allows delay topics. This is checked here because the
+        cluster cannot validate a delay topic whose target does not exist yet."""
         if self._levels is None:
             raise Failed(
                 "this cluster has no delay topics: they need brokers of quorate at feature level "
@@ -136,7 +140,7 @@ class TopicComparison:
         create = partial(
             delays.create, self._client, delay_topic.target, delay_topic.name, config, True
         )
-        # The delay topic copies the target as this broker shows it.
+        # The delay topic copies its target's partition count, so wait until the broker shows it.
         self._shows(delay_topic.target, count)
         try:
             complete(create())
@@ -146,7 +150,8 @@ class TopicComparison:
             complete(create())
 
     def _grow(self, name: str, count: int, *, validate_only: bool = False) -> bool:
-        """False if the topic has these partitions already, for which the controller refuses."""
+        """Grow a topic to `count` partitions. Return False if it already has them, which the
+        controller reports as an error."""
         try:
             complete(topics.grow(self._client, name, count, validate_only=validate_only))
         except ClientError as error:
@@ -208,7 +213,8 @@ def _number(count: int) -> str:
 
 
 def _has(owner: ConfigOwner, own: Mapping[str, str], key: str, value: str) -> bool:
-    """Brokers may spell a value differently, as `1.0` for `1`."""
+    """Return whether a setting already has `value`. Parsed values are compared, because brokers may
+    spell them differently, such as `1.0` for `1`."""
     if key not in own:
         return False
     with suppress(InvalidConfig):

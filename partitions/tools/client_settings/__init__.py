@@ -1,6 +1,7 @@
-"""The settings of a command's clients: where they are kept, and what they mean.
+"""Stores, reads and interprets the settings of a command's Kafka and schema registry clients.
 
-`profiles` keeps them under names. `client_files` reads the files of Java's and librdkafka's
-clients, with the help of `java_clients`, `providers` and `key_stores`. `security` makes TLS and
-authenticators of them. `registries` and `dev_registry` have those of a schema registry.
+`profiles` stores settings under names. `client_files` reads the files of Java's and librdkafka's
+clients, with the help of `java_clients`, `providers` and `key_stores`. `security` turns settings
+into a TLS context and an authenticator, with the help of `openssl`. `registries` has the settings
+of a schema registry's client, and `dev_registry` finds the registry of `quorate dev`.
 """

@@ -1,7 +1,7 @@
-"""The settings of a client, from a file of Java's clients or of librdkafka's, or from `-X`.
+"""Reads a client's settings from a Java or librdkafka properties file, or from `-X`.
 
 A misspelt name must not turn TLS off, or send a command to the default address. So an unknown name
-is refused if it is near one of `GUARDED`, and is otherwise named in a warning.
+is refused if it resembles one of `GUARDED`, and is otherwise named in a warning.
 """
 
 from __future__ import annotations
@@ -44,32 +44,36 @@ _OF_RPK: Final = {
     "tls.enabled": "security.protocol",
     "tls.ca": "ssl.ca.location",
 }
-"""What rpk takes with -X. If `brokers` were ignored, the command would go to another cluster."""
+"""These `-X` names of rpk are refused with a pointer to ours. If `brokers` were ignored, the
+command would go to another cluster."""
 _OF_COMMANDS: Final = ("enable.auto.commit", "transactional.id", "enable.partition.eof")
-"""With these from an application's file, a command would commit its offsets, fence it, or never
-see the end of a partition."""
+"""These settings are ignored in a file. With an application's values, a command would commit the
+application's offsets, fence its producer, or never see the end of a partition."""
 _NAMES_SHOWN: Final = 20
 _NAME_CHARACTERS_MAX: Final = 80
 
 
 class ClientSettings(NamedTuple):
-    """The settings from one place."""
+    """The client settings from one source: a profile, a file or `-X`."""
 
     origin: str
-    """The place, for messages."""
+    """This names the source of the settings, for messages."""
     settings: dict[str, str]
-    """By librdkafka's names, and `ssl.truststore.password`."""
+    """The settings have librdkafka's names, except for Java's `ssl.truststore.password`."""
     ignored: tuple[str, ...] = ()
 
     def warnings(self) -> list[str]:
-        """A sentence with the names that have no effect, if there are any."""
+        """Return a warning that names the ignored settings, or nothing if there are none."""
         names = [name[:_NAME_CHARACTERS_MAX] for name in self.ignored[:_NAMES_SHOWN]]
         more = ", ..." if len(self.ignored) > _NAMES_SHOWN else ""
         return [f"{self.origin}: ignored: {', '.join(names)}{more}"] if names else []
 
 
 def read_client_file(path: Path) -> ClientSettings:
-    """Raises InvalidFile. A relative path in it is tried here, and then beside the file."""
+    """Read a Java or librdkafka client file. Raises InvalidFile.
+
+    A relative path in the file is tried in the working directory, and then beside the file.
+    """
     text = files.read_text(path, files.CLIENT_SETTINGS, latin1=True)
     given = _of_librdkafka(text) or parse_properties(text, path)
     found = translated(resolved(given, path), str(path))
@@ -81,12 +85,13 @@ def read_client_file(path: Path) -> ClientSettings:
 
 
 def is_path(name: str) -> bool:
-    """Whether the setting's value is a path."""
+    """Return whether the setting `name` has a file's path as its value."""
     return name.endswith((".location", ".keytab"))
 
 
 def _of_librdkafka(text: str) -> list[Property]:
-    """The settings if this is a file of librdkafka's clients, in which `\\` is no escape."""
+    """Parse a librdkafka client file, in which a backslash is not an escape. Return nothing if the
+    text looks like a Java properties file instead."""
     found = []
     for number, line in enumerate(text.split("\n"), 1):
         name, equals, value = (part.strip() for part in line.partition("="))
@@ -100,10 +105,10 @@ def _of_librdkafka(text: str) -> list[Property]:
 
 
 def translated(given: Sequence[Property], origin: str, *, typed: bool = False) -> ClientSettings:
-    """Check the names, and translate Java's. Raises InvalidFile.
+    """Validate the settings' names, and translate Java's to librdkafka's. Raises InvalidFile.
 
-    `typed`: they were given for this command, so other unknown names are left for the client to
-    refuse. The line of a setting that has none is 0.
+    `typed` means that they were given with `-X`. Unknown names are then passed on for the client to
+    refuse, instead of being ignored. A setting without a line number has the line 0.
     """
     found: dict[str, str] = {}
     ignored = []
@@ -146,7 +151,7 @@ def _with_login(found: dict[str, str], jaas: str, origin: str, line: int) -> dic
 
 
 def is_known(name: str) -> bool:
-    """Whether it is a setting of librdkafka, which also takes `topic.` before those of topics."""
+    """Return whether librdkafka has this setting. Topic settings may have the prefix `topic.`."""
     return not _known().isdisjoint((name, name.removeprefix("topic.")))
 
 
@@ -156,7 +161,8 @@ def _known() -> frozenset[str]:
 
 
 def _near(name: str, value: str, beside: set[str]) -> str | None:
-    """The guarded setting that was probably meant. `beside`: all names from the same place."""
+    """Return the guarded setting that `name` was probably meant to be, or None. `beside` has all
+    names from the same source."""
     if name.startswith(registries.PREFIX):
         return None
     guarded = {_letters(each): each for each in GUARDED}

@@ -1,7 +1,7 @@
-"""Where the registry of the default cluster is, while `quorate dev` serves it at another URL.
+"""Tells commands the URL of the schema registry of `quorate dev`, if it is not the default URL.
 
-Commands would otherwise go to the default URL, which may be that of another cluster's registry.
-The URL is in a file beside the profiles, and only counts while `quorate dev` holds the file's lock.
+Commands would otherwise go to the default URL, which may be that of another cluster's registry. The
+URL is in a file beside the profiles, and is valid only while `quorate dev` holds the file's lock.
 """
 
 from __future__ import annotations
@@ -24,11 +24,14 @@ def _path() -> Path:
 
 @contextmanager
 def published(url: str) -> Iterator[None]:
-    """`url()` returns it during the block. Raises OSError."""
+    """Publish the registry's URL to other commands for the duration of the block. Raises
+    OSError."""
     path = _path()
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     draft = path.with_name(f".{path.name}.{os.getpid()}")
     with draft.open("wb", buffering=0) as file:
+        # Lock and fill the file before it gets its name, so that readers never see it unlocked or
+        # half written. A crash releases the lock, which invalidates the URL.
         fcntl.flock(file, fcntl.LOCK_EX)
         file.write(url.encode())
         draft.replace(path)
@@ -40,7 +43,7 @@ def published(url: str) -> Iterator[None]:
 
 
 def url() -> str | None:
-    """None unless a running `quorate dev` has published one."""
+    """Return the registry URL that a running `quorate dev` has published, or None."""
     with suppress(OSError), _path().open("rb") as file:
         try:
             fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)

@@ -15,7 +15,8 @@ RENAMED: Final = {
 }
 JAAS: Final = "sasl.jaas.config"
 NEEDLESS: Final = ("ssl.truststore.type", "ssl.keystore.type")
-"""The content of a store tells its type."""
+"""These settings are dropped, because a key store's or trust store's type is read from its
+content."""
 _WITHOUT_EFFECT: Final = re.compile(
     r"ssl\.(protocol|enabled\.protocols|provider|(key|trust)manager\.algorithm"
     r"|secure\.random\.implementation|engine\.factory\.class)|security\.providers"
@@ -41,8 +42,8 @@ _EXTENSION: Final = "extension_"
 
 
 def is_without_effect(name: str, value: str) -> bool:
-    """Whether it only tells Java how to do something. librdkafka has some of these names, with
-    other values."""
+    """Return whether a setting only concerns Java's implementation, and so is ignored. librdkafka
+    has some of the same names, but with other values."""
     return (
         _WITHOUT_EFFECT.fullmatch(name) is not None
         or (name == "ssl.cipher.suites" and ("_WITH_" in value or value.startswith("TLS_AES")))
@@ -52,7 +53,7 @@ def is_without_effect(name: str, value: str) -> bool:
 
 
 def value_of(name: str, value: str) -> str:
-    """The value as librdkafka writes it."""
+    """Translate a Java setting's value to librdkafka's spelling."""
     if name == "ssl.endpoint.identification.algorithm":
         return value.lower() or "none"
     if name == "sasl.mechanism":
@@ -61,7 +62,8 @@ def value_of(name: str, value: str) -> str:
 
 
 def login(text: str) -> dict[str, str]:
-    """The settings that `sasl.jaas.config` stands for. ValueError, which shows no password."""
+    """Translate `sasl.jaas.config` to librdkafka's settings. Raises ValueError, whose message never
+    contains a password."""
     from metadata.settings.authentication.jaas import module_and_options
 
     path, options = module_and_options(text)

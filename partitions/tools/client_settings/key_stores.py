@@ -27,8 +27,8 @@ _INLINE: Final = {
 
 
 def with_contents(settings: Mapping[str, str]) -> dict[str, str]:
-    """The settings with `ssl.ca.pem`, `ssl.certificate.pem` and `ssl.key.pem` instead of files.
-    Raises Invalid if one cannot be used."""
+    """Return the settings with certificate and key files replaced by their contents, in
+    `ssl.ca.pem`, `ssl.certificate.pem` and `ssl.key.pem`. Raises Invalid if one cannot be used."""
     found = dict(settings)
     password = found.pop("ssl.truststore.password", "")
     if not found.get("security.protocol", "").lower().endswith("ssl"):
@@ -95,7 +95,7 @@ def _needed(text: str, kind: str, name: str, location: str) -> str:
 
 
 def _blocks(text: str, kind: str) -> str:
-    """The blocks of one kind. Those in Java's properties have lost their line ends."""
+    """Extract the PEM blocks of one kind, restoring the line breaks that Java's properties drop."""
     found = []
     for label, body in _BLOCK.findall(text):
         if label.endswith(kind):

@@ -1,4 +1,4 @@
-"""Those of librdkafka's TLS settings that Python's `ssl` lacks, set in the OpenSSL that it uses.
+"""Applies the TLS settings of librdkafka that Python's `ssl` lacks, by calling OpenSSL with ctypes.
 
 Each function raises ValueError with the reason.
 """
@@ -14,14 +14,15 @@ import sysconfig
 from typing import Final
 
 TESTED_PYTHONS: Final = ((3, 11), (3, 12), (3, 13), (3, 14))
-"""An `SSLContext` of these begins with OpenSSL's pointer. When you add a version, run
-`tests/platforms/openssl_pointer.py` with it."""
+"""In these versions of Python, an `SSLContext` begins with the pointer to OpenSSL's context. When
+you add a version, run `tests/platforms/openssl_pointer.py` with it."""
 _SET_SIGALGS_LIST: Final = 98
-"""The command of `SSL_CTX_ctrl` behind the macro `SSL_CTX_set1_sigalgs_list`."""
+"""This is the `SSL_CTX_ctrl` command behind the macro `SSL_CTX_set1_sigalgs_list`."""
 
 
 def load_provider(name: str) -> None:
-    """For contexts that are made later. The default provider is then only used if it is loaded."""
+    """Load an OpenSSL provider for the contexts that are created later. From then on, OpenSSL uses
+    its default provider only if that is loaded explicitly too."""
     load = _function("OSSL_PROVIDER_load", ctypes.c_void_p, ctypes.c_void_p, ctypes.c_char_p)
     if not load(None, name.encode()):
         _function("ERR_clear_error", None)()
@@ -29,7 +30,7 @@ def load_provider(name: str) -> None:
 
 
 def set_signature_algorithms(context: ssl.SSLContext, algorithms: str) -> None:
-    """Only these are offered and accepted."""
+    """Restrict the signature algorithms that a TLS context offers and accepts."""
     pointer, number = ctypes.c_void_p, ctypes.c_long
     control = _function("SSL_CTX_ctrl", number, pointer, ctypes.c_int, number, ctypes.c_char_p)
     if not control(_pointer_of(context), _SET_SIGALGS_LIST, 0, algorithms.encode()):
@@ -38,7 +39,8 @@ def set_signature_algorithms(context: ssl.SSLContext, algorithms: str) -> None:
 
 
 def use_engine(context: ssl.SSLContext, engine_id: str, location: str) -> None:
-    """The engine in this shared library gives the certificate and its key, if a broker asks."""
+    """Load the OpenSSL engine in the shared library `location`, and have it supply the client's
+    certificate and key when a broker requests them."""
     pointer, number, text = ctypes.c_void_p, ctypes.c_int, ctypes.c_char_p
     by_id = _function("ENGINE_by_id", pointer, text)
     command = _function("ENGINE_ctrl_cmd_string", number, pointer, text, text, number)

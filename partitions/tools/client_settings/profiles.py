@@ -1,7 +1,7 @@
-"""Profiles: the address of a cluster and the credentials, kept under a name.
+"""Stores profiles: a cluster's address and credentials, saved under a name.
 
-Each is a JSON file that only its owner can read. The file `current-profile` names the one that
-commands use if they are given none.
+Each profile is a JSON file that only its owner can read. The file `current-profile` names the one
+that commands use by default.
 """
 
 from __future__ import annotations
@@ -17,27 +17,27 @@ from metadata.input.files import InvalidFile
 from partitions.tools.errors import BadReference, Failed, Invalid
 
 NONE: Final = "none"
-"""The name that stands for no profile."""
+"""This name selects no profile at all, so no profile may have it."""
 _NAME: Final = re.compile(r"\w[\w.@-]{0,63}")
 
 
 class Profile(NamedTuple):
-    """What a profile keeps."""
+    """The saved connection settings of one cluster, or of a key-value store."""
 
     name: str
     settings: dict[str, str]
-    """Those of a Kafka client, with `bootstrap.servers`."""
+    """These are the Kafka client's settings, including `bootstrap.servers`."""
     meta: dict[str, str]
-    """Those of a store's client, by their variables, such as QUORATE_META."""
+    """These are the key-value store client's settings, named as variables such as QUORATE_META."""
 
 
 def directory() -> Path:
-    """Where the files are."""
+    """Return quorate's configuration directory, which is `~/.config/quorate` by default."""
     return files.expanded(os.environ.get("XDG_CONFIG_HOME") or "~/.config") / "quorate"
 
 
 def path_of(name: str) -> Path:
-    """The file of a profile, which need not exist."""
+    """Return the path of a profile's file, which need not exist. Raises Invalid for a bad name."""
     if name == NONE or not _NAME.fullmatch(name):
         raise Invalid(
             f"{name[:80]!r} cannot be the name of a profile: use up to 64 letters, digits and "
@@ -47,25 +47,25 @@ def path_of(name: str) -> Path:
 
 
 def names() -> list[str]:
-    """Those of all profiles, sorted."""
+    """Return the names of all profiles, sorted."""
     found = (path.stem for path in (directory() / "profiles").glob("*.json"))
     return sorted(name for name in found if name != NONE and _NAME.fullmatch(name))
 
 
 def current() -> str | None:
-    """The name that `use` has chosen."""
+    """Return the name of the current profile, or None if there is none."""
     path = directory() / "current-profile"
     name = files.read_text(path, files.CLIENT_SETTINGS).strip() if os.path.exists(path) else ""
     return None if name in ("", NONE) else name
 
 
 def use(name: str) -> None:
-    """Make it the current one."""
+    """Make `name` the current profile, which commands use by default."""
     _write(directory() / "current-profile", f"{name}\n")
 
 
 def existing(name: str) -> Path:
-    """The file of a profile; fails if there is none."""
+    """Return the path of a profile's file, or raise BadReference if it does not exist."""
     path = path_of(name)
     if not os.path.exists(path):
         known = f"there are: {', '.join(names())}" if names() else "see `quorate profile --help`"
@@ -74,7 +74,7 @@ def existing(name: str) -> Path:
 
 
 def load(name: str) -> Profile:
-    """Raises Failed and InvalidFile."""
+    """Read and validate the profile `name`. Raises Failed and InvalidFile."""
     path = existing(name)
     document = files.read_json(path, files.CLIENT_SETTINGS)
     if not isinstance(document, dict) or not document.keys() <= {"settings", "meta"}:
@@ -86,18 +86,18 @@ def load(name: str) -> Profile:
 
 
 def is_exposed(name: str) -> bool:
-    """Whether other users may read or change the profile's file."""
+    """Return whether other users may read or change the profile's file."""
     return bool(path_of(name).stat().st_mode & 0o077)
 
 
 def save(profile: Profile) -> None:
-    """Create or replace it."""
+    """Write a profile's file, replacing any profile of the same name."""
     document = {"settings": profile.settings, "meta": profile.meta}
     _write(path_of(profile.name), json.dumps(document, indent=2) + "\n")
 
 
 def delete(name: str) -> None:
-    """Remove it. If it was the current one, there is none then."""
+    """Delete a profile. If it was the current one, no profile is current afterwards."""
     path = existing(name)
     if current() == name:
         use(NONE)
@@ -108,7 +108,8 @@ def delete(name: str) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    """Replace the file at once. It has the mode 0600 from its creation."""
+    """Replace a file atomically. It has the mode 0600 from its creation, since it may hold
+    passwords."""
     import tempfile
 
     from raftlog import system

@@ -1,4 +1,4 @@
-"""Kafka's `config.providers`: values such as `${file:/etc/kafka/secrets.properties:password}`."""
+"""Resolves the variables of Kafka's `config.providers`, such as `${file:/etc/secrets:password}`."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ _RESTRICTIONS: Final = ("allowed.paths", "allowlist.pattern")
 
 
 def resolved(given: Sequence[Property], path: Path) -> list[Property]:
-    """The settings with the values of their variables. As in Kafka, only those of providers that
-    the file declares are variables. Raises InvalidFile."""
+    """Return the settings with their variables replaced by values. As in Kafka, a variable is
+    replaced only if the file declares its provider. Raises InvalidFile."""
     values = {each.name: each.value for each in given}
     declared = {name.strip() for name in values.get(_PROVIDERS, "").split(",")}
     count = 0

@@ -1,4 +1,4 @@
-"""The settings of a schema registry's client, which Kafka's clients keep among their own."""
+"""Separates the settings of a schema registry's client from those of a Kafka client."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 VARIABLE: Final = "QUORATE_SCHEMA_REGISTRY"
 DEFAULT_URL: Final = "http://127.0.0.1:8081"
 DEFAULT_ORIGIN: Final = "the default"
-"""This is the origin of `DEFAULT_URL`, where other URLs have the option or file that named them."""
+"""Messages give this as the origin of `DEFAULT_URL`, in place of an option or a file."""
 PREFIX: Final = "schema.registry."
 URL: Final = f"{PREFIX}url"
 USER_INFO: Final = "basic.auth.user.info"
@@ -24,17 +24,20 @@ _OF_TLS: Final = (
 
 
 class RegistrySettings(NamedTuple):
-    """What the command line, the environment, the client file and the profile say."""
+    """The schema registry's URLs and settings, from the command line, the environment, the client
+    file and the profile."""
 
     named: tuple[tuple[str, str], ...] = ()
-    """Each place that names URLs, with these. They are only checked if a registry is needed."""
+    """Each pair has a source and the URLs that it names. They are validated only if a registry is
+    needed."""
     settings: tuple[tuple[str, str], ...] = ()
     is_default: bool = False
-    """Nothing names one, and the cluster is at the address of `quorate dev`."""
+    """This is True if no source names a registry, and the cluster is at the address of
+    `quorate dev`."""
 
 
 def name_of(written: str, renamed: Mapping[str, str]) -> str | None:
-    """The one spelling of a registry's setting, or None for another one."""
+    """Return the canonical name of a schema registry setting, or None if `written` is not one."""
     name = written.removeprefix(PREFIX)
     if name in _OF_CREDENTIALS:
         return name
@@ -44,5 +47,5 @@ def name_of(written: str, renamed: Mapping[str, str]) -> str | None:
 
 
 def taken_from(settings: dict[str, str]) -> dict[str, str]:
-    """Remove those of the registry, and return them."""
+    """Remove the schema registry's settings from `settings`, and return them."""
     return {name: settings.pop(name) for name in list(settings) if name_of(name, {})}

@@ -28,7 +28,7 @@ from raftlog.system import secret_file
 PROTOCOLS: Final = ("plaintext", "ssl", "sasl_plaintext", "sasl_ssl")
 MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
 PROVIDERS: Final = frozenset(["", "default", "base", "legacy"])
-"""Those of OpenSSL that make no difference to a connection."""
+"""These OpenSSL providers make no difference to a connection, so they need not be loaded."""
 CURVES: Final = "ssl.curves.list"
 CURVE_NAMES: Final = {
     "p-256": "prime256v1",
@@ -36,7 +36,7 @@ CURVE_NAMES: Final = {
     "p-384": "secp384r1",
     "p-521": "secp521r1",
 }
-"""Python's `ssl` knows each curve by one name."""
+"""This maps aliases of curves to the one name by which Python's `ssl` knows each."""
 YES, NO = ("true", "t", "1"), ("false", "f", "0")
 OAUTH: Final = "sasl.oauthbearer."
 ASSERTION: Final = f"{OAUTH}assertion."
@@ -46,7 +46,8 @@ GRANTS: Final = ("client_credentials", "urn:ietf:params:oauth:grant-type:jwt-bea
 
 
 def parse(given: Mapping[str, str], timeout_s: float) -> Security:
-    """Raises Invalid if a setting is wrong. `timeout_s` is for an identity provider."""
+    """Build the TLS context and the authenticator that the settings describe. Raises Invalid if a
+    setting is wrong. `timeout_s` limits requests to an OAuth identity provider."""
     for name in given:
         if name not in GUARDED and not is_known(name):
             raise _wrong(name, "there is no such setting")
@@ -58,12 +59,12 @@ def parse(given: Mapping[str, str], timeout_s: float) -> Security:
 
 
 def _wrong(name: str, reason: str) -> Failed:
-    """The error for a setting."""
     return Invalid(f"client setting {name}: {reason}")
 
 
 def _one_of(given: Mapping[str, str], name: str, values: tuple[str, ...]) -> str:
-    """The value in lower case. The first of `values` is the default."""
+    """Return a setting's value in lower case. It must be one of `values`, whose first is the
+    default."""
     value = given.get(name, values[0]).lower()
     if value not in values:
         raise _wrong(name, f"{given[name]!r} is none of {', '.join(values)}")
@@ -75,7 +76,7 @@ def _is_on(given: Mapping[str, str], name: str, *, default: bool) -> bool:
 
 
 def _needed(given: Mapping[str, str], name: str, by: str) -> str:
-    """A value that must not be empty."""
+    """Return a setting's value, or raise Invalid if it is empty. `by` names what requires it."""
     if not given.get(name):
         raise _wrong(name, f"{by} needs it")
     return given[name]
@@ -140,7 +141,7 @@ def _context(given: Mapping[str, str]) -> ssl.SSLContext:
 
 
 def _set_curve(context: ssl.SSLContext, curves: str) -> None:
-    """Python's `ssl` takes a single curve: it gets the first one that it knows."""
+    """Set the first of `curves` that Python's `ssl` knows, since it accepts only a single curve."""
     for curve in map(str.strip, curves.split(":")):
         with suppress(ValueError, ssl.SSLError):
             context.set_ecdh_curve(CURVE_NAMES.get(curve.lower(), curve))
@@ -149,7 +150,8 @@ def _set_curve(context: ssl.SSLContext, curves: str) -> None:
 
 
 def _trusting(given: Mapping[str, str], prefix: str) -> ssl.SSLContext:
-    """A context with the authorities in `prefix`.pem or `prefix`.location, or the system's."""
+    """Create a TLS context that trusts the CAs in `prefix`.pem or `prefix`.location, or else the
+    system's."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     name = f"{prefix}.location"
     if pem := given.get(f"{prefix}.pem"):
@@ -171,7 +173,7 @@ def _apply(name: str, use: Callable[[str], None], value: str) -> None:
 
 
 def _load(name: str, pem: str, load: Callable[[str], None]) -> None:
-    """Raises Invalid if OpenSSL refuses it."""
+    """Pass PEM text to `load` as a private file. Raises Invalid if OpenSSL refuses it."""
     try:
         with secret_file(pem.encode("ascii", "replace")) as path:
             load(path)
@@ -218,7 +220,8 @@ def _token_url(given: Mapping[str, str]) -> str:
 
 
 def _azure_url(given: Mapping[str, str]) -> str:
-    """The token of a managed identity: a whole URL, or a query for the usual one."""
+    """Return the token URL of an Azure managed identity: the configured URL, or Azure's standard
+    one, with the `query` from `sasl.oauthbearer.config` if that has one."""
     query = _pairs(given, f"{OAUTH}config", ",").get("query")
     if not query:
         return _token_url(given)
@@ -258,7 +261,7 @@ def _unsigned(given: Mapping[str, str]) -> Authenticator:
 
 
 def _assertion(given: Mapping[str, str]) -> str:
-    """The token that the client proves itself with: that of a file, or a new one."""
+    """Return the JWT assertion that authenticates the client: from a file, or newly signed."""
     own = {name.removeprefix(ASSERTION): value for name, value in given.items()}
     if own.get("file"):
         return files.read_text(own["file"], files.CLIENT_SETTINGS).strip()

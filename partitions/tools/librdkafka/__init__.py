@@ -1,5 +1,5 @@
-"""librdkafka, with which commands and tables produce and consume records.
+"""Wraps librdkafka, with which commands and tables produce and consume records.
 
-`clients` makes its producers and consumers, and gives their errors our types. `messages` takes
+`clients` creates its producers and consumers, and converts their errors to ours. `messages` takes
 what a consumer has fetched. `headers` fetches the headers that librdkafka cannot decode.
 """

@@ -1,7 +1,7 @@
-"""librdkafka's producer and consumer, for `produce` and `consume`, with clear error messages.
+"""Creates librdkafka's producers and consumers, and gives their errors clear messages.
 
-Before one is made, `reach` tries the given addresses with our own client: librdkafka retries
-silently until the time-out, which is too long for a mistyped port.
+Before one is created, `reach` tries the given addresses with our own client: librdkafka retries
+silently until the timeout, which is too long for a mistyped port.
 """
 
 from __future__ import annotations
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
 
 
 CONSUMER_GROUP = "quorate-cli"
-"""librdkafka wants a name, and asks for that group's coordinator. The group is never joined, and no
-offsets are committed under it, so the user needs no permission for it."""
+"""librdkafka requires a group id, and looks up that group's coordinator. This group is never
+joined, and no offsets are committed under it, so the user needs no permission for it."""
 
 SUSPICIOUS_S = 1.0
-"""After this time without an answer, look whether the broker wants TLS or authentication."""
+"""After this many seconds without a response, check whether the broker requires TLS or SASL."""
 
 CLOSE_S = 10.0
 
@@ -65,7 +65,7 @@ def reach(target: Target) -> None:
 
 
 def check_security(target: Target, address: Address, limit_s: float) -> None:
-    """Fails with advice if the broker wants other settings of TLS or authentication."""
+    """Fail with advice if the broker rejects the target's TLS or authentication settings."""
     if dict(target.client_settings).get("ssl.curves.list"):
         return  # librdkafka offers all of them, and our client only one
     try:
@@ -80,7 +80,8 @@ def check_security(target: Target, address: Address, limit_s: float) -> None:
 
 
 def settings(target: Target, **more: Any) -> dict[str, Any]:
-    """librdkafka settings: the defaults here, the command's, then the user's (-X)."""
+    """Build librdkafka's settings. `more` overrides the defaults, and the user's settings override
+    both."""
     return {
         "bootstrap.servers": target.servers,
         "client.id": connecting.CLIENT_ID,
@@ -94,7 +95,8 @@ def settings(target: Target, **more: Any) -> dict[str, Any]:
 
 
 def _plain(name: str, text: str) -> str:
-    """`linger.ms=1s` as librdkafka takes it. It also reads hexadecimal numbers."""
+    """Convert a value with a unit, as in `linger.ms=1s`, to a number. Hexadecimal values pass as
+    is."""
     unit = unit_of(name)
     try:
         return text if unit is None or text.startswith("0x") else unit.plain(text)
@@ -103,7 +105,7 @@ def _plain(name: str, text: str) -> str:
 
 
 def producer(target: Target, **more: Any) -> Producer:
-    """A producer; `more` are librdkafka settings."""
+    """Check that the cluster is reachable, and create a producer with the extra settings `more`."""
     from confluent_kafka import KafkaException, Producer
 
     reach(target)
@@ -114,7 +116,8 @@ def producer(target: Target, **more: Any) -> Producer:
 
 
 def consumer(target: Target, **more: Any) -> Consumer:
-    """A consumer that belongs to no group in practice: it must `assign`."""
+    """Check that the cluster is reachable, and create a consumer. Unless `more` has a `group.id`,
+    the caller must `assign` its partitions."""
     from confluent_kafka import Consumer, KafkaException
 
     reach(target)
@@ -127,7 +130,8 @@ def consumer(target: Target, **more: Any) -> Consumer:
 
 
 def close(client: Consumer) -> None:
-    """Wait for at most CLOSE_S: after a broker's restart, librdkafka may never finish closing."""
+    """Close a consumer, waiting at most CLOSE_S: after a broker's restart, librdkafka may never
+    finish closing."""
     try:
         started(client.close).result(CLOSE_S)
     except TimeoutError:
@@ -135,18 +139,18 @@ def close(client: Consumer) -> None:
 
 
 def refuse_settings(error: Exception) -> NoReturn:
-    """Usage error for a setting that librdkafka refuses, with its message."""
+    """Raise Invalid, with librdkafka's message, for a setting that it has refused."""
     raise Invalid(f"client setting refused: {describe(error)}") from error
 
 
 def metadata(
     client: Any, target: Target, check: Callable[[], object] = lambda: None
 ) -> ClusterMetadata:
-    """Brokers and all topics as one broker sees them; TimedOut without an answer.
+    """Request the brokers and all topics through librdkafka. Raises TimedOut without a response.
 
-    `check` and Ctrl-C end it at once; `client` must not be closed then (see
-    `threads.run_in_background`). The addresses were reached before (`reach`), so librdkafka's
-    transport failure means no answer.
+    Ctrl-C, or an exception from `check`, ends the wait at once; `client` must not be closed then
+    (see `threads.run_in_background`). `reach` has already connected to an address, so a transport
+    failure here means that the broker does not respond.
     """
     from confluent_kafka import KafkaError as Codes
     from confluent_kafka import KafkaException
@@ -176,7 +180,7 @@ def metadata(
 
 
 def require_topics(found: ClusterMetadata, names: Iterable[str], target: Target) -> None:
-    """Raise why some of these topics are not in librdkafka's list of all."""
+    """Fail, with the reason, if any of the topics is missing from librdkafka's metadata."""
     unlisted = [name for name in dict.fromkeys(names) if name not in found.topics]
     if not unlisted:
         return
@@ -192,7 +196,7 @@ def require_topics(found: ClusterMetadata, names: Iterable[str], target: Target)
 
 
 def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
-    """Raise the failure for an error of librdkafka."""
+    """Raise the subclass of Failed that fits an error of librdkafka, with advice."""
     from confluent_kafka import KafkaError as Codes
 
     kind, advice = type_of(error.code()), ADVICE.get(error.code(), "")
@@ -206,8 +210,8 @@ def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
 
 
 def passes_by_itself(error: KafkaError, *, in_group: bool = False) -> bool:
-    """True for errors that librdkafka reports while it keeps retrying. A consumer that is not
-    `in_group` reads on without the coordinator of `CONSUMER_GROUP`."""
+    """Return whether librdkafka recovers from this error by retrying. A consumer that is not
+    `in_group` also keeps reading if it is denied access to `CONSUMER_GROUP`."""
     from confluent_kafka import KafkaError as Codes
 
     if error.code() == Codes.GROUP_AUTHORIZATION_FAILED:
@@ -224,16 +228,15 @@ def passes_by_itself(error: KafkaError, *, in_group: bool = False) -> bool:
 
 
 def told(error: KafkaError) -> str:
-    """A Kafka error's text and its name in Kafka, as listed in docs/reference/apis.md. librdkafka
-    has different names for some. Its internal errors only have those.
-    """
+    """Return an error's text with Kafka's name for its code, as in docs/reference/apis.md.
+    librdkafka names some codes differently; its own names are used only for its internal errors."""
     code = error.code()
     of_broker = code >= ErrorCode.UNKNOWN_SERVER_ERROR
     return f"{error.str()} [{code_name(code) if of_broker else error.name()}]"
 
 
 def describe(error: Exception | KafkaError) -> str:
-    """The text of a KafkaError, or of the one inside a KafkaException."""
+    """Return the text of a KafkaError, or of the one inside a KafkaException."""
     arguments = getattr(error, "args", ())
     inner = arguments[0] if arguments else error
     return inner.str() if hasattr(inner, "str") else str(inner)

@@ -1,4 +1,4 @@
-"""Reads batches without librdkafka, for what it does not show."""
+"""Fetches record headers with our own client, when librdkafka cannot decode their names."""
 
 from __future__ import annotations
 
@@ -21,15 +21,17 @@ _RECORDS_KEPT = 10_000
 
 
 class StoredHeaders:
-    """Fetches a record again for its headers. Names that are not UTF-8 have surrogates."""
+    """Fetches a record again to get its headers. Names that are not UTF-8 have surrogate
+    escapes."""
 
     def __init__(self, target: Target) -> None:
         self._target = target
         self._fetched: dict[tuple[TopicPartition, int], Any] = {}
-        """Of the last response: the following records probably have such names too."""
+        """This caches the last fetch, because the following records probably have undecodable names
+        too."""
 
     def of(self, message: Message) -> Any:
-        """Fails if its leader does not send it."""
+        """Return the headers of a consumed message. Fail if its leader does not send the record."""
         partition = TopicPartition(message.topic() or "", message.partition() or 0)
         offset = message.offset() or 0
         if (partition, offset) not in self._fetched:

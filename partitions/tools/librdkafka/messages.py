@@ -11,13 +11,15 @@ if TYPE_CHECKING:
 POLL_S = 0.2
 
 ask_headers = methodcaller("headers")
-"""For a name that it cannot decode, confluent-kafka sets an exception and returns a broken list.
-Python notices that in this call, but not in a direct one that it has optimized."""
+"""Call this instead of `message.headers()`. For a name that it cannot decode, confluent-kafka sets
+an exception and returns a broken list. Python notices that in this call, but not in a direct one
+that it has optimized."""
 
 
 def arrived(client: Consumer, most: int) -> list[Message]:
-    """What librdkafka has queued, which it limits in bytes, or else the next event.
+    """Return up to `most` messages that librdkafka has already queued, or else wait briefly for
+    one.
 
-    Waiting for `most` events would collect any number of bytes.
+    librdkafka limits its queue in bytes. Waiting for `most` messages could collect any amount.
     """
     return client.consume(most, 0) or client.consume(1, POLL_S)

@@ -1,8 +1,9 @@
-"""Operations on users, ACLs and quotas, and what stands open in a running cluster
-(`quorate security check`).
+"""Manages users, ACLs and quotas, and finds a running cluster's security gaps.
 
-`collector` asks the brokers for their settings, the ACLs and the users, and looks at the
-certificates of their ports. It makes `facts` of the answers. `rules` judges them, without a
-cluster: one function for each subject, in the order of danger. A new rule is a function in the
+`users`, `acls` and `quotas` have the operations of the commands with those names.
+
+For `quorate security check`, `collector` requests the brokers' settings, the ACLs and the users,
+and inspects the certificates of their ports. The result is `facts`, which `rules` evaluates without
+a cluster: one function for each subject, the most dangerous first. A new rule is a function in the
 tuple `RULES`, and a line in `tests/partitions/tools/security/test_rules.py`.
 """

@@ -1,4 +1,4 @@
-"""Lists, adds and removes ACLs, and puts them in the words of `quorate acl`."""
+"""Lists, adds and removes ACLs, and formats them for `quorate acl`."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class AclsAreOff(Failed):
 
 
 async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
-    """The ACLs that a filter selects."""
+    """Return the ACLs that match a filter. Raises AclsAreOff if the cluster has no authorizer."""
     request = wire.describe_acls.DescribeAclsRequest(
         resource_type_filter=wanted.resource_type,
         resource_name_filter=wanted.resource_name,
@@ -51,7 +51,7 @@ async def listed(client: Client, wanted: AclFilter) -> list[Acl]:
 
 
 async def matching(client: Client, wanted: Iterable[AclFilter]) -> list[Acl]:
-    """The ACLs that any of the filters selects."""
+    """Return the ACLs that match any of the filters, without duplicates."""
     return list(dict.fromkeys([acl for each in wanted for acl in await listed(client, each)]))
 
 
@@ -104,7 +104,7 @@ def _acl(
 
 
 def described(acl: Acl) -> dict[str, str]:
-    """An ACL as a row of `quorate acl list`."""
+    """Format an ACL as a row of `quorate acl list`."""
     return {
         "principal": acl.principal,
         "permission": _word(AclPermission, acl.permission),

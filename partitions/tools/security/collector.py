@@ -1,4 +1,4 @@
-"""Asks a running cluster what `quorate security check` has to know."""
+"""Collects the settings, ACLs, users and certificates that `quorate security check` evaluates."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from raftlog.engine.network.certificates import Certificate, parse_certificate
 CONNECT_S: Final = 3.0
 AT_ONCE_MAX: Final = 32
 HIDDEN: Final = "(hidden)"
-"""Stands for a secret that is set."""
+"""This placeholder replaces a secret that is set, since brokers do not reveal its value."""
 
 
 class _Port(NamedTuple):
-    """A port with TLS."""
+    """One TLS listener of a broker, whose certificate is to be inspected."""
 
     broker: int
     listener: str
@@ -44,7 +44,8 @@ class _Port(NamedTuple):
 
 
 async def collect(client: Client) -> Facts:
-    """Everything that the checks look at. Raises Failed if a broker does not answer."""
+    """Collect everything that the security rules evaluate. Raises Failed if a broker does not
+    respond."""
     settings = {node: await _settings(client, node) for node in sorted(await client.brokers())}
     certificates = _certificates(settings, step_s(CONNECT_S, client.timeout_s))
     authorizes = any(each.values[AUTHORIZER] for each in settings.values())
@@ -69,7 +70,8 @@ async def _settings(client: Client, node: int) -> BrokerSettings:
 def settings_of(
     entries: Mapping[str, wire.describe_configs.DescribeConfigsResourceResult],
 ) -> BrokerSettings:
-    """The settings of a broker from its description, which has no secrets."""
+    """Rebuild a broker's settings from its DescribeConfigs entries. A secret that is set becomes
+    HIDDEN."""
     values = {name: d.default_value() for name, d in BROKER_CONFIGS.items()}
     for name, entry in entries.items():
         if name not in BROKER_CONFIGS and not name.startswith(LISTENER_PREFIX):
@@ -97,7 +99,7 @@ def _allowing(acls: Iterable[Acl]) -> Iterator[AllowingAcl]:
 def _certificates(
     settings: Mapping[int, BrokerSettings], limit_s: float
 ) -> dict[int, dict[str, Certificate]]:
-    """Those of all ports with TLS, by broker and listener."""
+    """Fetch the certificates of all TLS ports, by broker and listener. Failures become notices."""
     ports = [port for node, each in settings.items() for port in _secure_ports(node, each)]
     found: dict[int, dict[str, Certificate]] = {node: {} for node in settings}
     with ThreadPoolExecutor(AT_ONCE_MAX) as pool:
@@ -131,7 +133,7 @@ def _secure_ports(node: int, settings: BrokerSettings) -> Iterator[_Port]:
 
 
 def _look(port: _Port, limit_s: float) -> Certificate | str:
-    """The certificate of a port, or why it cannot be seen."""
+    """Connect to a port, and return its certificate or the reason why it cannot be read."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     try:

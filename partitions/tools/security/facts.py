@@ -1,4 +1,4 @@
-"""What `quorate security check` knows about a cluster."""
+"""Defines the facts about a cluster that `quorate security check` collects and evaluates."""
 
 from __future__ import annotations
 
@@ -17,25 +17,26 @@ class AllowingAcl(NamedTuple):
     principal: str
     operation: str
     resource: str
-    """The kind: topic, group, cluster, ..."""
+    """This is the resource type, such as `topic`, `group` or `cluster`."""
     name: str
     prefix: bool = False
 
 
 class BrokerFacts(NamedTuple):
-    """What a broker and its ports say about themselves."""
+    """One broker's settings, and the certificates that its ports present."""
 
     settings: BrokerSettings
-    """Secrets are only known to be set or not."""
+    """For a secret, these settings only show whether it is set."""
     certificates: Mapping[str, Certificate] = MappingProxyType({})
-    """By listener, of those with TLS that could be connected to."""
+    """This has the certificate of each TLS listener that accepted a connection, by listener
+    name."""
 
 
 class Facts(NamedTuple):
-    """The whole cluster at one time."""
+    """A snapshot of the brokers, ACLs and users that the security rules evaluate."""
 
     now: datetime
     brokers: Mapping[int, BrokerFacts]
     acls: tuple[AllowingAcl, ...] = ()
     users: Mapping[str, int] = MappingProxyType({})
-    """The lowest number of SCRAM iterations of each user."""
+    """This maps each user to the lowest SCRAM iteration count among its credentials."""

@@ -1,6 +1,6 @@
-"""Reads and changes quotas, and their limits as people write them.
+"""Reads and changes client quotas, and parses and formats their limits, such as `10MB/s`.
 
-The client is imported late: the command's help needs only the names.
+The client is imported late, because the command's help needs only the quotas' names.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ UNITS: Final[Mapping[str, str]] = {
     "controller_mutation_rate": "/s",
     "connection_creation_rate": "/s",
 }
-"""The quotas, and the unit of each."""
+"""This maps the name of each quota to its unit."""
 FACTORS: Final[Mapping[str, int]] = {
     "": 1,
     "k": 10**3,
@@ -33,11 +33,12 @@ FACTORS: Final[Mapping[str, int]] = {
     "Gi": 2**30,
 }
 KINDS: Final = {"user": "user", "client_id": "client-id", "ip": "ip"}
-"""Kafka's names of entities, by the names of the options."""
+"""This maps the command's option names to Kafka's entity types."""
 
 
 class QuotaOwner(NamedTuple):
-    """Whose quota it is. None: not restricted to one; "": the default."""
+    """The entity that a quota applies to. A field is None if it is not part of the entity, and ""
+    for the default entity."""
 
     user: str | None
     client_id: str | None
@@ -45,7 +46,7 @@ class QuotaOwner(NamedTuple):
 
 
 class QuotaRow(TypedDict):
-    """One quota. The first three fields are those of its `QuotaOwner`."""
+    """One quota in the command's output. The first three fields identify its `QuotaOwner`."""
 
     user: str | None
     client_id: str | None
@@ -53,11 +54,11 @@ class QuotaRow(TypedDict):
     quota: str
     value: float
     text: str
-    """The value with its unit."""
+    """This is the limit formatted with its unit, such as `10MB/s`."""
 
 
 def parse(name: str, text: str) -> float:
-    """The number that `text` means: `10MB/s` is 10000000."""
+    """Parse a limit for the quota `name`: `10MB/s` is 10000000. Raises Invalid."""
     unit = UNITS.get(name)
     if unit is None:
         from metadata.settings.table import suggestion
@@ -79,7 +80,7 @@ def parse(name: str, text: str) -> float:
 
 
 def shown(name: str, value: float) -> str:
-    """The value as people write it, without loss."""
+    """Format a quota's limit with its unit, using the largest prefix that loses no precision."""
     unit, prefix = UNITS.get(name, ""), ""
     if unit == "B/s":
         exact = [each for each, factor in FACTORS.items() if value % factor == 0]
@@ -89,7 +90,7 @@ def shown(name: str, value: float) -> str:
 
 
 async def describe(client: Client, entity: QuotaOwner) -> list[QuotaRow]:
-    """A row for each quota of the entities that have these names."""
+    """Return a row for each quota whose entity matches the fields of `entity` that are not None."""
     from partitions import wire
     from partitions.client import ANY
 
@@ -128,7 +129,7 @@ async def alter(
     changes: Mapping[str, float | None],
     validate_only: bool,
 ) -> None:
-    """Set quotas, all or none. None removes one."""
+    """Change an entity's quotas atomically. A value of None removes that quota."""
     from partitions import wire
     from partitions.client import CONTROLLER
 

@@ -1,4 +1,4 @@
-"""Judges what stands open in a cluster, and says what to do; pure."""
+"""Finds the security gaps in a cluster's collected facts, with advice for each. It does no I/O."""
 
 from __future__ import annotations
 
@@ -16,32 +16,33 @@ from raftlog.addresses import is_loopback
 from raftlog.engine.network.certificates import EXPIRES_SOON
 
 SHOWN_MAX: Final = 5
-"""Names in one line."""
+"""A finding lists at most this many names, and counts the rest."""
 EVERYBODY: Final = ("User:*", "User:ANONYMOUS")
 HARMLESS: Final = ("describe", "describe-configs")
-"""Operations that reveal names and settings, but no records."""
+"""These ACL operations reveal names and settings, but no records."""
 
 
 class Finding(NamedTuple):
-    """Something that stands open."""
+    """A security gap, with advice on how to close it."""
 
     problem: str
     advice: str
     brokers: tuple[int, ...] = ()
-    """Empty: the whole cluster."""
+    """This has the affected brokers, and is empty if the gap concerns the whole cluster."""
 
 
 Open = Iterator[tuple[str, str]]
-"""Problems, each with its advice."""
+"""A rule for one broker yields pairs of a problem and its advice."""
 
 
 def findings(facts: Facts) -> list[Finding]:
-    """Everything that stands open, the most dangerous first."""
+    """Apply all rules, and return the security gaps with the most dangerous first."""
     return [found for rule in RULES for found in rule(facts)]
 
 
 def _each_broker(rule: Callable[[BrokerFacts, datetime], Open]) -> Callable[[Facts], list[Finding]]:
-    """Apply the rule to each broker. What several have in common is one finding."""
+    """Wrap a rule for one broker so that it checks all. Identical problems merge into one
+    finding."""
 
     def apply(facts: Facts) -> list[Finding]:
         found: dict[tuple[str, str], list[int]] = {}
@@ -61,13 +62,13 @@ def _exposed(endpoint: Endpoint | None) -> bool:
 
 
 def _requires_certificates(settings: BrokerSettings, listener: str) -> bool:
-    """Whether only clients with a certificate can use ADMIN, ETCD or STORE."""
+    """Return whether the listener ADMIN, ETCD or STORE admits only clients with a certificate."""
     tls = settings.security_protocols.get(listener) == "SSL"
     return tls and settings.of_listener(listener, "ssl.client.auth") == "required"
 
 
 def _listeners(settings: BrokerSettings, protocol: str) -> list[str]:
-    """The names of client listeners with this protocol that other machines can reach."""
+    """Return the names of the client listeners with this protocol that other machines can reach."""
     protocols = settings.security_protocols
     return [e.name for e in settings.listeners if _exposed(e) and protocols[e.name] == protocol]
 
@@ -81,7 +82,7 @@ def _peers(broker: BrokerFacts, _: datetime) -> Open:
 
 
 def _has_open_peers(settings: BrokerSettings) -> bool:
-    """Whether others can reach the peer port, and it works without TLS."""
+    """Return whether other machines can reach the peer port, and it has no TLS."""
     tls = settings.values["security.inter.broker.protocol"] == "SSL"
     return _exposed(settings.peer_listener) and not tls
 
@@ -190,7 +191,8 @@ def _acls_for_everybody(facts: Facts) -> Iterator[Finding]:
 
 
 def _is_wide(acl: AllowingAcl) -> bool:
-    """Whether everybody may do everything with something, or something with everything."""
+    """Return whether an ACL lets everybody do anything to a resource, or something to all
+    resources."""
     if acl.principal not in EVERYBODY or acl.operation in HARMLESS:
         return False
     wide = acl.name == "*" or acl.resource == "cluster"
@@ -236,7 +238,7 @@ def _ciphers(broker: BrokerFacts, _: datetime) -> Open:
 
 
 def _is_weak(suite: str) -> bool:
-    """Whether it lacks forward secrecy, or authenticates data in an outdated way."""
+    """Return whether a cipher suite lacks forward secrecy or authenticated encryption."""
     if suite.startswith("TLS_") and "_WITH_" not in suite:  # of TLS 1.3
         return False
     return "DHE" not in suite or not any(word in suite for word in ("GCM", "CCM", "POLY1305"))
@@ -269,4 +271,4 @@ RULES: Final[tuple[Callable[[Facts], Iterable[Finding]], ...]] = (
     _each_broker(_ciphers),
     _iterations,
 )
-"""In the order of danger."""
+"""The rules are ordered by danger, which is the order in which their findings are printed."""

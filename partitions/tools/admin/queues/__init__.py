@@ -1,7 +1,10 @@
-"""Queues, as the commands and the console see them.
+"""Operations on queues, for the commands and the console.
 
-A queue is a topic, a share group that reads it, and that group's topic for dead letters. `lookup`
-finds queues, and `stats` sums up their state. `progress` counts the messages between two offsets.
-`dead_letters` reads what brokers write into a dead letter, `replay` sends them back, and `journal`
-remembers which ones it has sent.
+A queue is a topic, a share group that reads it, and that group's dead-letter topic.
+
+- `settings` has the settings of a new queue, and `lookup` finds existing queues.
+- `stats` sums up a queue's state, and `progress` counts the messages between two offsets.
+- `replay` sends dead letters back. `dead_letters` parses their headers, and `origins` decides where
+  each one goes.
+- `unsent` tracks which dead letters are still to be sent, and `journal` stores that in the cluster.
 """

@@ -1,4 +1,5 @@
-"""What a dead letter says about its message."""
+"""Reads a dead letter's headers, to find where its message came from and to restore that
+message."""
 
 from __future__ import annotations
 
@@ -12,11 +13,12 @@ from partitions.records.dead_letters import ADDED_KEY, EXHAUSTED, NOT_COPIED, RE
 Headers = Iterable[tuple[str, bytes | None]]
 
 HEADERS = "__dlq.errors."
-"""What brokers add (KIP-1191)."""
+"""Brokers add headers with this prefix to a dead letter (KIP-1191)."""
 
 
 class Origin(NamedTuple):
-    """Which message a dead letter was. What its headers do not tell is `?`."""
+    """The offset and partition of a dead letter's original message, and why it failed. A field that
+    the headers lack is `?`."""
 
     offset: bytes
     partition: bytes
@@ -25,7 +27,7 @@ class Origin(NamedTuple):
 
 
 def origin(headers: Headers) -> Origin:
-    """Read the headers that brokers add."""
+    """Parse the headers that brokers add to a dead letter."""
     about = dict(headers)
     offset, partition, deliveries, why = [
         about.get(HEADERS + name) or b"?"
@@ -39,7 +41,7 @@ def origin(headers: Headers) -> Origin:
 
 
 def topic_of(headers: Headers) -> str:
-    """Return the topic that a dead letter names, or nothing for any other record."""
+    """Return the source topic in a dead letter's headers, or "" if they name no valid topic."""
     named = dict(headers).get(HEADERS + "topic") or b""
     return named.decode() if re.fullmatch(rb"[a-zA-Z0-9._-]{1,249}", named) else ""
 

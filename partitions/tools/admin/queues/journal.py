@@ -1,9 +1,12 @@
-"""Remembers which dead letters were sent back, in the committed offsets of a group.
+"""Stores which dead letters a replay has sent back, in the committed offsets of a consumer group.
 
-A trim cannot say that: it stops at the first dead letter that stays. An offset's metadata lists the
-dead letters that are left, and the batch that is being sent. A replay is the group's static member,
-so a later replay takes over at once, and the earlier one can record nothing more. Each page of a
-long list has a group of its own, GROUP:PAGE.
+Trimming the dead-letter topic cannot record that, because a trim stops at the first dead letter
+that could not be sent. So the metadata of each committed offset holds a journal entry: the unsent
+dead letters, and the batch that is being sent.
+
+A replay joins the group as a static member, always with the same instance id. A later replay
+therefore takes over at once, and fences the earlier one's commits. A list that is too long for one
+entry is split into pages, and each page is stored in a group of its own, GROUP:PAGE.
 """
 
 from __future__ import annotations
@@ -37,7 +40,7 @@ _TAKEN_OVER: Final = (
 
 
 def journal_permission(topic: str) -> str:
-    """Name the permission that the journal of this dead-letter topic takes."""
+    """Name the permission that a user needs to write the replay journal of a dead-letter topic."""
     return f"READ on the groups with the prefix {REPLAY_GROUP}{topic}"
 
 
@@ -63,7 +66,8 @@ async def _texts(
 async def _chain(
     client: Client, partition: TopicPartition, text: str, *, exact: bool
 ) -> list[JournalEntry]:
-    """Return the pages to which this entry leads, and the entry, oldest first."""
+    """Decode the journal entry `text` and the chain of pages before it, oldest first. If the chain
+    is broken, fail with `exact`, and otherwise return the readable part."""
     group, entries = REPLAY_GROUP + partition.topic, list[JournalEntry]()
     while entry := decode_entry(text):
         entries.insert(0, entry)
@@ -86,8 +90,11 @@ async def _chain(
 async def unsent_dead_letters(
     client: Client, topic: str, *, exact: bool = False
 ) -> dict[TopicPartition, Unsent]:
-    """Dead letters count as not sent if their entries cannot be read. With `exact`, a journal of
-    which only a part can be read is an error."""
+    """Read the replay journal, and return the unsent dead letters of each partition of `topic`.
+
+    Dead letters whose journal entries cannot be read count as unsent. With `exact`, a journal that
+    is only partly readable is an error.
+    """
     partitions = await existing(client, [PartitionSelection(topic, ())])
     texts = await _texts(client, REPLAY_GROUP + topic) or {}
     entries = {
@@ -101,7 +108,7 @@ async def unsent_dead_letters(
 
 
 class ReplayJournal:
-    """Writes the entries about one topic of dead letters."""
+    """Writes the journal in which a replay records its progress through one dead-letter topic."""
 
     def __init__(self, client: Client, topic: str) -> None:
         self._client = client
@@ -109,7 +116,7 @@ class ReplayJournal:
         self._member = offsets.CommittingMember()
 
     async def open(self) -> None:
-        """Exclude all earlier replays."""
+        """Join the journal's group as its static member, which fences all earlier replays."""
         joining = wire.join_group.JoinGroupRequest(
             group_id=self._group,
             session_timeout=SESSION_MS,
@@ -131,10 +138,12 @@ class ReplayJournal:
         await self._ask(self._group, syncing, range(3, 5))
 
     async def write(self, partition: TopicPartition, unsent: Unsent) -> None:
-        """Commit an entry. Its pages are stored before it, and needless ones are cleared after
-        it."""
+        """Store a partition's unsent dead letters, and the batch in flight, in the journal."""
         former_pages = set(unsent.pages)
         *pages, newest = unsent.take_entries()
+        # Write the new pages, then the entry that refers to them, and only then clear the old
+        # pages. A crash between two commits may leave an unused page, but never an entry whose
+        # pages are missing.
         for text in pages:
             await self._commit(partition, unsent.end, text, page_name(text))
         await self._commit(partition, unsent.reach, newest)
@@ -142,7 +151,8 @@ class ReplayJournal:
             await self.clear(partition, page)
 
     async def clear(self, partition: TopicPartition, page: str = "") -> None:
-        """Remove an entry. Brokers let a group without entries expire."""
+        """Remove a partition's journal entry, or one page. Brokers let a group without entries
+        expire."""
         await self._commit(partition, -1, "", page)
 
     async def _commit(

@@ -16,21 +16,21 @@ from partitions.tools.errors import Invalid, NotFound
 from raftlog.time_slices import slices
 
 PREFIX: Final = "dlq."
-"""A new queue's topic for dead letters is named with it."""
+"""A new queue's dead-letter topic is named with this prefix and the queue's name."""
 DEAD_LETTER_SETTING: Final = "errors.deadletterqueue.topic.name"
 _SETTINGS_AT_ONCE: Final = 500
 _GROUPS_AT_ONCE: Final = 20
 
 
 class ShareQueue(NamedTuple):
-    """A topic, as one share group works on it."""
+    """A queue: a topic, one share group that reads it, and that group's dead-letter topic."""
 
     name: str
-    """The topic's name, or TOPIC:GROUP where that would not tell the group."""
+    """This is the topic's name, or TOPIC:GROUP if the topic alone would be ambiguous."""
     topic: str
     group: str
     dead_letter_topic: str | None
-    """The topic of the dead letters, if it exists."""
+    """This is None if the dead-letter topic does not exist, or is hidden from the user."""
 
 
 async def dead_letter_topics(client: Client, groups: Collection[str]) -> dict[str, str]:
@@ -54,12 +54,13 @@ async def _setting_sources(client: Client, group: str) -> set[int]:
 
 
 async def hides_settings(client: Client, group: str) -> bool:
-    """Does the user lack DESCRIBE_CONFIGS on this group?"""
+    """Return whether the user lacks DESCRIBE_CONFIGS on the group."""
     return not await _setting_sources(client, group)
 
 
 async def topics_read_by(client: Client, group: str) -> set[str]:
-    """A group that has read nothing yet, or is hidden, is meant for the topic of its name."""
+    """Return the topics that a share group reads. A group that has read nothing yet, or is hidden
+    from the user, is assumed to read the topic of its own name."""
     try:
         partitions = list(await progress.positions(client, group, GroupProtocol.SHARE))
         described = await describe(client, group, [GroupProtocol.SHARE])
@@ -73,7 +74,7 @@ async def topics_read_by(client: Client, group: str) -> set[str]:
 
 
 async def all_queues(client: Client, topics: Collection[str]) -> list[ShareQueue]:
-    """Return the queues among these existing topics, in order."""
+    """Return the queues whose topics are among the existing `topics`, sorted by topic and group."""
     shared = {
         each.group for each in (await list_groups(client))[0] if each.type == GroupProtocol.SHARE
     }
@@ -95,8 +96,12 @@ async def all_queues(client: Client, topics: Collection[str]) -> list[ShareQueue
 
 
 async def find_queue(client: Client, name: str) -> ShareQueue:
-    """A group of the topic's name comes first, if it has settings. A topic that no group with dead
-    letters reads gets the names of `quorate queue create`."""
+    """Resolve a queue's name, TOPIC or TOPIC:GROUP. Raises NotFound, or Invalid if it is ambiguous.
+
+    For TOPIC alone, the group of the same name wins if it has settings of its own. Next comes the
+    only group that reads the topic and has a dead-letter topic. If there is none, the names that
+    `quorate queue create` would choose are assumed.
+    """
     topic, _, group = name.partition(":")
     topics = await require_queue(client, topic)
     chosen = group or topic
@@ -119,7 +124,8 @@ async def find_queue(client: Client, name: str) -> ShareQueue:
 
 
 async def require_queue(client: Client, *names: str) -> set[str]:
-    """The names of all topics. Fails if one of `names` is not among them."""
+    """Fail unless a topic exists for each of `names`, and return the names of all visible
+    topics."""
     topics = {topic.name for topic in (await client.metadata()).topics if topic.name}
     for name in names:
         if name not in topics:

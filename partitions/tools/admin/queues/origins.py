@@ -1,8 +1,8 @@
-"""Decides where a dead letter goes back to, and with which message.
+"""Decides to which partition a replay returns a dead letter, and with which message.
 
-Whoever may write to the dead-letter topic can write any header. So a destination only counts if a
-group with this dead-letter topic reads it. A user who may not look that up can only send dead
-letters from dlq.X back to the queue X that they have named.
+Whoever may write to the dead-letter topic can forge its headers. So the topic in the headers is
+accepted only if a group with this dead-letter topic reads it. A user who may not look that up can
+only send dead letters from dlq.X back to the queue X that they have named.
 """
 
 from __future__ import annotations
@@ -25,18 +25,19 @@ from partitions.tools.admin.queues.lookup import (
 
 
 class Stays(Exception):
-    """The text says why a dead letter is not sent back."""
+    """A dead letter cannot be sent back, and stays in its topic. The message gives the reason."""
 
 
 class OutOfReach(Stays):
-    """The dead letter's topic is hidden, unread, unreadable or closed to it, which may change."""
+    """A dead letter cannot be sent back for now: its source topic is hidden, unreadable, read by no
+    group, or refuses the write. A later replay may succeed."""
 
 
 class Return(NamedTuple):
-    """A message on its way back."""
+    """A message that a replay is about to send back, with its destination."""
 
     dead_letter: int
-    """The offset of its dead letter."""
+    """This is the offset of the message's dead letter in the dead-letter topic."""
     topic_partition: TopicPartition
     message: Record
 
@@ -51,7 +52,8 @@ class Page(NamedTuple):
 async def read_page(
     client: Client, topic_partition: TopicPartition, first: int, *, committed: bool
 ) -> Page:
-    """Read from this offset on."""
+    """Fetch once from offset `first`, and decode the records. Transaction markers are left out, and
+    with `committed` so are aborted records."""
     part = await fetch(client, topic_partition, first, committed=committed)
     aborted = [(each.first_offset, each.producer_id) for each in part.aborted_transactions or ()]
     found: dict[int, Record | None] = {}
@@ -67,7 +69,7 @@ async def read_page(
 
 
 class Origins:
-    """The places from which the dead letters of one topic can have come."""
+    """Validates the destinations of one topic's dead letters, and finds their original messages."""
 
     def __init__(self, client: Client, topic: str) -> None:
         self._client = client
@@ -78,7 +80,8 @@ class Origins:
         self._unreadable: dict[TopicPartition, str] = {}
 
     async def look_up(self, queue: ShareQueue) -> None:
-        """Ask what the groups read. The queue's own counts also if no broker lists it now."""
+        """Find the topics to which dead letters may be returned: those that a group with this
+        dead-letter topic reads. The queue's own group counts even if no broker lists it now."""
         client, group = self._client, queue.group
         self._partitions = {
             x.name or "": len(x.partitions) for x in (await client.metadata()).topics
@@ -92,7 +95,8 @@ class Origins:
         self._read.discard(self._topic)
 
     async def of(self, dead_letter: Record | None) -> Return:
-        """Return where the dead letter goes, or raise Stays."""
+        """Return a dead letter's message and destination, or raise Stays if it cannot be sent
+        back."""
         if dead_letter is None:
             raise Stays("it cannot be decoded")
         topic, about = (
@@ -114,7 +118,8 @@ class Origins:
         message = dead_letters.message_in(dead_letter)
         if message is None:
             message = await self._original(topic_partition, _number(about.offset, "offset"))
-            # The topic was replaced.
+            # A record that is newer than its dead letter cannot be the original: the topic must
+            # have been deleted and created again.
             if message is None or message.timestamp > dead_letter.timestamp:
                 raise Stays(f"it has no copy, and its message cannot be found in {topic} any more")
         return Return(

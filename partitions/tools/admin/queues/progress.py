@@ -1,5 +1,5 @@
-"""How far a queue is. Markers of transactions and compaction leave gaps between offsets, so its
-messages are counted."""
+"""Measures a queue's progress. Transaction markers and compaction leave gaps between offsets, so
+messages are counted by reading batch headers instead of subtracting offsets."""
 
 from __future__ import annotations
 
@@ -20,30 +20,31 @@ from partitions.tools.admin.topic_partitions import PartitionSelection, existing
 from raftlog.time_slices import slices
 
 BYTES_MAX = 16 * 1024 * 1024
-"""What one counter reads."""
+"""One `RecordCounter` stops fetching after this many bytes, and estimates the rest."""
 FETCH_BYTES = 1024 * 1024
 ASKED_AT_ONCE = 50
 
 
 class Offsets(NamedTuple):
-    """Of one partition of a queue."""
+    """The log's bounds and the share group's position in one partition of a queue."""
 
     first: int
     start: int
-    """The first one that is not done."""
+    """This is the first offset that the share group has not finished."""
     end: int
     lag: int
-    """Those that are not done, as in Kafka."""
+    """This counts the offsets that the share group has not finished, as Kafka's lag does."""
     passed: int = 0
-    """The log's start is so far beyond the group's position."""
+    """This is how far the log's start offset has moved beyond the share group's position."""
 
 
 async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Offsets]:
-    """A group that has read nothing begins with the first offset."""
+    """Return the offsets of each partition of a queue. A group that has read nothing is taken to
+    start at the log's first offset."""
     partitions = await existing(client, [PartitionSelection(queue.topic, ())])
     firsts = (await positions(client, dict.fromkeys(partitions, EARLIEST))).required()
     known = await progress.positions(client, queue.group, GroupProtocol.SHARE)
-    # Asked for last: what is sent meanwhile is open.
+    # The end offsets are requested last, so that messages produced meanwhile count as open.
     ends = (await positions(client, dict.fromkeys(partitions, LATEST))).required()
     found = {}
     for partition in partitions:
@@ -56,20 +57,21 @@ async def offsets(client: Client, queue: ShareQueue) -> dict[TopicPartition, Off
 
 
 class Backlog(NamedTuple):
-    """What the leader of a queue's partition adds to its `Offsets`."""
+    """The unfinished offsets of one partition of a queue, as its leader counts them."""
 
     open: int
-    """Unlike the lag, this leaves out deleted offsets."""
+    """This counts the unfinished offsets. Unlike the lag, it leaves out deleted offsets."""
     expired: int
-    """These offsets were deleted before they were done."""
+    """This counts the offsets that were deleted before the share group had finished them."""
     limit: str | None = None
-    """Why workers get no further messages."""
+    """This says why workers get no further messages, and is None if no limit is reached."""
 
 
 async def backlogs(
     client: Client, group: str, partitions: Mapping[TopicPartition, Offsets]
 ) -> dict[TopicPartition, Backlog]:
-    """Brokers of earlier releases only tell what was deleted since a worker last asked."""
+    """Request each partition's backlog from its leader. For brokers of earlier releases it is
+    estimated from `partitions`, which only shows what was deleted since a worker last fetched."""
 
     async def ask(partition: TopicPartition) -> Backlog:
         said = await unless_lacking(share_partitions.describe(client, group, partition))
@@ -84,19 +86,22 @@ async def backlogs(
 
 
 class RecordCounter:
-    """Reads the headers of batches. Offsets that it cannot read count as records: those after
-    BYTES_MAX, and all if the leader does not answer or the client may not read."""
+    """Counts the records in ranges of offsets, by reading batch headers.
+
+    An offset that cannot be read counts as one record. That applies beyond the budget of BYTES_MAX,
+    and if the leader does not respond or the user may not read the topic.
+    """
 
     def __init__(
         self, client: Client, *, committed: bool = False, bytes_max: int | None = None
     ) -> None:
-        """`committed`: aborted records do not count. `bytes_max` replaces BYTES_MAX."""
+        """With `committed`, aborted records do not count. `bytes_max` replaces BYTES_MAX."""
         self._client = client
         self._committed = committed
         self._left = BYTES_MAX if bytes_max is None else bytes_max
 
     async def count(self, partition: TopicPartition, at: int, end: int) -> int:
-        """The records from offset `at` on, before `end`; never too few."""
+        """Count the records from offset `at` up to `end`, exclusive. The count is never too low."""
         count, before = 0, -1
         while before < at < end and self._left > 0:
             try:
@@ -119,7 +124,8 @@ class RecordCounter:
 
 
 def _records_in(header: BatchHeader, batch: memoryview, first: int, end: int) -> int:
-    """Only a batch that is compacted and partly outside is decoded."""
+    """Count a batch's records from `first` up to `end`. The batch is decoded only if it is
+    compacted and lies partly outside that range."""
     offsets = min(end, header.next_offset) - max(first, header.base_offset)
     if offsets <= header.last_offset_delta and header.records_count <= header.last_offset_delta:
         with suppress(KafkaError):

@@ -1,11 +1,31 @@
-"""Sends dead letters back, each once, also if the replay is killed and repeated.
+"""Sends dead letters back to their topics, each once, even if the replay is killed and run again.
 
-The journal gets a batch's producer id and sequence before the batch is sent. The next replay sends
-that batch again, and the broker drops it if it has it. A transaction would not do: share groups get
-aborted records too, unless they are set up otherwise.
+A replay joins the journal's group (`journal`), which fences earlier replays, and only then reads
+the journal. For each partition of the dead-letter topic it then takes three steps:
 
-A user without the permission for the journal only has trims to remember by. Such a replay sends a
-partition's dead letters in order, and ends at the first that stays.
+1. `_resume` settles the batch that was in flight when an earlier replay died.
+2. `_go_through` sends the remaining dead letters, one batch at a time. Before each batch it commits
+   an *intent* to the journal: the batch's dead letters, producer id and sequence number. The same
+   commit records that the batches before it were sent.
+3. `_trim` commits the final state, deletes the dead letters before the first unsent one, and clears
+   the journal if it has nothing left to remember.
+
+After a crash, the next replay produces the intent's batch again, with the same producer id and
+sequence number. The destination drops it as a duplicate if it still remembers that producer's
+batch. Example: the dead letters 0-49 and 50-99 make the batches A and B.
+
+    The replay dies            The journal has           The next replay
+    before A's intent          nothing                   sends A and B
+    before A is produced       intent A                  repeats A (appended), sends B
+    after A is produced        intent A                  repeats A (dropped), sends B
+    after B's intent           0-49 sent, intent B       repeats B only
+    after the final commit     0-99 sent                 only trims
+
+A transaction would not do: share groups get aborted records too, unless configured otherwise.
+
+A user without the permission for the journal can record progress only by trimming. Such a replay
+sends a partition's dead letters in order, trims before each fetch, and stops at the first dead
+letter that cannot be sent. After a crash, it duplicates what it had sent since its last trim.
 """
 
 from __future__ import annotations
@@ -34,19 +54,23 @@ from partitions.tools.errors import Denied, Failed, NotFound
 from partitions.tools.words import counted
 
 BATCH_RECORDS: Final = 50
-"""Workers read a whole batch to get one message of it."""
+"""Batches are kept small, because a worker reads a whole batch to get one of its messages."""
 BATCH_BYTES: Final = 64 * 1024
 NAMED_MAX: Final = 100
+"""A replay's outcome gives individual reasons for at most this many unsent dead letters."""
 _ABOUT_RECORDS: Final = (
     ErrorCode.INVALID_RECORD,
     ErrorCode.MESSAGE_TOO_LARGE,
     ErrorCode.RECORD_LIST_TOO_LARGE,
 )
+"""These errors may be caused by a single record, so a refused batch is split and tried again."""
 _ABOUT_ACCESS: Final = (ErrorCode.TOPIC_AUTHORIZATION_FAILED, ErrorCode.POLICY_VIOLATION)
+"""These errors close a topic to this user for now, and say nothing about an earlier attempt."""
 
 
 class Stayed(NamedTuple):
-    """A dead letter that was not sent, with its place in the dead-letter topic."""
+    """A dead letter that was not sent back: its position in the dead-letter topic, and the
+    reason."""
 
     partition: int
     offset: int
@@ -55,7 +79,8 @@ class Stayed(NamedTuple):
 
 @dataclass
 class ReplayOutcome:
-    """What a replay has done so far."""
+    """The counts of dead letters that a replay has sent and left behind so far, with the
+    reasons."""
 
     destinations: Counter[str] = field(default_factory=Counter)
     bytes: int = 0
@@ -63,13 +88,14 @@ class ReplayOutcome:
     reasons: list[Stayed] = field(default_factory=list)
     """These are the first NAMED_MAX dead letters that stay."""
     not_deleted: str = ""
-    """Why dead letters that were sent are still stored. They are not sent again."""
+    """This says why the trim failed, or is empty. The journal keeps the dead letters that were sent
+    but not deleted from being sent again."""
     missing_permission: str = ""
-    """The replay has no journal, because the user lacks this permission."""
+    """If this is not empty, the replay has no journal, because the user lacks this permission."""
     is_complete: bool = True
 
     def sentences(self, named: int = NAMED_MAX, *, dry_run: bool = False) -> Iterator[str]:
-        """Tell where dead letters went, and why others stay."""
+        """Yield the lines of a report: where dead letters went, and why others were not sent."""
         for topic, count in sorted(self.destinations.items()):
             verb = "would be" if dry_run else "is" if count == 1 else "are"
             yield f"{counted(count, 'dead letter')} {verb} in {topic} again"
@@ -94,7 +120,7 @@ def require_dead_letter_topic(queue: ShareQueue) -> str:
 
 
 class Replay:
-    """One replay of all dead letters in a queue's dead-letter topic."""
+    """One run that sends back all dead letters in a queue's dead-letter topic."""
 
     def __init__(
         self,
@@ -104,7 +130,8 @@ class Replay:
         dry_run: bool = False,
         goes_on: Callable[[ReplayOutcome], bool] = lambda outcome: True,
     ) -> None:
-        """`goes_on` is asked after each fetch of dead letters."""
+        """`goes_on` is called after each fetch of dead letters. If it returns False, the rest of
+        that partition is skipped, and the outcome is marked as incomplete."""
         self._client = client
         self._queue, self._topic = queue, require_dead_letter_topic(queue)
         self._dry_run = dry_run
@@ -114,16 +141,19 @@ class Replay:
         self._producer_id: int | None = None
         self._sequences = Counter[TopicPartition]()
         self._closed: dict[TopicPartition, ClientError] = {}
-        """These destinations have refused a batch whatever its records were."""
+        """These destinations have refused a batch for a reason unrelated to its records, so this
+        run sends them nothing more."""
         self.outcome = ReplayOutcome()
 
     async def run(self) -> ReplayOutcome:
-        """Dead letters that arrive meanwhile are left for the next replay."""
+        """Send the dead letters back, and return the outcome. Dead letters that arrive meanwhile
+        are left for the next replay."""
         if (target := await final_topic(self._client, self._topic)) != self._topic:
             raise Failed(
                 f"{self._topic} is a delay topic: its dead letters go to {target} by themselves"
             )
         await self._origins.look_up(self._queue)
+        # Fence earlier replays before reading the journal, so that none can change it afterwards.
         if not self._dry_run:
             await self._open_journal()
         for source, unsent in (
@@ -133,6 +163,8 @@ class Replay:
                 unsent.postponed = ()  # Their dead letters are judged like all others.
                 await self._go_through(source, unsent)
             elif unsent.end:
+                # Old intents come first. Their dead letters still count as unsent, so `_go_through`
+                # would send them under a new producer id, which no broker could deduplicate.
                 await self._resume(source, unsent)
                 await self._go_through(source, unsent)
                 await self._trim(source, unsent)
@@ -148,7 +180,11 @@ class Replay:
             self._journal, self.outcome.missing_permission = None, journal_permission(self._topic)
 
     async def _resume(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Repeat the batches at which earlier replays have ended, or postpone them."""
+        """Settle the batches that were in flight when earlier replays died.
+
+        A batch whose destination is out of reach is postponed: its intent remains in the journal,
+        and its dead letters are skipped until a later replay can tell whether it has arrived.
+        """
         postponed: list[Intent] = []
         for intent in filter(None, [*unsent.postponed, unsent.intent]):
             try:
@@ -167,26 +203,36 @@ class Replay:
         unsent.intent, unsent.postponed = None, tuple(postponed)
 
     async def _repeat(self, source: TopicPartition, unsent: Unsent, intent: Intent) -> None:
-        """Unless the destination has the batch or takes it now, its dead letters count as not
-        sent."""
+        """Produce an intent's batch again, with its original producer id and sequence number.
+
+        The destination                         The intent's dead letters
+        appends it, or drops it as duplicate    are sent
+        refuses it, but has that sequence       are sent: the first attempt had arrived
+        refuses it, and lacks that sequence     remain unsent, for `_go_through`
+        was deleted and created again           remain unsent, for `_go_through`
+        is unavailable, or denies access        are in doubt: OutOfReach is raised
+        """
         batch = await self._left_of(source, unsent, intent)
         if (
             not batch
             or await self._client.topic_id(batch[0].topic_partition.topic) != intent.topic_id
         ):
             return
-        # Whatever is left of the batch has its first sequence, so brokers take at most one of both.
+        # Even a shortened batch begins with the intent's sequence number, so the broker appends at
+        # most one of the original and the repeat.
         topic_partition, refusal = batch[0].topic_partition, await self._produce(batch, intent)
         if refusal is not None and (refusal.retriable or refusal.code in _ABOUT_ACCESS):
             raise OutOfReach(f"{topic_partition.topic} refuses it: {told(refusal)}")
-        # A repetition is refused if it is shorter, or if the topic's rules have become stricter.
+        # A broker may refuse the repeat although it has the original: if the repeat is shorter, or
+        # the topic's rules have become stricter. So check the producer's last sequence number.
         if refusal is None or await self._has_arrived(topic_partition, intent):
             self._sent(batch, unsent)
 
     async def _left_of(
         self, source: TopicPartition, unsent: Unsent, intent: Intent
     ) -> list[Return]:
-        """Trims and compactions may have taken dead letters or their messages since the intent."""
+        """Rebuild an intent's batch. It may be shorter now, because trims and compaction may have
+        removed dead letters or their original messages."""
         found: dict[int, Record | None] = {}
         batch = []
         for offset in [each for each in intent.dead_letters if each in unsent]:
@@ -201,6 +247,7 @@ class Replay:
         return batch
 
     async def _has_arrived(self, topic_partition: TopicPartition, intent: Intent) -> bool:
+        """Return whether the partition has committed the batch of `intent`."""
         try:
             last = await records.committed_sequence(
                 self._client, topic_partition, intent.producer_id
@@ -210,8 +257,12 @@ class Replay:
         return last >= intent.sequence
 
     async def _go_through(self, source: TopicPartition, unsent: Unsent) -> None:
+        """Fetch a partition's unsent dead letters page by page, and send each page back in
+        batches."""
         at, in_order = 0, bool(self.outcome.missing_permission)
         while (at := unsent.first_from(at)) < unsent.end:
+            # Without a journal, only a trim records progress, and no trim can pass an unsent dead
+            # letter. So stop once one is left behind, and otherwise trim what has been sent.
             if in_order:
                 if at > unsent.bounds[0]:
                     return
@@ -223,8 +274,11 @@ class Replay:
             returns, end = [], min(page.offsets.stop, unsent.end)
             for offset, dead_letter in page.records.items():
                 if offset < end and offset in unsent:
+                    # The offsets between two dead letters hold nothing to send: they are markers,
+                    # aborted records or gaps. The dead letter itself is removed only by `_sent`.
                     unsent.remove(at, offset)
                     at = offset + 1
+                    # A postponed batch may have arrived already, so only `_repeat` may send it.
                     if any(offset in each.dead_letters for each in unsent.postponed):
                         continue
                     try:
@@ -237,20 +291,31 @@ class Replay:
                 await self._send(source, unsent, batch)
 
     async def _send(self, source: TopicPartition, unsent: Unsent, batch: list[Return]) -> None:
+        """Record a batch's intent in the journal, and then produce the batch.
+
+        If the destination refuses some record, the batch is halved until that record is alone, so
+        that the others still get through.
+        """
         if self.outcome.missing_permission:
-            # No trim could delete what is behind a dead letter that stays.
+            # No trim could delete the dead letters behind an unsent one, so the next replay would
+            # send them again. Send only those that come before it.
             batch = _leading(batch, unsent)
             if not batch:
                 return
         topic_partition = batch[0].topic_partition
         refusal = self._closed.get(topic_partition)
         if refusal is None and not self._dry_run:
+            # The intent must be committed before the batch is produced: otherwise a crash could
+            # leave a batch in the destination that no later replay knows of. Success needs no
+            # commit of its own, because the next intent or the final commit records it.
             unsent.intent = await self._intent(batch)
             if self._journal:
                 await self._journal.write(source, unsent)
             refusal = await self._produce(batch, unsent.intent)
             unsent.intent = None
         if refusal is None:
+            # Only an accepted batch uses up sequence numbers. A refused one leaves them to the
+            # next.
             self._sequences[topic_partition] += len(batch)
             self._sent(batch, unsent)
         elif refusal.code in _ABOUT_RECORDS and len(batch) > 1:
@@ -272,7 +337,7 @@ class Replay:
         return Intent(offsets, topic_id, self._producer_id, self._sequences[topic_partition])
 
     async def _new_producer_id(self, topic: str) -> int:
-        """Brokers give one to every user who may write to some topic."""
+        """Request a producer id. Brokers give one to every user who may write to some topic."""
         request = wire.init_producer_id.InitProducerIdRequest(
             transactional_id=None, transaction_timeout=60_000
         )
@@ -289,7 +354,8 @@ class Replay:
     async def _produce(
         self, batch: list[Return], intent: Intent, codec: Codec = Codec.NONE
     ) -> ClientError | None:
-        """Return any refusal. An unknown outcome is raised: the next replay settles it."""
+        """Produce a batch, and return the broker's refusal, or None on success. If the outcome is
+        unknown the error is raised, which leaves the intent for the next replay to settle."""
         data = build_batch(
             [each.message for each in batch],
             base_timestamp=self._client.network.wall_ms(),
@@ -306,7 +372,7 @@ class Replay:
             if error.unknown:
                 raise
             if error.code is ErrorCode.MESSAGE_TOO_LARGE and len(batch) == 1 and not codec:
-                # The message may have come compressed.
+                # The original may have fitted the size limit only because it was compressed.
                 return await self._produce(batch, intent, Codec.ZSTD)
             return error
         return None
@@ -323,7 +389,8 @@ class Replay:
             self.outcome.reasons.append(Stayed(source.partition, offset, reason))
 
     async def _trim(self, source: TopicPartition, unsent: Unsent) -> None:
-        """Delete the dead letters before the first one that stays."""
+        """Commit the final state, and delete the dead letters before the first unsent one."""
+        # Commit before trimming, so that nothing is sent again if the trim fails.
         if self._journal:
             await self._journal.write(source, unsent)
         result = (await topics.trim(self._client, {source: unsent.bounds[0]}))[source]
@@ -336,11 +403,12 @@ class Replay:
                 )
             self.outcome.not_deleted = told(result)
         elif self._journal and len(unsent.bounds) == 1 and not unsent.postponed:
+            # No sent dead letter is still stored and no batch is in doubt: the entry is not needed.
             await self._journal.clear(source)
 
 
 def _leading(batch: list[Return], unsent: Unsent) -> list[Return]:
-    """Return the start of a batch, as far as no other unsent dead letter comes before it."""
+    """Return the longest prefix of `batch` that skips no unsent dead letter of the partition."""
     at = 0
     for count, each in enumerate(batch):
         if each.dead_letter != unsent.first_from(at):
@@ -354,7 +422,8 @@ def _size(message: Record) -> int:
 
 
 def _batches(returns: list[Return], *, in_order: bool) -> Iterator[list[Return]]:
-    """Group by destination, and keep the order within each, or with `in_order` among all."""
+    """Group messages into batches by destination, keeping their order within each destination. With
+    `in_order`, keep the order across all destinations too."""
     waiting: dict[TopicPartition, list[Return]] = {}
     sizes = Counter[TopicPartition]()
     for each in returns:

@@ -14,17 +14,17 @@ OPTIONS: Final = {
     "backoff_factor": "share.redelivery.backoff.factor",
     "backoff_max": "share.redelivery.backoff.max.ms",
 }
-"""The group's settings by their short names."""
+"""This maps the short names of a queue's options to the share group's settings."""
 OF_DEAD_LETTERS: Final = {
     "errors.deadletterqueue.group.enable": "true",
     "retention.ms": "-1",
     "retention.bytes": "-1",
 }
-"""Dead letters stay until they are sent again or trimmed."""
+"""A new dead-letter topic gets these settings, which keep records until a replay or a trim."""
 
 
 def of_workers(queue: str) -> dict[str, str]:
-    """The settings of a new queue's group, whatever the brokers' defaults are."""
+    """Return the settings of a new queue's share group, which override the brokers' defaults."""
     return {
         "errors.deadletterqueue.copy.record.enable": "true",
         DEAD_LETTER_SETTING: PREFIX + queue,
@@ -35,7 +35,7 @@ def of_workers(queue: str) -> dict[str, str]:
 
 
 def all_pauses_ms(settings: Mapping[str, str]) -> int:
-    """Return the longest time for which a group's backoff can pause one message in all."""
+    """Return the longest total time, in ms, that one message can spend in redelivery backoff."""
     from partitions.coordinators.groups.share.backoff import RedeliveryBackoff
 
     first, most, factor, deliveries = (

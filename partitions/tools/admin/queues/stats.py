@@ -15,7 +15,7 @@ from partitions.tools.admin.queues.progress import RecordCounter, backlogs, offs
 
 
 class QueueLimit(TypedDict):
-    """Why the workers get no further messages from a partition."""
+    """A partition that gives a queue's workers no further messages, and the reason."""
 
     partition: int
     reason: str
@@ -42,7 +42,7 @@ class QueueStats(TypedDict):
 
 
 async def settings_of(client: Client, name: str) -> dict[str, configs.SettingRow]:
-    """The settings of a queue's workers, by name."""
+    """Return the settings of the share group `name`, by setting name."""
     rows = await configs.describe(client, configs.ConfigOwner(configs.GROUP, name))
     return {row["name"]: row for row in rows}
 
@@ -55,10 +55,13 @@ async def stats(
     with_locks: bool = True,
     counted_bytes: int | None = None,
 ) -> QueueStats:
-    """Done messages were accepted or have a dead letter, and expired ones were deleted before that.
-    `delay_topics`: those of the cluster. `with_locks`: ask the admin ports for the messages that
-    are locked or in backoff, which blocks. `counted_bytes`: how much is read to count messages, in
-    place of the usual."""
+    """Count a queue's messages by state.
+
+    Done messages were accepted or dead-lettered; expired ones were deleted before either happened.
+    `delay_topics` lists the cluster's delay topics. With `with_locks`, messages that are locked or
+    in backoff are counted from the admin ports, which blocks. `counted_bytes` overrides how many
+    bytes are fetched to count messages.
+    """
     partitions = await offsets(client, queue)
     said = await backlogs(client, queue.group, partitions)
     group = await describe(client, queue.group, [GroupProtocol.SHARE])

@@ -1,7 +1,10 @@
-"""The dead letters that were not sent back, and the journal entries that store them.
+"""Tracks which dead letters a replay has not sent back yet, and encodes that as journal entries.
 
-An entry has a limited length. What does not fit goes to a chain of pages: entries that never
-change, and are named by their content. A dead letter was sent if any entry of the chain says so.
+The unsent offsets are a sorted list of bounds: [3, 5, 9] means the offsets 3 and 4, and all from 9
+on. The list always has an odd length, because the last span is open.
+
+An entry has a limited length. What does not fit goes to a chain of pages: immutable entries that
+are named by a hash of their content. A dead letter was sent if any entry of the chain says so.
 """
 
 from __future__ import annotations
@@ -21,11 +24,12 @@ ENTRY_CHARACTERS_MAX: Final = 4096
 ENTRY_BOUNDS_MAX: Final = 8000
 """An entry is encoded for each batch, so it must be small also before compression."""
 POSTPONED_MAX: Final = 4
-"""An entry has space for so many postponed batches, whatever their offsets are."""
+"""A journal entry always has space for this many postponed batches, whatever their offsets are."""
 
 
 class Intent(NamedTuple):
-    """A batch that may have been written. Brokers recognize it if it is sent again."""
+    """A batch of dead letters that a replay was about to produce, and that may have been written.
+    With the same producer id and sequence number, brokers recognize a repeat as a duplicate."""
 
     dead_letters: list[int]
     topic_id: bytes
@@ -34,14 +38,16 @@ class Intent(NamedTuple):
 
 
 class JournalEntry(NamedTuple):
-    """The content of one committed offset's metadata."""
+    """A replay's progress in one partition, as stored in the metadata of a committed offset."""
 
     bounds: list[int]
-    """Spans of unsent offsets begin and end here in turn. The last span has no end."""
+    """These are the alternating starts and ends of the spans of unsent offsets. The last span has
+    no end."""
     intent: Intent | None = None
     previous_page: str = ""
     postponed: tuple[Intent, ...] = ()
-    """Earlier replays have ended at these batches, whose topics were out of reach since."""
+    """These batches were in flight when earlier replays died, and their topics have been out of
+    reach since."""
 
     def encode(self) -> str | None:
         """Return the text that is committed, or None if the entry is too large."""
@@ -54,7 +60,7 @@ class JournalEntry(NamedTuple):
 
 
 def decode_entry(text: str) -> JournalEntry | None:
-    """Return None for a text that no replay has written."""
+    """Decode a journal entry, or return None if the text is not one."""
     try:
         entry = msgspec.msgpack.decode(zlib.decompress(b85decode(text)), type=JournalEntry)
     except (ValueError, zlib.error, msgspec.DecodeError):
@@ -65,7 +71,8 @@ def decode_entry(text: str) -> JournalEntry | None:
 
 
 def page_name(text: str) -> str:
-    """With such names, a replay that was excluded cannot overwrite the page of a later one."""
+    """Name a journal page by the hash of its text. Commits of pages are not fenced, so this keeps a
+    superseded replay from overwriting a later one's page with other content."""
     return sha256(text.encode()).hexdigest()[:16]
 
 
@@ -73,7 +80,8 @@ class Unsent:
     """The offsets of one partition whose dead letters were not sent back."""
 
     def __init__(self, first: int, end: int, entries: Sequence[JournalEntry] = ()) -> None:
-        """The partition has the offsets from `first` to `end`. The oldest entry comes first."""
+        """The partition has the offsets from `first` up to `end`. `entries` is its chain of journal
+        entries, oldest first."""
         if any(entry.bounds[-1] > end for entry in entries):
             entries = ()  # The log was cut or replaced, so its offsets mean other dead letters.
         self.end = end
@@ -85,7 +93,7 @@ class Unsent:
             for sent in zip([0, *entry.bounds[1::2]], entry.bounds[::2], strict=True):
                 _cut_out(self.bounds, *sent)
         self._recent = list(entries[-1].bounds) if entries else [0]
-        """These bounds have the removals that are in no page."""
+        """These bounds reflect only the removals that no page has stored yet."""
         self.remove(0, first)
 
     def __contains__(self, offset: int) -> bool:
@@ -93,35 +101,39 @@ class Unsent:
 
     @property
     def intents(self) -> list[Intent]:
-        """The batches that may have been written, oldest first."""
+        """Return the batches that may or may not have been written, oldest first."""
         return [*self.postponed, *filter(None, [self.intent])]
 
     @property
     def reach(self) -> int:
-        """The entries say nothing about this offset and later ones."""
+        """Return the first offset about which the journal says nothing. It is committed with the
+        entry, so that `surviving` can detect a rewind of the partition."""
         return max(
             [self.bounds[-1], *[at + 1 for each in self.intents for at in each.dead_letters]]
         )
 
     def spans(self) -> list[range]:
-        """Return the offsets before `end`, in order. The last span may be empty."""
+        """Return the spans of unsent offsets before `end`, in order. The last span may be empty."""
         return list(map(range, self.bounds[::2], [*self.bounds[1::2], self.end]))
 
     def first_from(self, offset: int) -> int:
-        """Return the first unsent offset that is not smaller."""
+        """Return the first unsent offset at or after `offset`."""
         return offset if offset in self else self.bounds[bisect_right(self.bounds, offset)]
 
     def remove(self, first: int, end: int) -> None:
-        """Note that these offsets were sent, or have no dead letter."""
+        """Record that the offsets from `first` up to `end` were sent, or hold no dead letter."""
         if self.first_from(first) < end:
             _cut_out(self.bounds, first, end)
             _cut_out(self._recent, first, end)
 
     def take_entries(self) -> list[str]:
-        """Return the texts of any new pages, and then that of the newest entry."""
+        """Encode the state for the journal. Return the texts of any new pages, and last that of the
+        newest entry. `pages` is updated to the chain that this entry refers to."""
         if whole := JournalEntry(self.bounds, self.intent, postponed=self.postponed).encode():
             self.pages, self._recent = [], list(self.bounds)
             return [whole]
+        # The state does not fit into one entry. Move the oldest spans into new pages, each as large
+        # as fits, until the rest fits beside the intents.
         texts = []
         while not (newest := self._chained(self._recent, self.intent, self.postponed)):
             spans = min(len(self._recent), ENTRY_BOUNDS_MAX - 1) // 2
@@ -141,8 +153,11 @@ class Unsent:
 
 
 def surviving(entries: Sequence[JournalEntry], committed: int) -> Sequence[JournalEntry]:
-    """Return the entries that go with this committed offset. Brokers lower it after a rewind of the
-    partition: from there on, the entries' offsets are those of other dead letters."""
+    """Drop what the journal entries say about offsets that a rewind of the partition has reused.
+
+    After a rewind, brokers lower the `committed` offset. From that offset on the partition holds
+    other dead letters, which must count as unsent.
+    """
     whole = Unsent(0, max([entry.bounds[-1] for entry in entries], default=0), entries)
     if committed >= whole.reach or committed == whole.bounds[-1]:
         return entries
@@ -155,6 +170,8 @@ def surviving(entries: Sequence[JournalEntry], committed: int) -> Sequence[Journ
 
 
 def _cut_out(bounds: list[int], first: int, end: int) -> None:
+    """Remove the offsets from `first` up to `end` from the spans in `bounds`, in place."""
     if first < end:
         low, high = bisect_left(bounds, first), bisect_right(bounds, end)
+        # An odd position lies inside a span, which then needs a new end or a new start.
         bounds[low:high] = [first] * (low % 2) + [end] * (high % 2)

@@ -1,4 +1,4 @@
-"""Where replicas are to go: to balance the cluster, or to empty a broker."""
+"""Plans which replicas to move in order to balance the cluster or to empty a broker."""
 
 from __future__ import annotations
 
@@ -31,25 +31,26 @@ _FREE_MIN, _WAL_SEGMENT = "log.dirs.free.bytes.min", "wal.part.bytes"
 
 
 class Situation(NamedTuple):
-    """The brokers, and their partitions with sizes and traffic."""
+    """The input of the balancer: the brokers, and each partition's replicas, size and traffic."""
 
     members: tuple[BalancedBroker, ...]
     partitions: Mapping[TopicAndPartition, Load]
 
 
 class Seen(NamedTuple):
-    """A broker that has answered."""
+    """What one broker has reported about its drain setting, its replicas' sizes and its disk."""
 
     is_draining: bool
     sizes: Mapping[TopicAndPartition, int]
     available_bytes: int | None = None
-    """The free space above its minimum, if it tells that."""
+    """This is the free space above the broker's minimum, or None if it does not report that."""
 
 
 def situation(
     there: ClusterLayout, seen: Mapping[int, Seen], before: Mapping[int, Seen], sample_s: float
 ) -> Situation:
-    """What the brokers' answers mean, by node; `before` are those of `sample_s` earlier."""
+    """Build the balancer's input from the brokers' reports in `seen`. A partition's traffic is its
+    growth since the reports in `before`, which were taken `sample_s` earlier."""
     live = {node for node, each in there.nodes.items() if each.is_live and node in seen}
     sizes, former = _sizes(seen), _sizes(before)
 
@@ -70,7 +71,8 @@ def situation(
 def without(
     broker: int, there: ClusterLayout, seen: Mapping[int, Seen]
 ) -> dict[TopicAndPartition, Nodes]:
-    """New nodes for the partitions of a broker. Fails if one has no other place."""
+    """Plan new replicas for the partitions of `broker`. Fail if one has no other broker to go
+    to."""
     members = [
         each._replace(share=BalancedQuantity.NOTHING) if each.node == broker else each
         for each in _members(there, seen)
@@ -111,7 +113,7 @@ async def require_space(
 
 
 def _available_bytes(there: ClusterLayout, seen: Mapping[int, Seen]) -> dict[int, int]:
-    """What the known disks can take when the present moves have ended."""
+    """Return each broker's free bytes after the running moves have ended, where they are known."""
     available = {
         node: each.available_bytes
         for node, each in seen.items()
@@ -125,7 +127,8 @@ def _available_bytes(there: ClusterLayout, seen: Mapping[int, Seen]) -> dict[int
 
 
 def _members(there: ClusterLayout, seen: Mapping[int, Seen]) -> Iterator[BalancedBroker]:
-    """Brokers that are down, drained or full keep what they have."""
+    """Describe each broker to the balancer. One that is down, draining or full keeps its present
+    share, and the others get a fair share."""
     available = _available_bytes(there, seen)
     for node, each in there.nodes.items():
         is_fair = each.is_live and node in seen and not seen[node].is_draining
@@ -138,7 +141,7 @@ def _members(there: ClusterLayout, seen: Mapping[int, Seen]) -> Iterator[Balance
 
 
 async def ask_all(client: Client) -> dict[int, Seen]:
-    """The brokers that answer."""
+    """Query all brokers for their replicas' sizes and free space, leaving out those that fail."""
     addresses = await brokers(client)
 
     async def ask(single: Client, address: Address) -> Seen:
@@ -156,7 +159,7 @@ async def ask_all(client: Client) -> dict[int, Seen]:
 
 
 def _sizes(seen: Mapping[int, Seen]) -> dict[TopicAndPartition, int]:
-    """The largest replica of each partition: others may be behind."""
+    """Return each partition's size, which is that of its largest replica, since others may lag."""
     found: dict[TopicAndPartition, int] = {}
     for each in seen.values():
         for partition, size in each.sizes.items():
@@ -182,7 +185,7 @@ class PlannedMoveRow(TypedDict):
 
 
 class BalanceSummary(TypedDict):
-    """What `cluster balance` prints as JSON."""
+    """A balancing plan, as `quorate cluster balance` prints it in JSON."""
 
     partitions_to_change: int
     replicas_to_copy: int
@@ -192,13 +195,14 @@ class BalanceSummary(TypedDict):
 
 
 class Plan(NamedTuple):
-    """New replicas of some partitions."""
+    """The new replicas of the partitions that are to move, with the situation they were planned
+    for."""
 
     situation: Situation
     changes: Mapping[TopicAndPartition, tuple[int, ...]]
 
     def document(self) -> BalanceSummary:
-        """What changes, in total, by broker, and by partition."""
+        """Summarize the plan's changes in total, by broker, and by partition."""
         present = {
             partition: load.replicas for partition, load in self.situation.partitions.items()
         }
@@ -244,8 +248,8 @@ class Plan(NamedTuple):
 
 
 async def plan(client: Client, sample_s: float) -> Plan:
-    """How to balance the cluster. With `sample_s`, brokers are asked twice: traffic is how much
-    partitions grow."""
+    """Plan how to balance the cluster. With `sample_s`, the brokers are queried twice, that many
+    seconds apart, and a partition's growth is taken as its traffic."""
     before = await ask_all(client) if sample_s else {}
     await client.network.sleep(sample_s)
     seen = await ask_all(client)
@@ -254,8 +258,8 @@ async def plan(client: Client, sample_s: float) -> Plan:
 
 
 async def carry_out(client: Client, plan: Plan, batch: int, wait_s: float) -> int:
-    """Change `batch` partitions at a time until the time is up; how many have changed. Those that
-    cannot end hold up no others."""
+    """Move `batch` partitions at a time until `wait_s` have passed, and return how many have moved.
+    A stuck move does not hold up the next batch."""
     now_s = client.network.now_s
     due, partitions = now_s() + wait_s, sorted(plan.changes)
     begun: set[TopicAndPartition] = set()

@@ -1,8 +1,7 @@
-"""Decommissions, replaces and re-replicates brokers while some run a release that has no pending
-operations.
+"""Decommissions, replaces and re-replicates brokers in clusters that run an earlier release.
 
-The command takes the steps itself, through Kafka's requests. Such brokers do not send the reports
-that the reconciler plans with.
+Those releases have no pending operations, and do not send the reports that the controller's
+reconciler plans with. So the command takes the steps itself, through Kafka's requests.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from partitions.wire import list_wishes
 
 
 async def has_earlier_brokers(client: Client) -> bool:
-    """Does a running broker lack the requests for pending operations?"""
+    """Return whether a running broker lacks the requests for pending operations."""
 
     async def lacks(single: Client, address: Address) -> bool:
         request = list_wishes.ListWishesRequest()
@@ -35,7 +34,8 @@ async def has_earlier_brokers(client: Client) -> bool:
 
 
 async def decommission(client: Client, broker: int, wait_s: float) -> set[TopicAndPartition]:
-    """Returns the partitions that have not left the broker after `wait_s`."""
+    """Hand over the broker's vote, drain it, and move its replicas away. Return the partitions that
+    have not left it after `wait_s`."""
     there, seen = await moving.layout(client), await balance.ask_all(client)
     plan = balance.without(broker, there, seen)
     drained = {node for node, each in seen.items() if each.is_draining}
@@ -48,8 +48,8 @@ async def decommission(client: Client, broker: int, wait_s: float) -> set[TopicA
 async def replace(
     client: Client, broker: int, successor: int, wait_s: float
 ) -> set[TopicAndPartition]:
-    """Returns the partitions that the successor lacks after `wait_s`. If there are none, the lost
-    broker is removed."""
+    """Give a lost broker's vote and replicas to `successor`. Return the partitions that have not
+    moved after `wait_s`; if there are none, the lost broker is unregistered."""
     there = await moving.layout_with(client, broker)
     plan = moving.replacing(broker, successor, there)
     await _hand_over_vote(client, broker, there, [successor])
@@ -62,7 +62,8 @@ async def replace(
 
 
 async def re_replicate(client: Client, broker: int, wait_s: float) -> set[TopicAndPartition]:
-    """Returns the partitions that the broker lacks after `wait_s`."""
+    """Copy a broker's missing and offline replicas back to it. Return the partitions that it still
+    lacks after `wait_s`."""
     there, offline = await moving.layout(client), await moving.replicas_on(client, broker)
     plan = {partition: nodes for partition, nodes in there.replicas.items() if broker in nodes}
     if damaged := {partition: nodes for partition, nodes in plan.items() if offline.get(partition)}:
@@ -74,7 +75,9 @@ async def re_replicate(client: Client, broker: int, wait_s: float) -> set[TopicA
 async def _renew(
     client: Client, broker: int, damaged: Mapping[TopicAndPartition, Nodes], wait_s: float
 ) -> None:
-    """Take the broker out of these partitions, and put it back in."""
+    """Remove the broker from the `damaged` partitions and add it again, which deletes its offline
+    replicas and copies them anew."""
+    # Check first that a new copy is possible: the disk has space, and each partition a leader.
     led, seen = await leaders(client), await balance.ask_all(client)
     if broker in seen and (seen[broker].available_bytes or 0) < 0:
         raise Failed(f"the disk of broker {broker} is full; nothing was deleted")
@@ -91,6 +94,8 @@ async def _renew(
         await moving.reassign(client, others)
         left = await moving.wait(client, set(damaged), wait_s)
     finally:
+        # Restore the assignment even after a failure or Ctrl-C, so that no partition is left with
+        # fewer replicas.
         await moving.reassign(client, damaged)
     if left:
         text = f"{len(left)} offline replicas could not be removed after {wait_s:g} s"
@@ -100,7 +105,11 @@ async def _renew(
 async def _hand_over_vote(
     client: Client, broker: int, there: moving.ClusterLayout, candidates: Collection[int]
 ) -> None:
-    """Of an even number of votes, one is only taken. So a repeated command gives no second one."""
+    """Move the broker's vote in the metadata quorum to one of `candidates`, if it has a vote.
+
+    The successor is added before the broker is removed, and only if the number of voters is odd. So
+    a command that is repeated after an interruption does not add a second successor.
+    """
     present = quorum.voters(await quorum.describe(client))
     if broker not in present:
         return

@@ -1,4 +1,4 @@
-"""Replicas of partitions as JSON, in the format of `kafka-reassign-partitions`."""
+"""Reads and writes reassignment plans in the JSON format of `kafka-reassign-partitions`."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ _EXAMPLE = '{"version":1,"partitions":[{"topic":"orders","partition":0,"replicas
 
 
 class ReassignmentEntry(TypedDict):
-    """The replicas of one partition."""
+    """The replicas that a reassignment file assigns to one partition."""
 
     topic: str
     partition: int
@@ -21,14 +21,14 @@ class ReassignmentEntry(TypedDict):
 
 
 class ReassignmentFile(TypedDict):
-    """The content of a file."""
+    """The JSON document of a reassignment file, as `kafka-reassign-partitions` reads it."""
 
     version: int
     partitions: list[ReassignmentEntry]
 
 
 def to_document(plan: Mapping[TopicAndPartition, Sequence[int]]) -> ReassignmentFile:
-    """What `read_plan` and Kafka's tool read."""
+    """Convert a plan to the JSON document that `read_plan` and Kafka's tool read."""
     partitions: list[ReassignmentEntry] = [
         {"topic": topic, "partition": number, "replicas": [*ids], "log_dirs": ["any"] * len(ids)}
         for (topic, number), ids in sorted(plan.items())
@@ -37,9 +37,9 @@ def to_document(plan: Mapping[TopicAndPartition, Sequence[int]]) -> Reassignment
 
 
 def read_plan(source: Source) -> dict[TopicAndPartition, list[int]]:
-    """The brokers of each partition. Raises InvalidFile.
+    """Read a reassignment file, and return the brokers of each partition. Raises InvalidFile.
 
-    `log_dirs` chooses nothing, because a broker has one directory.
+    The values of `log_dirs` are ignored, because a broker has one data directory.
     """
     document = read_json(source, PLAN)
     entries = document.get("partitions") if isinstance(document, dict) else None

@@ -1,5 +1,7 @@
-"""The way out when a broker is lost with the only replica of a partition. `decommission`,
-`replace`, `remove` and `re-replicate` all end there, so they give the same advice."""
+"""Advises the operator when a broker is lost with the only replica of a partition.
+
+`decommission`, `replace`, `remove` and `re-replicate` all get stuck then, and share this advice.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +12,8 @@ from partitions.tools.admin.reassignments.moving import ClusterLayout
 
 
 def stranded(broker: int, there: ClusterLayout) -> list[TopicAndPartition]:
-    """Find the partitions that only this broker has, if it is down. One that is moving away from it
-    has not arrived anywhere."""
+    """Return the partitions whose only replica is on `broker`, if that broker is down. The target
+    of an unfinished move does not count as a replica."""
     if broker not in there.nodes or there.nodes[broker].is_live:
         return []
     return sorted(
@@ -20,7 +22,8 @@ def stranded(broker: int, there: ClusterLayout) -> list[TopicAndPartition]:
 
 
 def advice(broker: int, there: ClusterLayout) -> str:
-    """Say how to go on; empty if the broker strands nothing."""
+    """Tell the operator how to recover the partitions that only `broker` has. Return "" if there
+    are none, or the broker is running."""
     partitions = stranded(broker, there)
     if not partitions:
         return ""

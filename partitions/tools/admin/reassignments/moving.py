@@ -1,4 +1,4 @@
-"""The present layout of the partitions, the requests that move them, and the wait for that."""
+"""Reads the partitions' present layout, starts reassignments, and waits for them to finish."""
 
 from __future__ import annotations
 
@@ -21,14 +21,15 @@ from partitions.tools.errors import ClusterUnavailable, Failed
 
 LOOK_S = 0.5
 REPLICAS = "replicas"
-"""The kind of a pending operation for a partition's brokers."""
+"""A pending operation of this kind changes the replicas of one partition."""
 RATE_S = 1.0
-"""Time between two looks at the bytes, for a rate."""
+"""Replica sizes are sampled this many seconds apart to compute the rate of a move."""
 PER_REQUEST_MAX = 1_000
 
 
 class PlacementBroker(NamedTuple):
-    """What matters of a registered broker for the choice of new replicas."""
+    """A registered broker's host, rack and liveness, which decide whether it can take new
+    replicas."""
 
     host: str
     rack: str | None
@@ -36,23 +37,24 @@ class PlacementBroker(NamedTuple):
 
 
 class ClusterLayout(NamedTuple):
-    """Where the partitions are."""
+    """The cluster's brokers, and each partition's replicas once the running moves have ended."""
 
     nodes: Mapping[int, PlacementBroker]
     replicas: Mapping[TopicAndPartition, tuple[int, ...]]
-    """Nodes of each partition, the preferred leader first."""
+    """This has the target brokers of each partition, with the preferred leader first."""
     leaving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
-    """Nodes that partitions are just moving away from."""
+    """This has the brokers that each moving partition is leaving."""
     arriving: Mapping[TopicAndPartition, frozenset[int]] = MappingProxyType({})
-    """Nodes that partitions are just moving to."""
+    """This has the brokers that each moving partition is being copied to."""
 
     def holders(self, partition: TopicAndPartition) -> set[int]:
-        """The brokers that had this partition before its present move, if it has one."""
+        """Return the brokers that had the partition before its running move, if it has one."""
         nodes = {*self.replicas.get(partition, ()), *self.leaving.get(partition, ())}
         return nodes.difference(self.arriving.get(partition, ()))
 
     def held_by(self, broker: int) -> set[TopicAndPartition]:
-        """The partitions that this broker has or will have, also if they are moving away."""
+        """Return the partitions that the broker has or will have, including those that are leaving
+        it."""
         assigned = {partition for partition, nodes in self.replicas.items() if broker in nodes}
         return assigned | {
             partition for partition, nodes in self.leaving.items() if broker in nodes
@@ -60,7 +62,7 @@ class ClusterLayout(NamedTuple):
 
 
 class MovingRow(TypedDict):
-    """A partition that moves, with the fields of its `Pace`."""
+    """A partition that is being reassigned, with the bytes left to copy and their rate."""
 
     topic: str
     partition: int
@@ -73,12 +75,13 @@ class MovingRow(TypedDict):
 
 
 async def pending_operations(client: Client) -> Sequence[wire.list_wishes.PendingOperation]:
-    """The controller's pending operations and problems. Kafka and earlier releases have none."""
+    """Return the controller's pending operations and problems. Kafka and earlier releases have
+    none."""
     return await unless_lacking(listed_operations(client)) or ()
 
 
 async def layout(client: Client) -> ClusterLayout:
-    """All brokers, and all partitions with the brokers that they have or will have."""
+    """Request all brokers, and all partitions with the brokers that they have or will have."""
     nodes = (await describe(client)).brokers
     moving = await topics.reassignments(client)
     leaving: dict[TopicAndPartition, frozenset[int]] = {
@@ -111,7 +114,8 @@ async def layout(client: Client) -> ClusterLayout:
 
 
 async def layout_with(client: Client, broker: int) -> ClusterLayout:
-    """The same; fails if the broker is not registered, or topics are hidden from the user."""
+    """Return the cluster's layout. Fail if `broker` is not registered, or if topics are hidden from
+    the user."""
     found = await layout(client)
     if broker not in found.nodes:
         raise no_broker(broker, found.nodes)
@@ -122,8 +126,8 @@ async def layout_with(client: Client, broker: int) -> ClusterLayout:
 def replacing(
     broker: int, successor: int, there: ClusterLayout
 ) -> dict[TopicAndPartition, list[int]]:
-    """The partitions of a lost broker, with `successor` in its place. Fails if the one is
-    alive, or the other is not."""
+    """Plan the partitions of a lost broker with `successor` in its place. Fail if the broker is
+    alive, or if the successor is down or already shares a partition with it."""
     if there.nodes[broker].is_live:
         raise Failed(
             f"broker {broker} was alive a few seconds ago. If it is lost, try again in ten "
@@ -147,8 +151,8 @@ def replacing(
 
 
 async def reassign(client: Client, plan: Mapping[TopicAndPartition, Sequence[int] | None]) -> None:
-    """Start to move partitions to these nodes; None cancels, and passes over a partition that does
-    not move. Raises the first error."""
+    """Start moving partitions to the planned brokers, and raise the first error. None cancels a
+    partition's move, if it has one."""
     partitions = sorted(plan)
     for start in range(0, len(partitions), PER_REQUEST_MAX):
         some = {TopicPartition(*p): plan[p] for p in partitions[start : start + PER_REQUEST_MAX]}
@@ -165,9 +169,9 @@ async def reassign(client: Client, plan: Mapping[TopicAndPartition, Sequence[int
 async def wait(
     client: Client, partitions: set[TopicAndPartition], wait_s: float, *, unless_stuck: bool = False
 ) -> set[TopicAndPartition]:
-    """Wait until these partitions have moved, or `wait_s` have passed; returns those that have not.
+    """Wait up to `wait_s` for the partitions to move, and return those that have not.
 
-    Progress is printed on stderr. With `unless_stuck`, moves that cannot end are not waited for.
+    Progress goes to `notices`. With `unless_stuck`, moves that report a problem are not waited for.
     """
     due, notes = client.network.now_s() + wait_s, ProgressNotes(client, partitions)
     while True:
@@ -198,7 +202,7 @@ async def elect_preferred(client: Client) -> None:
 async def adding(
     client: Client, partitions: set[TopicAndPartition]
 ) -> dict[TopicAndPartition, Sequence[int]]:
-    """The new brokers of those of these partitions that are moving."""
+    """Return the brokers that are being added to each of the `partitions` that is moving."""
     moving = await topics.reassignments(client)
     return {
         partition: part.adding_replicas
@@ -210,8 +214,8 @@ async def adding(
 async def list_moving(
     client: Client, partitions: set[TopicAndPartition], *, with_waiting: bool = False
 ) -> list[MovingRow]:
-    """Those of these partitions that move now, and how far they are. Takes a second.
-    `with_waiting`: the others have a row too."""
+    """Return the progress of the `partitions` that are moving. Measuring the rate takes a second.
+    With `with_waiting`, the other partitions get a row too."""
     moving: dict[
         TopicAndPartition, wire.list_partition_reassignments.OngoingPartitionReassignment
     ] = {
@@ -249,7 +253,7 @@ async def list_moving(
 
 
 async def replicas_on(client: Client, broker: int) -> dict[TopicAndPartition, bool]:
-    """The replicas of a broker, and whether each is offline. Fails without an answer."""
+    """Return whether each replica on a broker is offline. Fail if the broker does not respond."""
     address = (await brokers(client))[broker]
     with doing(f"broker {broker}", takes="this broker"):
         answer = await log_dirs.ask(client, address)
@@ -258,7 +262,7 @@ async def replicas_on(client: Client, broker: int) -> dict[TopicAndPartition, bo
 
 
 async def check_removal(client: Client, broker: int) -> None:
-    """Raise why the controller would refuse `unregister`."""
+    """Raise Failed if the controller would refuse to unregister the broker."""
     there = await layout_with(client, broker)
     held = len(there.held_by(broker))
     if held or broker in quorum.voters(await quorum.describe(client)):

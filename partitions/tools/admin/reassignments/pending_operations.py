@@ -1,4 +1,7 @@
-"""Requests an operation on a broker, and watches it. The controller does not need the watch."""
+"""Requests the controller to decommission, replace or re-replicate a broker, and watches it.
+
+The request is stored as a pending operation, so the controller continues if the command exits.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +22,13 @@ from partitions.tools.notices import note
 from partitions.wire import list_wishes
 
 DECOMMISSION, REPLACE, RE_REPLICATE = "decommission", "replace", "refill"
-"""The kinds and actions, as they are spelled in requests and in JSON."""
+"""Requests and JSON spell the kinds of pending operations this way."""
 COUNTING_S = 3.0
-"""However short the wait is, the controller gets so long to find that nothing has to move."""
+"""However short `--wait` is, the controller gets this many seconds to find that nothing has to
+move."""
 HOPELESS_S = 5.0
-"""A re-replication fails when all that is left has had no majority for so long."""
+"""The command fails when all partitions left in a re-replication have had no majority for this many
+seconds."""
 _NO_COPY = (
     "`quorate cluster recover` forces a partition that has a replica left. Of one that has none, "
     "`quorate topic restore` brings back what was tiered; --recreate-lost begins any other again, "
@@ -34,18 +39,18 @@ _ENDS = {
     SPACE: "its row ends when its disk has space again",
     MOVE: "`quorate topic reassign TOPIC --cancel` ends its move",
 }
-"""How the rows end that are no pending operations."""
+"""Rows of these kinds cannot be cancelled as operations. Each text says how such a row ends."""
 
 
 class Outcome(NamedTuple):
-    """How a watch has ended."""
+    """The result of waiting for a pending operation: the partitions left, and any failure."""
 
     left: set[TopicAndPartition]
     failure: Failed | None = None
 
 
 class PendingOperationRow(TypedDict):
-    """What the controller works towards, for one broker or for one partition."""
+    """A pending operation of the controller, for one broker or for one partition."""
 
     kind: str
     broker: int | None
@@ -58,7 +63,7 @@ class PendingOperationRow(TypedDict):
 
 
 async def rows(client: Client) -> list[PendingOperationRow]:
-    """The operations that matter to an operator. A replaced broker is gone, so it has no row."""
+    """List the pending operations. A finished replacement is left out, since its broker is gone."""
     return [
         {
             "kind": each.kind,
@@ -111,7 +116,7 @@ async def of_brokers(client: Client) -> dict[int, str]:
 async def is_pending(
     client: Client, kind: str, broker: int, successors: Sequence[int] = ()
 ) -> bool:
-    """Is this very operation pending already?"""
+    """Return whether an operation with this kind, broker and successors is already pending."""
     wanted = kind, broker, list(successors)
     return any(
         (x.kind, x.broker_id, list(x.brokers)) == wanted
@@ -173,8 +178,10 @@ async def _by_controller(
 async def _watch(
     client: Client, kind: str, broker: int, partitions: set[TopicAndPartition], wait_s: float
 ) -> tuple[list_wishes.PendingOperation | None, bool]:
-    """The operation as it was last seen, or None if it has ended; and whether waiting is
-    hopeless."""
+    """Poll a broker's pending operation until it is done, hopeless or `wait_s` have passed.
+
+    Return its last state, or None if it is no longer listed, and whether waiting is hopeless.
+    """
     now_s, notes = client.network.now_s, ProgressNotes(client, partitions)
     began_s = hopeful_s = now_s()
     kinds = (RE_REPLICATE,) if kind == RE_REPLICATE else (DECOMMISSION, REPLACE)
@@ -210,7 +217,8 @@ def _cause(operation: list_wishes.PendingOperation) -> Cause:
 async def _left(
     client: Client, kind: str, broker: int, partitions: set[TopicAndPartition], *, must_know: bool
 ) -> set[TopicAndPartition]:
-    """The partitions that have yet to leave the broker, or to come back to it."""
+    """Return the partitions that have yet to leave the broker, or in a re-replication to return to
+    it. If the broker does not respond, all count as missing, unless `must_know` raises that."""
     there = await moving.layout(client)
     if kind != RE_REPLICATE:
         return there.held_by(broker)

@@ -1,4 +1,4 @@
-"""How far partitions are that move: bytes left, rate, and time left.
+"""Measures the progress of partition moves: the bytes left, the rate, and the time left.
 
 The new replicas' sizes are compared with the leader's, as DescribeLogDirs reports them. Compacted
 partitions have different sizes on different brokers, so their numbers are estimates.
@@ -19,30 +19,32 @@ from partitions.tools.target import step_s
 
 ASK_S = 5.0
 PROGRESS_S = 5.0
-"""How often the bytes are counted while a command waits."""
+"""While a command waits, it samples the replicas' sizes at this interval, in seconds."""
 
 Sizes = Mapping[int, Mapping[TopicAndPartition, int]]
-"""Bytes of each partition, by broker."""
+"""This maps each broker's id to the size in bytes of each of its replicas."""
 
 
 class MoveSample(NamedTuple):
-    """The state of some partitions at one time."""
+    """The bytes that the new replicas of moving partitions have and lack, at one moment."""
 
     at_s: float
     left: Mapping[TopicAndPartition, int]
-    """Bytes that the new replicas lack; without partitions whose leader's size is not known."""
+    """These bytes are still to be copied. A partition whose leader's size is unknown is left
+    out."""
     copied: Mapping[TopicAndPartition, int]
-    """Bytes that the new replicas have."""
+    """These bytes of each partition have reached its new replicas."""
 
 
 class Pace(NamedTuple):
-    """How fast partitions catch up, all together."""
+    """The combined progress of some moving partitions: bytes left, rate, and time left."""
 
     bytes_left: int
     bytes_per_s: int | None
-    """What the new replicas received; None before there are two samples."""
+    """This is the rate at which the new replicas receive data, or None before the second sample."""
     seconds_left: int | None
-    """None if they do not come closer to their leaders."""
+    """This is None before the second sample, or if the new replicas are not gaining on their
+    leaders."""
 
 
 def compare(
@@ -51,7 +53,7 @@ def compare(
     leaders: Mapping[TopicAndPartition, int],
     sizes: Sizes,
 ) -> MoveSample:
-    """What the new replicas have and lack."""
+    """Compare the sizes of the new replicas in `adding` with those of their leaders."""
     left, copied = {}, {}
     for partition, nodes in adding.items():
         whole = sizes.get(leaders.get(partition, -1), {}).get(partition)
@@ -65,8 +67,8 @@ def compare(
 def pace(
     before: MoveSample | None, now: MoveSample, partitions: Iterable[TopicAndPartition]
 ) -> Pace:
-    """The pace of these partitions between two samples. A partition that is missing in `now` has
-    arrived."""
+    """Compute the progress of `partitions` between two samples. A partition that is missing from
+    `now` has finished its move."""
     partitions = list(partitions)
     left = sum(now.left.get(partition, 0) for partition in partitions)
     if before is None or now.at_s <= before.at_s:
@@ -83,7 +85,7 @@ def pace(
 
 
 async def leaders(client: Client) -> dict[TopicAndPartition, int]:
-    """The leader of each partition, or -1."""
+    """Return the id of each partition's leader, or -1 if it has none."""
     return {
         (topic.name or "", part.partition_index): part.leader_id
         for topic in (await metadata(client)).topics
@@ -92,7 +94,7 @@ async def leaders(client: Client) -> dict[TopicAndPartition, int]:
 
 
 async def sample(client: Client, adding: Mapping[TopicAndPartition, Iterable[int]]) -> MoveSample:
-    """Ask the brokers. Those that do not answer have nothing."""
+    """Sample the sizes of the new replicas. A broker that does not respond counts as empty."""
     addresses, led = await brokers(client), await leaders(client)
     answers = await ask_each(client, addresses, step_s(ASK_S, client.timeout_s), log_dirs.ask)
     sizes = {node: log_dirs.sizes(answer) for node, answer in answers.items()}
@@ -100,7 +102,7 @@ async def sample(client: Client, adding: Mapping[TopicAndPartition, Iterable[int
 
 
 def in_words(found: Pace) -> str:
-    """Like "120.5 MB left, 10.0 MB/s, 12 s"."""
+    """Format a move's progress, as in "120.5 MB left, 10.0 MB/s, 12 s"."""
     words = [f"{found.bytes_left / 1e6:.1f} MB left"]
     if found.bytes_per_s is not None:
         words.append(f"{found.bytes_per_s / 1e6:.1f} MB/s")
@@ -110,7 +112,7 @@ def in_words(found: Pace) -> str:
 
 
 class ProgressNotes:
-    """Tells on stderr how far some partitions are, while a command waits for them."""
+    """Reports the progress of moving partitions to `notices`, while a command waits for them."""
 
     def __init__(self, client: Client, partitions: set[TopicAndPartition]) -> None:
         self._client = client
@@ -121,7 +123,7 @@ class ProgressNotes:
     async def tell(
         self, left: int, adding: Mapping[TopicAndPartition, Iterable[int]], problem: str
     ) -> None:
-        """Print a line if something has changed, or if it is time to count the bytes."""
+        """Report a line if the count or the problem has changed, or if a new size sample is due."""
         total, last = max(left, len(self._topic_partitions)), self._last
         words = [f"{total - left} of {total} partitions are in place"]
         is_time = last is None or self._client.network.now_s() >= last.at_s + PROGRESS_S

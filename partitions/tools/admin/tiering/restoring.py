@@ -35,18 +35,20 @@ REPLICAS: Final = 3
 POLL_S: Final = 0.25
 PROGRESS_S: Final = 5.0
 PROBLEM_S: Final = 20.0
-"""The command gives up when a problem has stopped all progress for this time, or half its wait."""
+"""The command gives up when a problem has blocked all progress for this many seconds, or for half
+of `--wait` if that is shorter."""
 Offsets = tuple[tuple[int, int], ...]
 
 
 def offsets_of(source: StoredTopic) -> Offsets:
-    """Start and end of each partition. One without a manifest is empty."""
+    """Return each stored partition's start and end offset. One without a manifest gets (0, 0)."""
     parts = map(source.partitions.get, range(source.partition_count))
     return tuple([(0, 0) if each is None else (each.start, each.end) for each in parts])
 
 
 async def begun(client: Client, name: str) -> tuple[str, Offsets] | None:
-    """The folder and the offsets, if this is a restored topic."""
+    """Return the source folder and offsets of the restore that created the topic `name`, or None if
+    no restore did."""
     keys = [RESTORE_FROM, RESTORE_OFFSETS]
     found = await configs.describe(client, ConfigOwnerType.TOPIC, [name], keys, accept=ALL_ERRORS)
     values = {key: entry.value for key, entry in found.get(name, {}).items() if entry.value}
@@ -64,11 +66,14 @@ async def create(
     *,
     validate_only: bool,
 ) -> None:
-    """Create the topic with the source's settings, and those `given`."""
+    """Start a restore by creating the topic with the stored topic's settings, overridden by
+    `given`."""
     settings = {key: value for key, value in source.settings.items() if follows_source(key)}
     settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
     if RETENTION not in settings:  # earlier releases have not stored the cluster's default
         note(f"quorate: the source's {RETENTION} is unknown, so the topic gets -1, and keeps all")
+    # Without a stored retention, keep everything: the cluster's default could delete the old
+    # records as soon as they are restored.
     settings = {RETENTION: "-1", "retention.bytes": "-1"} | settings
     offsets = offsets_of(source)
     settings[RESTORE_OFFSETS] = ",".join([f"{start}-{end}" for start, end in offsets])
@@ -94,8 +99,9 @@ async def create(
 
 
 async def _replicas(client: Client) -> int:
-    """The source's number is not stored: the cluster's default, but three if there are brokers for
-    that. -1 leaves it to the cluster."""
+    """Choose a restored topic's replication factor, which the object store does not record. It
+    is three, or the number of brokers if lower, unless the cluster's default (-1) is at least as
+    high."""
     brokers, key = await client.brokers(), "default.replication.factor"
     node = min(brokers)
     kind, wanted = ConfigOwnerType.BROKER, min(REPLICAS, len(brokers))
@@ -129,7 +135,8 @@ def _warn_of_retention(source: StoredTopic, retention_ms: int) -> None:
 async def wait(
     client: Client, name: str, offsets: Offsets, wait_s: float
 ) -> tuple[dict[int, TierState], Failed | None]:
-    """The last known state of each partition, and why not all of them are restored."""
+    """Wait up to `wait_s` for a restore. Return each partition's last known state, and the failure
+    if not all partitions are restored."""
     known: dict[int, TierState] = {}
     begin_s = told_s = moved_s = client.network.now_s()
     copied = 0

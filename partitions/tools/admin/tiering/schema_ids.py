@@ -23,18 +23,22 @@ from partitions.tools.errors import Failed
 from partitions.tools.notices import note
 
 SAMPLES: Final = 64
-"""Reads of a topic; but at least the first and the last batches of each partition."""
+"""About this many batches of a topic are sampled, but at least each partition's first and last."""
 MARGIN: Final = 1_000_000
-"""Registries give out ids in order, so those that the samples miss are near the others."""
+"""This many ids are reserved above the highest sampled one. Registries assign ids in order, so the
+ids that the samples miss are near the others."""
 ID_MAX: Final = NUMBER_MAX // 2
-"""Data that begins like a higher id is taken for something else."""
+"""Bytes that look like a higher schema id are assumed not to be in the registry's wire format."""
 _SAMPLE_BYTES: Final = 64 * 1024
 _IDS_SHOWN: Final = 5
 
 
 async def reserve(client: Client, name: str, source: str, ends: Sequence[tuple[int, int]]) -> None:
-    """For the topic `name`, restored from another cluster's topic `source` with these offsets.
-    Raises Failed if its records would be decoded with the schemas of other topics."""
+    """Reserve the schema ids in the topic `name`, which was restored from another cluster's topic
+    `source` with the offset ranges `ends`.
+
+    Raises Failed if this cluster's registry has already given those ids to other topics' schemas.
+    """
     ids = await _sampled(client, name, ends)
     if not ids:
         return
@@ -64,7 +68,7 @@ async def reserve(client: Client, name: str, source: str, ends: Sequence[tuple[i
 
 
 async def _sampled(client: Client, name: str, ends: Sequence[tuple[int, int]]) -> set[int]:
-    """The ids in Confluent's framing, of keys and values."""
+    """Sample the topic's keys and values, and return the schema ids in Confluent's wire format."""
     ids: set[int] = set()
     steps = max(1, SAMPLES // len(ends))
     for number, (start, end) in enumerate(ends):
@@ -102,7 +106,8 @@ async def _mark(client: Client, max_id: int) -> None:
 
 
 def _is_of_others(state: RegistryState, schema_id: int, topics: set[str]) -> bool:
-    """Subjects that are named after record types say nothing about topics."""
+    """Return whether a schema id is used only by other topics' subjects. A subject that is named
+    after a record type could belong to any topic, so it makes the answer False."""
     uses = state.schemas[schema_id].uses if schema_id in state.schemas else []
     parts = [subject.rpartition("-") for subject, _ in uses]
     return bool(parts) and all(

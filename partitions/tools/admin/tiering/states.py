@@ -1,4 +1,4 @@
-"""Both tiers of partitions, and the lag of their uploads."""
+"""Reports what tiered partitions have on disk and in the object store, and their upload lag."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from partitions.tools.admin.topics import PartitionRow, TierState, partition_row
 
 
 async def tiered(client: Client, names: Sequence[str]) -> set[str]:
-    """Those of these topics that are tiered, as far as the user may see their settings."""
+    """Return the tiered topics among `names`, leaving out those whose settings the user may not
+    read."""
     kind = ConfigOwnerType.TOPIC
     try:
         found = await configs.describe(client, kind, names, [ENABLE], accept=ALL_ERRORS)
@@ -27,7 +28,8 @@ async def tiered(client: Client, names: Sequence[str]) -> set[str]:
 async def states(
     client: Client, leaders: Mapping[TopicPartition, int | None]
 ) -> dict[TopicPartition, TierState]:
-    """The state of each partition whose leader tells them. Apache Kafka's do not."""
+    """Request each partition's tiering state from its leader. Partitions whose leader does not
+    report one, as in Apache Kafka, are left out."""
     led: dict[int, set[str]] = {}
     for partition, node in leaders.items():
         if node is not None and node in client.routes.brokers:
@@ -46,7 +48,8 @@ async def states(
 
 
 async def rows_with_tiers(client: Client, names: Sequence[str]) -> list[PartitionRow]:
-    """`partition_rows`. Those of tiered topics have a field `tiers`: None if no leader tells."""
+    """Return a row for each partition of the topics. A tiered topic's rows have the field `tiers`,
+    which is None if the leader does not report it."""
     rows = await partition_rows(client, names)
     wanted = await tiered(client, sorted(set(names)))
     own = {TopicPartition(r["topic"], r["partition"]): r for r in rows if r["topic"] in wanted}

@@ -1,4 +1,4 @@
-"""Partitions whose leaders neither upload nor remove objects, and how that is ended."""
+"""Finds partitions whose leaders have stopped uploading and deleting objects, and resumes them."""
 
 from __future__ import annotations
 
@@ -16,14 +16,15 @@ POLL_S: Final = 0.25
 
 
 class Stopped(NamedTuple):
-    """What a leader says about its stop."""
+    """A leader's report on a partition whose tiering has stopped."""
 
     leader: int
     remote_end: int
     reason: str
     start: int
     end: int
-    """The offsets of the objects that the log does not name."""
+    """`start` and `end` are the offsets of the stored objects that the partition's log does not
+    name."""
     id: str
     folder: str
 
@@ -31,7 +32,8 @@ class Stopped(NamedTuple):
 async def stopped(
     client: Client, name: str, partitions: Collection[int]
 ) -> tuple[dict[int, Stopped], list[int]]:
-    """Of these partitions, or of all: the stopped ones, and those whose state is unknown."""
+    """Return the partitions whose tiering has stopped, and those whose state is unknown. If
+    `partitions` is empty, all of the topic's are checked."""
     leaders = {row["partition"]: row["leader"] for row in await partition_rows(client, [name])}
     if absent := sorted({*partitions} - leaders.keys()):
         raise BadReference(f"topic {name!r} has no partition {absent[0]}")
@@ -57,12 +59,14 @@ async def stopped(
 async def end(
     client: Client, name: str, shown: Mapping[int, Stopped], wait_s: float
 ) -> dict[int, Stopped]:
-    """Give up what was shown, and nothing that a leader finds later. Returns those that are still
-    stopped after `wait_s`."""
+    """Resume tiering, giving up the stored objects that the operator was `shown`. Return the
+    partitions that are still stopped after `wait_s`."""
     left, told = dict(shown), set[tuple[int, int]]()
     give_up_s = client.network.now_s() + wait_s
     while left:
         for number, each in left.items():
+            # The id names one stop. A different stop that a leader finds later is not resumed,
+            # because the operator has not agreed to give up its objects.
             if each.id == shown[number].id and (number, each.leader) not in told:
                 told.add((number, each.leader))
                 with doing(f"resuming partition {number} of {name!r}"):
@@ -79,6 +83,7 @@ async def end(
 async def take_over(
     client: Client, *, validate_only: bool, force: bool
 ) -> wire.take_over_object_store.TakeOverObjectStoreResponse:
-    """End the stop of all partitions in a cluster that does not own its objects."""
+    """Make this cluster the owner of its folder in the object store, which resumes the partitions
+    that stopped because it was not."""
     with doing("taking over the object store", "the controller and the object store"):
         return await tiering.take_over(client, validate_only=validate_only, force=force)

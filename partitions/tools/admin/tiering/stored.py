@@ -1,4 +1,4 @@
-"""The topics that the cluster's object store holds, as a broker reads them there."""
+"""Lists the topics in the cluster's object store, by having a broker read their manifests."""
 
 from __future__ import annotations
 
@@ -13,39 +13,40 @@ from partitions.tools.admin.connecting import doing
 from partitions.tools.errors import Failed, Invalid, NotFound
 
 AT_ONCE: Final = 32
-"""Partitions that a broker describes in one response."""
+"""One request has a broker describe at most this many stored partitions."""
 _TAKES: Final = "the object store"
 
 
 class StoredPartition(NamedTuple):
-    """The offsets that the store has of a partition."""
+    """The range of a partition's offsets that the object store holds."""
 
     start: int
     end: int
     newest_ms: int | None
-    """The largest timestamp of its last segment."""
+    """This is the largest timestamp in the partition's last stored segment, or None if unknown."""
 
 
 class StoredTopic(NamedTuple):
-    """A topic's folder, and what its manifests say."""
+    """A topic in the object store: its folder, and what its partitions' manifests say."""
 
     folder: str
     name: str
     partition_count: int
     settings: Mapping[str, str]
     partitions: Mapping[int, StoredPartition]
-    """Those that were asked for, and have a manifest."""
+    """This has the partitions that were requested and have an intact manifest."""
     problems: tuple[str, ...]
-    """Manifests that are damaged."""
+    """Each message describes a damaged manifest."""
 
     @property
     def newest_ms(self) -> int | None:
-        """The newest time of those partitions."""
+        """Return the newest timestamp among `partitions`, or None if none has one."""
         return max(filter(None, [p.newest_ms for p in self.partitions.values()]), default=None)
 
 
 async def _read(client: Client, folder: str, *, whole: bool) -> StoredTopic | None:
-    """Unless `whole`, only the first partitions: one that was never led has no manifest."""
+    """Read a topic's manifests, or return None if it has none. Unless `whole`, stop once one is
+    found; that may take several requests, since a partition that never had a leader has none."""
     said: list[wire.describe_stored_topic.StoredPartition] = []
     asked, count = 0, 1
     while asked < count and (whole or not said):
@@ -68,7 +69,8 @@ async def _read(client: Client, folder: str, *, whole: bool) -> StoredTopic | No
 
 
 async def listed(client: Client, name: str | None = None) -> list[StoredTopic]:
-    """All topics by their first partitions, or those of one name with all of them."""
+    """List the topics in the object store, reading only their first partitions. With `name`, list
+    only the topics of that name, with all their partitions."""
     found = []
     with doing("listing the object store", _TAKES):
         for cluster in await tiering.folders(client):
@@ -83,7 +85,8 @@ async def listed(client: Client, name: str | None = None) -> list[StoredTopic]:
 
 
 async def chosen(client: Client, source: str) -> StoredTopic:
-    """The one topic with this name, or this folder. Raises Failed."""
+    """Return the stored topic whose name or folder is `source`. Raises Failed if there is none,
+    several, or only damaged manifests."""
     if re.fullmatch(TOPIC_FOLDER, source):
         with doing(f"reading {source}", _TAKES):
             found = list(filter(None, [await _read(client, source, whole=True)]))
