@@ -1,12 +1,18 @@
-"""Principals, authorizers, authentication (`sasl`), names from certificates, and quotas.
+"""Authentication, authorization, the audit log and quotas of Kafka clients.
+
+- `authorizer` has principals, resources and the interface of authorizers. Its `AllowAll` serves
+  clusters that only their network protects. `acls` implements Kafka's ACLs.
+- `sasl` authenticates connections. `certificates` derives principals from client certificates.
+- `ldap_server` and `kerberos` check credentials and block, so the host runs them in threads. The
+  other modules do no I/O.
+- `audit` logs refusals, failed authentications and administrative requests.
+- `quotas` throttles clients and new connections.
 
 Every handler asks `partitions.api.framework.authorization` once per resource, before it accesses
-it: refusals are logged there. Lists leave out resources that the caller may not describe; other
-requests are refused with the resource's own error code. `AllowAll` is the authorizer of clusters
-that only their network protects, and `AclAuthorizer` has Kafka's ACLs. `AuditLog` records
-refusals, failed authentications and administrative requests. `ldap_server` and `kerberos` check
-authentication and block, so the host runs them in threads; the others do no I/O. Start reading at
-`authorizer.Authorizer`.
+the resource; refusals are logged there. Lists leave out resources that the caller may not describe,
+and other requests are refused with the resource's own error code.
+
+Start reading at `authorizer.Authorizer`.
 """
 
 from __future__ import annotations

@@ -1,18 +1,18 @@
-"""Kafka's ACLs, as its StandardAuthorizer applies them.
+"""Applies Kafka's ACLs as its StandardAuthorizer does.
 
 An ACL allows or denies an operation on resources, for a principal and a host. It names one resource
 (literal), all of a type (the literal name `*`), or those whose names have a prefix. Its host is an
-address, a range of them, or `*`. The decision is this:
+address, a range of addresses, or `*`. A request is decided as follows:
 
 - Super users may do everything.
 - A matching ACL that denies wins, whatever others allow.
-- To allow READ, WRITE, DELETE or ALTER also allows DESCRIBE, and ALTER_CONFIGS also
-  DESCRIBE_CONFIGS. To deny them does not deny these.
-- What no ACL allows is refused. With `allow.everyone.if.no.acl.found` a resource is open to
+- Allowing READ, WRITE, DELETE or ALTER also allows DESCRIBE, and allowing ALTER_CONFIGS also allows
+  DESCRIBE_CONFIGS. Denying an operation denies only that operation.
+- What no ACL allows is refused. With `allow.everyone.if.no.acl.found`, a resource is open to
   everybody until there is an ACL for it.
 
-`AclIndex` is an index of the ACLs in one image of the metadata; `AclAuthorizer` makes a new
-one when they have changed, and remembers decisions.
+`AclIndex` indexes the ACLs of one version of the metadata. `AclAuthorizer` builds a new index when
+they have changed, and caches decisions.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from partitions.security.authorizer import Caller, Operation, Principal, Resourc
 
 EVERYBODY: Final = "User:*"
 DECISIONS_MAX: Final = 20_000
-"""Remembered decisions. Clients choose the names in them, so there is a limit."""
+"""The cache of decisions is cleared when it exceeds this size, because clients choose the resource
+names in it."""
 
 ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
     operation: frozenset((Operation.ALL, operation)) for operation in Operation
@@ -45,19 +46,21 @@ ALLOWED_BY: Final[Mapping[Operation, frozenset[int]]] = {
         (Operation.ALL, Operation.DESCRIBE_CONFIGS, Operation.ALTER_CONFIGS)
     ),
 }
-"""The operations of ACLs that allow an operation."""
+"""For each requested operation, an ACL that allows any of these operations permits it."""
 
 
 class AclClient(NamedTuple):
-    """What ACLs know of a client."""
+    """This is a client as far as ACLs can tell clients apart: by principal, and by the hosts that
+    match."""
 
     principal: str
     hosts: frozenset[str]
-    """The hosts of ACLs, as they are written there, that include its address."""
+    """These are the host strings of ACLs, spelled as in the ACLs, that match the client's
+    address."""
 
 
 class _Pattern(NamedTuple):
-    """The resources of an ACL."""
+    """This is an ACL's resource pattern: the resource type, literal or prefixed, and the name."""
 
     kind: int
     type: int
@@ -65,7 +68,7 @@ class _Pattern(NamedTuple):
 
 
 class _Entry(NamedTuple):
-    """The rest of an ACL, without its principal."""
+    """This is what an ACL has besides its resource pattern and its principal."""
 
     host: str
     operation: int
@@ -73,11 +76,12 @@ class _Entry(NamedTuple):
 
 
 _Entries = Mapping[str, Sequence[_Entry]]
-"""The ACLs of one pattern, by principal."""
+"""This maps each principal to its ACLs for one resource pattern."""
 
 
 class AclIndex:
-    """An index of ACLs: by pattern, then by principal."""
+    """This indexes ACLs by resource pattern and then by principal, so that a decision does not scan
+    them all."""
 
     __slots__ = ("_by_pattern", "_hosts", "_lengths")
 
@@ -95,14 +99,16 @@ class AclIndex:
                 lengths.setdefault(kind, set()).add(len(name))
         self._hosts = _Hosts(hosts)
         self._lengths = {kind: sorted(found) for kind, found in lengths.items()}
-        """Lengths of prefixes, by resource type."""
+        """For each resource type, this has the sorted lengths of the prefixes in ACLs. Only those
+        prefixes of a name need a lookup."""
 
     def client(self, principal: Principal, address: str) -> AclClient:
-        """The client with this principal at an IP address."""
+        """Describe a client by its principal, and by the ACL hosts that match its IP address."""
         return AclClient(str(principal), self._hosts.including(address))
 
     def decide(self, client: AclClient, operation: Operation, resource: Resource) -> bool | None:
-        """The decision; None if there is no ACL for the resource."""
+        """Return whether the ACLs allow the operation, or None if the resource has no ACL for any
+        principal."""
         kind, name = resource
         decision = None
         for entries in self._covering(_Pattern(kind, PatternType.LITERAL, name)):
@@ -113,7 +119,8 @@ class AclIndex:
         return decision
 
     def allows_any(self, client: AclClient, operation: Operation, kind: ResourceKind) -> bool:
-        """Is there a pattern that is allowed, and not covered by one that is denied?"""
+        """Return whether the client may do the operation on some resource of this kind: a pattern
+        allows it, and no denying pattern covers that one."""
         return any(
             pattern.kind == kind
             and _verdict(entries, client, operation)
@@ -124,7 +131,8 @@ class AclIndex:
         )
 
     def _covering(self, pattern: _Pattern) -> Iterator[_Entries]:
-        """The ACLs that apply to everything that matches `pattern`."""
+        """Yield the ACLs of each pattern that covers all of `pattern`: itself, the wildcard, and
+        the prefixes of its name."""
         kind, _, name = pattern
         names = [pattern, _Pattern(kind, PatternType.LITERAL, WILDCARD)]
         for length in self._lengths.get(kind, ()):
@@ -138,7 +146,8 @@ class AclIndex:
 
 
 def _verdict(entries: _Entries, client: AclClient, operation: Operation) -> bool | None:
-    """What these ACLs say: False if one denies, True if one allows, else None."""
+    """Return False if one of these ACLs denies the client the operation, True if one allows it, and
+    otherwise None."""
     allowed = None
     for principal in (client.principal, EVERYBODY):
         for host, named, permission in entries.get(principal, ()):
@@ -152,7 +161,8 @@ def _verdict(entries: _Entries, client: AclClient, operation: Operation) -> bool
 
 
 class _Hosts:
-    """An index of the hosts of all ACLs."""
+    """This indexes the hosts of all ACLs by network, to find those that include a client's
+    address."""
 
     def __init__(self, hosts: Iterable[str]) -> None:
         self._spellings: dict[Network, list[str]] = {}
@@ -172,7 +182,7 @@ class _Hosts:
 
 
 class _Connection(NamedTuple):
-    """A client's address, port included, and the decisions about the client."""
+    """This caches, for one connection, its principal and the decisions made about its client."""
 
     principal: Principal
     decisions: dict[Hashable, bool]
@@ -180,7 +190,7 @@ class _Connection(NamedTuple):
 
 
 class AclAuthorizer:
-    """Decides by the ACLs in the metadata."""
+    """This authorizes requests by the ACLs in the cluster's metadata, and caches its decisions."""
 
     has_acls = True
     __slots__ = (
@@ -200,21 +210,23 @@ class AclAuthorizer:
         super_users: Iterable[str] = (),
         allow_everyone: bool = False,
     ) -> None:
-        """`acls` returns the present ACLs: another mapping when they have changed.
-        `allow_everyone`: allow.everyone.if.no.acl.found."""
+        """`acls` returns the current ACLs, and must return a new object when they have changed.
+        `allow_everyone` is the setting allow.everyone.if.no.acl.found."""
         self._acls = acls
         self._super_users = frozenset(super_users)
         self._everyone = allow_everyone
         self._connections: dict[str, _Connection] = {}
-        """By the client's address with its port: most requests come on a known connection."""
+        """This caches connections by the client's `host:port`, since most requests arrive on a
+        known one."""
         self._decisions: dict[AclClient, dict[Hashable, bool]] = {}
         self._remembered = 0
-        """Entries of both."""
+        """This counts the cached connections and decisions together, for DECISIONS_MAX."""
         self._indexed: Mapping[Acl, bool] = {}
         self._index = AclIndex()
 
     def authorize(self, caller: Caller, operation: Operation, resource: Resource) -> bool:
-        """See `Authorizer`."""
+        """Return whether the caller may do the operation on the resource. Decisions are cached
+        until the ACLs change."""
         # The path of every request: the known connection is looked up here, without a call.
         known = self._connections.get(caller.peer)
         if known is None or known[0] is not caller.principal or self._acls() is not self._indexed:
@@ -231,7 +243,8 @@ class AclAuthorizer:
         return str(caller.principal) in self._super_users
 
     def authorize_any(self, caller: Caller, operation: Operation, kind: ResourceKind) -> bool:
-        """See `Authorizer`."""
+        """Return whether the caller may do the operation on any resource of this kind, existing or
+        not."""
         if self.authorize(caller, operation, Resource(kind, "")):
             return True  # a super user, or everyone is allowed
         _, decisions, client = self._connect(caller)
@@ -243,11 +256,13 @@ class AclAuthorizer:
         return decision
 
     def scope(self, caller: Caller) -> Hashable:
-        """See `Authorizer`."""
+        """Return a value that is equal for callers with the same principal and the same matching
+        ACL hosts."""
         return self._connect(caller).client
 
     def _connect(self, caller: Caller) -> _Connection:
-        """The caller's connection. Decisions are forgotten when the ACLs have changed."""
+        """Return the cache entry of the caller's connection. If the ACLs have changed, first
+        rebuild the index and clear the cache."""
         acls = self._acls()
         if acls is not self._indexed:
             self._indexed, self._index = acls, AclIndex(acls)

@@ -1,9 +1,9 @@
-"""The audit log: one line for each refusal, failed authentication and administrative act.
+"""The audit log, with one line for each refusal, failed authentication and administrative request.
 
-The lines have the logger name `audit`, and say who did what, from where and on what. They never
-have secrets, only names. Refusals and failed authentications are limited for each principal or
-address, and in all; a line at the end of the window says how many were left out. What has changed
-something is always logged.
+The lines have the logger name `audit`, and say who did what, from where and on what. They have only
+names, and never secrets. Refusals and failed authentications are rate-limited for each principal or
+address, and in total; a line at the end of the window says how many were left out. A request that
+has changed something is always logged.
 
 Handlers refuse with `partitions.api.framework.authorization`, which writes here. Authentication
 uses `services.audit.authentication_failed(peer, listener, mechanism, user, reason)`.
@@ -28,27 +28,29 @@ log = structlog.get_logger()
 NAME: Final = "audit"
 
 CAUSE_LINES_MAX: Final = 50
-"""Refusals of one principal, or failed authentications from one address, in a window of 10 s."""
+"""Within 10 s, at most this many refusals of one principal, or failed authentications from one
+address, are logged."""
 LINES_MAX: Final = 200
 SUCCESSES: Final = ("NONE", "STARTED")
-"""Outcomes that are always logged."""
+"""Administrative requests with these outcomes are logged without a rate limit."""
 RESOURCES_MAX: Final = 100
-"""Resources in one line."""
+"""One line of the audit log names at most this many resources. Further ones go to another line."""
 CHARACTERS_MAX: Final = 255
-"""Longer names are cut: clients choose them."""
+"""Names are truncated to this length in the audit log, because clients choose them."""
 
 
 class AuditLog:
-    """One per broker."""
+    """This writes one broker's audit log, and rate-limits the lines that clients can provoke."""
 
     def __init__(self, reactor: Reactor) -> None:
         self._refusals = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _REFUSALS)
         self._authentications = LineLimit(reactor, CAUSE_LINES_MAX, LINES_MAX, _AUTHENTICATIONS)
         self.failed_authentications: Counter[str] = Counter()
-        """By listener, including those without a line."""
+        """This counts the failed authentications of each listener, including those that the rate
+        limit kept out of the log."""
 
     def refused(self, caller: Caller, operation: Operation, resource: Resource) -> None:
-        """An authorizer has refused a request, or a part of it."""
+        """Log that the authorizer has refused a request, or a part of one."""
         if self._refusals.may(str(caller.principal)):
             log.warning(
                 "access refused",
@@ -60,8 +62,9 @@ class AuditLog:
     def authentication_failed(
         self, peer: str, listener: str, mechanism: str, user: str, reason: str
     ) -> None:
-        """A client could not authenticate. `user` is what it claims to be, or empty; `reason` is a
-        sentence for the operator, without the client's secrets."""
+        """Count and log a failed authentication. `user` is the name that the client claimed, or
+        empty. `reason` is a sentence for the operator, and must not contain the client's
+        secrets."""
         self.failed_authentications[listener] += 1
         if self._authentications.may(peer.rpartition(":")[0]):
             log.warning(
@@ -75,9 +78,12 @@ class AuditLog:
             )
 
     def changed(self, caller: Caller, outcomes: Iterable[tuple[str, str]]) -> None:
-        """An administrative request was carried out. `outcomes` has what it changed, without
-        secrets, and the name of the error code. Resources with the same outcome share a line.
-        Failures are limited like refusals."""
+        """Log an administrative request that was carried out.
+
+        `outcomes` pairs each resource that it tried to change (without secrets) with the name of
+        the error code. Resources with the same outcome share a line. Failures are rate-limited like
+        refusals.
+        """
         by_outcome: dict[str, list[str]] = {}
         for resource, outcome in outcomes:
             by_outcome.setdefault(outcome, []).append(shown(resource))
@@ -90,7 +96,8 @@ class AuditLog:
 
 
 def shown(name: str) -> str:
-    """A client's text on one line of limited length."""
+    """Make a client's text safe to log: truncate it, and escape it if it has unprintable
+    characters."""
     name = name if len(name) <= CHARACTERS_MAX else f"{name[:CHARACTERS_MAX]}..."
     return name if name.isprintable() else ascii(name)
 

@@ -1,6 +1,6 @@
-"""The interface of authorizers, and the one that allows everything.
+"""The interface of authorizers, and the authorizer that allows everything.
 
-Operations and kinds of resources are those of ACLs.
+Operations and resource types are those of Kafka's ACLs.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from metadata.cluster import acls
 
 
 class Principal(NamedTuple):
-    """The identity of a connection, written `User:alice`."""
+    """A principal is the authenticated identity of a connection, written like `User:alice`."""
 
     kind: str
     name: str
@@ -22,7 +22,7 @@ class Principal(NamedTuple):
 
 
 ANONYMOUS = Principal("User", "ANONYMOUS")
-"""The principal of a connection that did not authenticate (Kafka's name)."""
+"""A connection that did not authenticate has this principal, as in Kafka."""
 
 
 Operation = acls.AclOperation
@@ -30,7 +30,7 @@ ResourceKind = acls.AclResourceType
 
 
 class Resource(NamedTuple):
-    """A protected resource."""
+    """This is something that ACLs protect, such as a topic, a group or the cluster."""
 
     kind: ResourceKind
     name: str
@@ -40,62 +40,66 @@ CLUSTER = Resource(ResourceKind.CLUSTER, "kafka-cluster")
 
 
 def group_resource(name: str) -> Resource:
-    """The resource of a consumer group."""
+    """Return the ACL resource for the group with this id."""
     return Resource(ResourceKind.GROUP, name)
 
 
 def transaction_resource(name: str) -> Resource:
-    """The resource of a transactional id."""
+    """Return the ACL resource for this transactional id."""
     return Resource(ResourceKind.TRANSACTIONAL_ID, name)
 
 
 def topic_resource(name: str) -> Resource:
-    """The resource of a topic."""
+    """Return the ACL resource for the topic with this name."""
     return Resource(ResourceKind.TOPIC, name)
 
 
 class Caller(Protocol):
-    """The facts of a request for an authorizer; a RequestContext is one."""
+    """This is what an authorizer needs to know about a request's sender. `RequestContext`
+    implements it."""
 
     @property
     def principal(self) -> Principal:
-        """The client's identity."""
+        """Return the identity with which the client has authenticated, or ANONYMOUS."""
 
     @property
     def peer(self) -> str:
-        """Remote address, `host:port`."""
+        """Return the client's remote address as `host:port`."""
 
     @property
     def listener(self) -> str:
-        """Name of the listener the request came through."""
+        """Return the name of the listener on which the request arrived."""
 
     @property
     def api_key(self) -> int:
-        """The API's number."""
+        """Return the number of the request's Kafka API."""
 
 
 class Authorizer(Protocol):
-    """Decides at once, without I/O: handlers cannot wait for it."""
+    """An authorizer decides whether a request is permitted. It must do so at once and without I/O,
+    because handlers cannot wait."""
 
     @property
     def has_acls(self) -> bool:
-        """Does it apply the ACLs in the metadata?"""
+        """Return whether this authorizer enforces the ACLs in the cluster's metadata."""
 
     def authorize(self, caller: Caller, operation: Operation, resource: Resource) -> bool:
-        """May `caller` do `operation` to `resource`?"""
+        """Return whether `caller` may do `operation` on `resource`."""
 
     def authorize_any(self, caller: Caller, operation: Operation, kind: ResourceKind) -> bool:
-        """May `caller` do `operation` to a resource of this kind, whether it exists or not?"""
+        """Return whether `caller` may do `operation` on at least one resource of this kind,
+        existing or not."""
 
     def is_super_user(self, caller: Caller) -> bool:
-        """May `caller` do everything, whatever the ACLs say?"""
+        """Return whether `caller` may do everything, whatever the ACLs say."""
 
     def scope(self, caller: Caller) -> Hashable:
-        """Callers with equal scopes have the same permissions, until the ACLs change."""
+        """Return a cache key for the caller's permissions: callers with equal keys have the same
+        ones, until the ACLs change."""
 
 
 class AllowAll:
-    """Allows everything: for clusters that are protected by their network only."""
+    """This authorizer allows everything. It serves clusters that only their network protects."""
 
     __slots__ = ()
     has_acls = False

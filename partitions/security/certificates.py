@@ -1,6 +1,7 @@
-"""Names of clients that present a certificate: the subject, and rules that shorten it.
+"""Derives the principal of a TLS client from its certificate's subject, by
+`ssl.principal.mapping.rules`.
 
-Kafka's ACLs name such clients by the certificate's subject as Java writes it
+Kafka's ACLs name such clients by the subject as Java writes it
 (`raftlog.engine.network.certificates`): `User:CN=alice,OU=Team A,C=CH`.
 """
 
@@ -21,7 +22,7 @@ _RULE: Final = re.compile(
 
 class _Rule(NamedTuple):
     pattern: JavaPattern | None
-    """None: DEFAULT, the subject itself."""
+    """The pattern is None for the rule DEFAULT, which uses the whole subject as the name."""
     replacement: Replacement
     case: str
 
@@ -38,7 +39,8 @@ class PrincipalRules:
     """Turns the subject of a certificate into a principal, by the first rule that matches."""
 
     def __init__(self, text: str) -> None:
-        """`text`: as in `ssl.principal.mapping.rules`. Raises Misconfigured."""
+        """Parse the value of `ssl.principal.mapping.rules`. Raise Misconfigured if it is
+        invalid."""
         self._rules: list[_Rule] = []
         at = 0
         while at < len(text):
@@ -54,7 +56,8 @@ class PrincipalRules:
             at = match.end()
 
     def principal(self, certificate: bytes | None) -> Principal:
-        """The principal of a client with this certificate. PeerFault: no rule matches."""
+        """Return the principal of a client with this certificate, or ANONYMOUS without one. Raise
+        PeerFault if no rule matches, or a pattern takes too long."""
         if certificate is None:
             return ANONYMOUS
         subject = parse_certificate(certificate).subject

@@ -1,4 +1,5 @@
-"""The broker's side of Kerberos, by the system's library. Its calls read files: they may block."""
+"""Accepts Kerberos authentications with the system's GSSAPI library. Its calls read files, so they
+may block."""
 
 from __future__ import annotations
 
@@ -15,8 +16,8 @@ from raftlog.errors import Misconfigured
 
 
 def acceptor(jaas: KerberosLogin) -> Callable[[], GssapiContext]:
-    """Makes the context of each authentication. Raises Misconfigured if the keytab lacks the
-    principal."""
+    """Load the broker's Kerberos credentials, and return a function that creates the context for
+    each authentication. Raise Misconfigured if the keytab lacks the principal."""
     try:
         name = gssapi.Name(jaas.principal, gssapi.NameType.kerberos_principal)
         store = {"keytab": jaas.keytab}
@@ -36,32 +37,34 @@ def _failures() -> Iterator[None]:
 
 
 class KerberosContext:
-    """Implements `partitions.security.sasl.gssapi.GssapiContext`."""
+    """This implements `partitions.security.sasl.gssapi.GssapiContext` for one client, with the
+    system's library."""
 
     def __init__(self, credentials: gssapi.Credentials) -> None:
         self._context = gssapi.SecurityContext(creds=credentials, usage="accept")
         self.complete = False
 
     def step(self, token: bytes) -> bytes:
-        """The answer to the client's next token."""
+        """Process the client's next Kerberos token, and return the token to send back, which may be
+        empty."""
         with _failures():
             answer = self._context.step(token)
             self.complete = self._context.complete
             return answer or b""
 
     def principal(self) -> str:
-        """Who the client is."""
+        """Return the client's Kerberos principal, once the context is complete."""
         with _failures():
             return str(self._context.initiator_name)
 
     def wrap(self, message: bytes) -> bytes:
-        """Sign a message."""
+        """Sign a message for the client, without encrypting it."""
         with _failures():
             wrapped: bytes = self._context.wrap(message, False).message
             return wrapped
 
     def unwrap(self, message: bytes) -> bytes:
-        """Check a message's signature."""
+        """Verify the signature of a client's message, and return its content."""
         with _failures():
             unwrapped: bytes = self._context.unwrap(message).message
             return unwrapped

@@ -1,4 +1,5 @@
-"""Asks an LDAP server for users, and whether it accepts their passwords. Blocks."""
+"""Searches an LDAP server for users, and checks their passwords by binding. All calls to the server
+block."""
 
 from __future__ import annotations
 
@@ -18,35 +19,41 @@ from raftlog import system
 from raftlog.errors import Misconfigured
 
 STEP_S: Final = 5
-"""Time for connecting, and for each answer."""
+"""Connecting to the LDAP server, and each of its responses, may take this long."""
 _ACCEPTED: Final = 0
 _REFUSED: Final = frozenset({32, 48, 49, 53})
-"""Codes for: no such user, one without a password, a wrong password, a locked user."""
+"""These LDAP result codes refuse a bind: no such user, a user without a password, a wrong password,
+and a locked user."""
 _MORE: Final = 4
-"""The code for: there are more entries than wanted."""
+"""This LDAP result code (sizeLimitExceeded) means that more entries match than were requested."""
 _ENTRY: Final = "searchResEntry"
 ENTRIES_MAX: Final = 2
-"""They show that a name has several."""
+"""A search requests only this many entries, which is enough to notice an ambiguous user name."""
 _COMPARISON: Final = re.compile(r"\(\s*([\w.;-]+)[^()=]*=([^()]*\{\}[^()]*)\)")
-"""In a filter: an attribute, and a value with the name."""
+"""This finds the comparisons in a search filter that contain the user's name (`{}`), and captures
+their attribute and value."""
 
 
 def filter_for(template: str, name: str) -> str:
-    """`template`, with the name as a value that matches only itself (RFC 4515)."""
+    """Insert a user's name into a search filter, escaped so that it matches only itself (RFC
+    4515)."""
     escaped = [chr(byte) if bytes([byte]).isalnum() else f"\\{byte:02x}" for byte in name.encode()]
     return template.replace("{}", "".join(escaped))
 
 
 def is_spelled_so(template: str, user: str, attributes: Mapping[str, Sequence[bytes]]) -> bool:
-    """Do the attributes of an entry that the filter has found spell the name like `user`? Servers
-    take `josé` for `jose`, or a ligature for its letters, and ACLs do not."""
+    """Return whether an entry that the search has found spells the name as `user` does.
+
+    LDAP servers take `josé` for `jose`, or a ligature for its letters, but ACLs do not.
+    """
     values = {spelling(each.decode(errors="replace")) for v in attributes.values() for each in v}
     wanted = {spelling(value.replace("{}", user)) for _, value in _COMPARISON.findall(template)}
     return bool(values & wanted) or all(each.isascii() for each in (user, *values))
 
 
 class _Tls(ldap3.Tls):  # type: ignore[misc]
-    """Certificates are checked by OpenSSL, with the server's name."""
+    """This makes ldap3 use our TLS context, so that OpenSSL verifies the server's certificate and
+    host name."""
 
     def __init__(self, context: ssl.SSLContext) -> None:
         super().__init__(validate=ssl.CERT_REQUIRED)
@@ -59,10 +66,11 @@ class _Tls(ldap3.Tls):  # type: ignore[misc]
 
 
 class LdapServer:
-    """The server of `sasl.plain.ldap.url`. Implements `partitions.security.sasl.ldap_entries`."""
+    """This is the LDAP server at `sasl.plain.ldap.url`. It implements `LdapDirectory`, with a new
+    connection for each call."""
 
     def __init__(self, url: str, ca_file: str | None, *, start_tls: bool) -> None:
-        """`start_tls`: encrypt the connection if the URL begins with ldap://."""
+        """With `start_tls`, a connection to an ldap:// URL is encrypted by StartTLS."""
         self.url = url
         self._parts = urlsplit(url)
         self._start_tls = start_tls and self._parts.scheme == "ldap"
@@ -72,7 +80,8 @@ class LdapServer:
             raise Misconfigured(f"sasl.plain.ldap.ca.location {ca_file}: {error}") from error
 
     def bind(self, dn: str, password: bytes) -> bool:
-        """Implements `LdapDirectory`."""
+        """Return whether the server accepts this DN and password. Raise NotReady if it cannot
+        tell."""
         with self._connection(dn, password) as connection:
             code: int = connection.result["result"]
             if code not in _REFUSED:
@@ -80,7 +89,8 @@ class LdapServer:
             return code == _ACCEPTED
 
     def search(self, search: LdapSearch, user: str) -> list[str]:
-        """Implements `LdapDirectory`."""
+        """Return the DNs of at most two entries that match the user. A single entry that spells the
+        name differently does not count."""
         wanted = filter_for(search.filter, user)
         password = None if search.password is None else search.password.encode()
         with self._connection(search.account, password) as connection:
@@ -108,7 +118,8 @@ class LdapServer:
 
     @contextmanager
     def _connection(self, dn: str | None, password: bytes | None) -> Iterator[Any]:
-        """Its `result` is that of the bind, which is anonymous without a DN."""
+        """Connect and bind, anonymously if `dn` is None, and yield the connection with the bind's
+        `result`. Network errors are raised as NotReady."""
         connection = ldap3.Connection(
             self._server(),
             dn,

@@ -1,9 +1,9 @@
-"""Quotas of clients: what each may use, and how long it waits when it has used more.
+"""Client quotas: how much each client may use, and how long it is throttled when it has used more.
 
-As in Kafka a request is handled and answered first, with the time that the client must wait in
-`throttle_time_ms`; its connection is not read for that time. Unlike Kafka's averages over sampled
-windows, an `Allowance` of bytes never allows ten seconds' worth at once, with a long silence
-afterwards.
+As in Kafka, a request is handled and answered first, with the time that the client must wait in
+`throttle_time_ms`; its connection is not read for that time. Kafka averages over sampled windows,
+which can allow ten seconds' worth of bytes at once, with a long silence afterwards. Here each quota
+is a token bucket (`Allowance`), which by default saves only one second's worth of bytes.
 
 Nothing here reads a clock: times come in as arguments.
 """
@@ -26,12 +26,12 @@ from partitions.wire import ApiKey
 
 K = TypeVar("K")
 Quotas = Mapping[tuple[QuotaEntity, str], str]
-"""`MetadataImage.quotas`."""
+"""This maps (entity, name of the quota) to the configured limit, as `MetadataImage.quotas` does."""
 
 WAIT_US_MAX: Final = 3_600_000_000
-"""Debts do not grow beyond an hour, whatever a client has sent."""
+"""A client is throttled for at most an hour, whatever it has sent."""
 CLIENTS_MAX: Final = 10_000
-"""Clients and allowances in memory."""
+"""At most about this many clients, and this many token buckets, are kept in memory."""
 SECOND_US: Final = 1_000_000
 _PRODUCE, _FETCH, _SHARE_FETCH = map(int, (ApiKey.PRODUCE, ApiKey.FETCH, ApiKey.SHARE_FETCH))
 _MUTATIONS: Final = tuple(
@@ -40,60 +40,70 @@ _MUTATIONS: Final = tuple(
 
 
 class Allowance:
-    """The quota of one client, or the one that several share.
+    """This is the token bucket for the quota of one client, or for a quota that several share.
 
-    It is earned all the time, and saved up to a limit. A client may overdraw it once: it has to
-    wait until the debt is earned.
+    Tokens are earned continuously, and saved up to a limit. A client may overdraw the bucket, and
+    must then wait until the debt is earned back. For example, with 1 MB/s and a full bucket of 1
+    MB, a request of 3 MB is served, and its client waits 2 s.
     """
 
     __slots__ = ("_paid_us", "_saved_us", "_unit_us", "limit")
 
     def __init__(self, limit: float, saved_us: int) -> None:
-        """`limit`: units per second. What is earned in `saved_us` can be saved, and is there from
-        the beginning."""
+        """`limit` is in units per second. The bucket holds what is earned in `saved_us`, and starts
+        full."""
         self.limit = limit
         self._unit_us = SECOND_US / limit
         self._saved_us = saved_us
         self._paid_us = float(-saved_us)
-        """Everything used so far is earned by then."""
+        """By this time, everything used so far will have been earned. A time in the future means a
+        debt."""
 
     def use(self, now_us: int, units: float) -> bool:
-        """Note the use of `units`. Is there a debt now?"""
+        """Take `units` from the bucket, and return whether it is in debt now."""
         paid_us = max(self._paid_us, now_us - self._saved_us) + units * self._unit_us
         self._paid_us = min(paid_us, now_us + WAIT_US_MAX)
         return paid_us > now_us
 
     def owe(self, until_us: int) -> None:
-        """Take over a debt that another broker counts."""
+        """Adopt a debt that another broker has counted, so that the client is throttled until
+        `until_us`."""
         self._paid_us = until_us
 
     def wait_us(self, now_us: int) -> int:
-        """The time until the debt is earned; 0 if there is none."""
+        """Return how long the client must wait until its debt is earned back, or 0 if it has
+        none."""
         return max(0, int(self._paid_us - now_us))
 
     def available(self, now_us: int) -> float:
-        """Units that can be used without a debt; negative if there is one."""
+        """Return how many units can be used now without a debt. The result is negative if there is
+        one."""
         return min(now_us - self._paid_us, self._saved_us) / self._unit_us
 
     @property
     def at_once(self) -> int:
-        """Units that can be saved, at least 1."""
+        """Return the bucket's capacity in units, at least 1."""
         return max(1, int(self._saved_us / self._unit_us))
 
     def is_full(self, now_us: int) -> bool:
-        """Is it like a new one?"""
+        """Return whether the bucket is full, so that it can be dropped and created again without
+        any effect."""
         return self._paid_us <= now_us - self._saved_us
 
 
 def _in_debt(allowances: dict[K, Allowance], now_us: int) -> dict[K, Allowance]:
-    """Those that are not like new ones. If they are most, none of them: who changes the client id
-    with every request cannot be limited by client id, but must not use up the memory."""
+    """Return the buckets that are worth keeping, which are those that are not full.
+
+    If even these are too many, keep none. A client that changes its id with every request cannot be
+    limited by client id, but must not exhaust the memory.
+    """
     kept = {key: each for key, each in allowances.items() if not each.is_full(now_us)}
     return kept if len(kept) < CLIENTS_MAX // 2 else {}
 
 
 class ClientLimits:
-    """The allowances that apply to a client. None: no quota."""
+    """These are the token buckets that apply to one client. Each is None if the client has no such
+    quota."""
 
     __slots__ = ("busy", "consumed", "mutations", "of_api", "produced")
 
@@ -105,13 +115,14 @@ class ClientLimits:
         mutations: Allowance | None = None,
     ) -> None:
         self.produced = produced
-        """Bytes of Produce requests."""
+        """This bucket counts the bytes of Produce requests."""
         self.consumed = consumed
-        """Bytes of records in Fetch responses."""
+        """This bucket counts the bytes of records in Fetch and ShareFetch responses."""
         self.busy = busy
-        """Microseconds of the event loop."""
+        """This bucket counts the microseconds that the client's requests take on the event loop."""
         self.mutations = mutations
-        """Partitions created and deleted. The controller counts them, for the whole cluster."""
+        """This bucket counts created and deleted partitions. The controller counts them for the
+        whole cluster."""
         own = [
             (_PRODUCE, produced),
             (_FETCH, consumed),
@@ -119,69 +130,78 @@ class ClientLimits:
             *[(key, mutations) for key in _MUTATIONS],
         ]
         self.of_api = {key: allowance for key, allowance in own if allowance is not None}
-        """The one that an API uses, apart from `busy`."""
+        """This maps an API key to the bucket that its requests use in addition to `busy`."""
 
     def handled(self, key: int, size: int, since_us: int, now_us: int) -> bool:
-        """Count a request of `size` bytes whose handler has run since `since_us`. Has the client to
-        wait, as far as is known before the response?"""
+        """Charge a request of `size` bytes whose handler has run since `since_us`. Return whether
+        its response may have to be throttled."""
         in_debt = self.busy is not None and self.busy.use(now_us, now_us - since_us)
         if key == _PRODUCE:
             return (self.produced is not None and self.produced.use(now_us, size)) or in_debt
         return in_debt or key in self.of_api
 
     def fetched(self, size: int, now_us: int) -> None:
-        """Count `size` bytes of records in the response to a Fetch."""
+        """Charge `size` bytes of records in a fetch response to the client's consumer quota."""
         if self.consumed is not None:
             self.consumed.use(now_us, size)
 
     def wait_us(self, key: int, now_us: int) -> int:
-        """How long a client that has sent this request must wait before the next one."""
+        """Return how long the client is throttled after a request with this API key."""
         own = self.of_api.get(key)
         wait_us = 0 if own is None else own.wait_us(now_us)
         return wait_us if self.busy is None else max(wait_us, self.busy.wait_us(now_us))
 
 
 class QuotaWindows(NamedTuple):
-    """How much of a quota can be saved, as the time in which it is earned."""
+    """These windows size the token buckets: a client can save as much quota as it earns in this
+    time."""
 
     clients_us: int = SECOND_US
-    """quota.window.num * quota.window.size.seconds"""
+    """This is quota.window.num times quota.window.size.seconds, and applies to byte rates and
+    request time."""
     controller_us: int = 11 * SECOND_US
-    """controller.quota.window.num * controller.quota.window.size.seconds"""
+    """This is controller.quota.window.num times controller.quota.window.size.seconds, and applies
+    to partition mutations."""
 
 
 class QuotaThrottle(NamedTuple):
-    """A client in debt."""
+    """This describes a client that is being throttled: which quota it has exceeded, and for how
+    long it must wait."""
 
     quota: str
     user: str
     client_id: str
-    """Empty, like the user, if all share the quota."""
+    """The client id is empty if all client ids share the quota. Likewise `user` is empty if all
+    users do."""
     wait_us: int
 
 
 class ClientQuotas:
-    """The quotas of users and client ids, and what each client has used of them.
+    """This holds the quotas of users and client ids, and tracks how much each client has used.
 
-    A client that has used nothing for a while is forgotten: its allowances would be full.
+    A client that has used nothing for a while may be forgotten, since its token buckets would be
+    full.
     """
 
     def __init__(self) -> None:
         self.active = False
-        """Is there any quota? If not, requests need nothing else of this class."""
+        """This is true if any user or client id has a quota. Otherwise requests can skip all
+        accounting."""
         self._quotas: Quotas = {}
         self._windows = QuotaWindows()
         self._clients: dict[tuple[str, str], ClientLimits | None] = {}
-        """A cache, which also has the clients without quotas."""
+        """This caches the limits by (user, client id), with None for clients without quotas."""
         self._allowances: dict[tuple[str, str | None, str | None], Allowance] = {}
-        """By key of the quota, user and client id; None: shared by all of them."""
+        """This has the token buckets by (name of the quota, user, client id). None means that all
+        users, or all client ids, share the bucket."""
 
     def __len__(self) -> int:
-        """The number of allowances in memory."""
+        """Return the number of token buckets in memory."""
         return len(self._allowances)
 
     def update(self, quotas: Quotas, windows: QuotaWindows) -> None:
-        """Apply new quotas. Allowances whose limit is the same keep their debts."""
+        """Apply new quotas. A token bucket keeps its debt if its limit and the windows are
+        unchanged."""
         if quotas is self._quotas and windows == self._windows:
             return
         if windows != self._windows:
@@ -191,7 +211,7 @@ class ClientQuotas:
         self.active = any(entity.ip is None for entity, _ in quotas)
 
     def of(self, user: str, client_id: str | None, now_us: int) -> ClientLimits | None:
-        """The allowances of a client; None if no quota applies to it."""
+        """Return a client's token buckets, or None if no quota applies to it."""
         try:
             return self._clients[user, client_id or ""]
         except KeyError:
@@ -201,7 +221,8 @@ class ClientQuotas:
     def of_request(
         self, key: int, user: str, client_id: str | None, now_us: int
     ) -> ClientLimits | None:
-        """The same; None also if no quota applies to requests of this API."""
+        """Return a client's token buckets, or None if no quota applies to its requests with this
+        API key."""
         limits = self.of(user, client_id, now_us)
         if limits is None or (limits.busy is None and key not in limits.of_api):
             return None
@@ -243,8 +264,8 @@ class ClientQuotas:
         return allowance
 
     def fetch_bytes(self, user: str, client_id: str | None, now_us: int) -> int | None:
-        """The bytes of records that one response to the client may have; None: any number. A client
-        in debt gets none."""
+        """Return how many bytes of records one fetch response to the client may have: None without
+        a quota, and 0 while it is throttled."""
         limits = self.of(user, client_id, now_us)
         if limits is None or limits.consumed is None:
             return None
@@ -253,10 +274,11 @@ class ClientQuotas:
     def mutate(
         self, user: str, client_id: str, counts: Sequence[int], *, strict: bool, now_us: int
     ) -> tuple[int, int]:
-        """Count partitions that a client wants to create or delete, one number for each topic.
+        """Charge the partitions that a client wants to create or delete; `counts` has one number
+        for each topic.
 
-        Returns how many of the topics are allowed, and how long the client must wait. `strict`: a
-        client in debt gets none; otherwise it only has to wait.
+        Return how many of the topics are allowed, and how long the client must wait. With `strict`,
+        topics are refused from the moment the client is in debt; otherwise it only has to wait.
         """
         limits = self.of(user, client_id, now_us)
         if limits is None or limits.mutations is None:
@@ -270,7 +292,7 @@ class ClientQuotas:
         return allowed, allowance.wait_us(now_us)
 
     def throttles(self, now_us: int) -> Iterator[QuotaThrottle]:
-        """The debts of all clients."""
+        """Yield an entry for each token bucket that is currently in debt."""
         for (key, user, client_id), allowance in self._allowances.items():
             wait_us = allowance.wait_us(now_us)
             if wait_us:
@@ -280,8 +302,12 @@ class ClientQuotas:
 def most_specific(
     quotas: Quotas, key: str, user: str, client_id: str
 ) -> tuple[float, tuple[str | None, str | None]] | None:
-    """The limit that applies to a client, and whose uses count together: the user's or the client
-    id's, or both (None: of any). Kafka's order of precedence."""
+    """Find the quota `key` that applies to a client, in Kafka's order of precedence, or return
+    None.
+
+    Return the limit, and the (user, client id) whose usage counts together against it. None in that
+    pair stands for all users, or all client ids.
+    """
     both, of_user, of_client = (user, client_id), (user, None), (None, client_id)
     for entity, whose in (
         (QuotaEntity(user, client_id), both),
@@ -320,12 +346,12 @@ class ConnectionRates:
             self._total = Allowance(total, saved_us)
 
     def is_over(self, address: str, now_us: int) -> bool:
-        """Has `address` opened connections faster than its quota allows?"""
+        """Return whether `address` has opened connections faster than its quota allows."""
         allowance = self._of(address, now_us) if self._quotas else None
         return allowance is not None and allowance.available(now_us) < 1
 
     def opened(self, address: str, now_us: int) -> None:
-        """Count a connection."""
+        """Charge a new connection to its address's quota and to the broker's total rate."""
         allowance = self._of(address, now_us) if self._quotas else None
         if allowance is not None:
             allowance.use(now_us, 1)
@@ -333,7 +359,8 @@ class ConnectionRates:
             self._total.use(now_us, 1)
 
     def wait_us(self, now_us: int) -> int:
-        """The time until the next connection may be accepted from anybody."""
+        """Return how long the broker must wait before it accepts any connection, because of
+        max.connection.creation.rate."""
         return 0 if self._total is None else self._total.wait_us(now_us)
 
     def _of(self, address: str, now_us: int) -> Allowance | None:

@@ -1,13 +1,18 @@
-"""The runtime of every coordinator: state that is kept in an internal topic.
+"""The runtime of every coordinator, which keeps a state in memory and in an internal topic.
 
-One partition of the topic has one coordinator, where the partition's leader is. `loading` reads the
-log when a leadership is confirmed, `appending` writes changes and applies them when they are
-committed, `coordinator` asks a majority before results are returned, `raftlog.time_slices`
-divides long work. `coordinators` finds the coordinator of a group or a transactional id.
+Each partition of the topic has one coordinator, on the partition's leader.
 
-What the state means is not known here. A kind of coordinator has a module that encodes its records
-(`state.RecordCodec`, with `record_codec`), and gets every change when it is committed. The topics
-are compacted, so that their logs stay short.
+- `coordinator` is the base class. It confirms the leadership with a majority before results are
+  returned, and divides long work with `raftlog.time_slices`.
+- `loading` reads the log when a leadership is confirmed.
+- `appending` writes changes, and applies them when they are committed.
+- `open_changes` holds back the changes of open transactions.
+- `coordinators` finds the coordinator of a group or a transactional id, and `coordinator_calls`
+  calls it on any broker.
+- `state` and `record_codec` have what a kind of coordinator needs to encode its records.
+
+The runtime does not interpret the state. A kind of coordinator supplies a `state.RecordCodec`, and
+gets every change when it is committed. The topics are compacted, so that their logs stay short.
 
 Start reading at `state`, then `appending`.
 """

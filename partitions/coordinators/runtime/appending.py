@@ -1,8 +1,9 @@
-"""Appends changes to the log: one batch per pass, applied and answered at its commit.
+"""Appends a coordinator's changes to its log, and applies and answers them when they are committed.
 
-Changes of one pass are appended together, in the order of the requests, and batches are settled in
-log order: a request is answered when everything before it is applied. A transaction's changes are
-in batches of its producer, and take effect with its marker.
+The changes of one pass of the event loop are appended together, in the order of the requests.
+Batches are settled in log order, so a request is answered only when everything before it is
+applied. A transaction's changes are written in batches of its producer, and take effect with its
+commit marker.
 """
 
 from __future__ import annotations
@@ -20,11 +21,12 @@ from partitions.storage import TransactionEnd
 from raftlog.seams import Reactor
 
 WAITING_BYTES_MAX = 16 * 1024 * 1024
-"""Limit of uncommitted changes; further ones are refused."""
+"""A coordinator may have this many bytes of uncommitted changes. Further requests get
+COORDINATOR_LOAD_IN_PROGRESS, and are retried."""
 
 
 class _Submission:
-    """The changes of one request; they may be spread over several batches."""
+    """This tracks the changes of one request, which may be spread over several batches."""
 
     __slots__ = ("batches", "changes", "done", "end", "error", "producer", "size")
 
@@ -42,7 +44,8 @@ class _Submission:
         self.size = size
         self.done = done
         self.batches = 0
-        """Number of its batches that are not settled."""
+        """This counts the request's batches whose outcome is still open. The request is answered
+        when it reaches 0."""
         self.error = ErrorCode.NONE
 
 
@@ -68,7 +71,8 @@ class _Batch:
 
 
 class Appender:
-    """Writes one partition for one leader epoch."""
+    """This writes a coordinator's records to one partition of an internal topic, for one leader
+    epoch."""
 
     def __init__(
         self,
@@ -79,7 +83,7 @@ class Appender:
         lost: Callable[[], None],
     ) -> None:
         """`state` gets every committed change. `lost` is called when the outcome of a batch is
-        unknown: then the state here may differ from the log."""
+        unknown, because the state in memory may then differ from the log."""
         self._replica = replica
         self._reactor = reactor
         self._schema = schema
@@ -89,15 +93,18 @@ class Appender:
         self._open: deque[_Batch] = deque()
         self._closed = False
         self._pending: dict[str, Counter[Key]] = {}
-        """By the keys' owner, the number of pending changes of each key."""
+        """This counts the uncommitted changes of each key, grouped by the key's owner (a group id
+        or a transactional id)."""
         self.waiting_bytes = 0
 
     def submit(
         self, changes: list[StateChange], done: Done, producer: Producer = NO_PRODUCER
     ) -> None:
-        """Commit `changes`, as part of the transaction of `producer` if there is one. `done` is
-        called once, after this call, when these and all earlier changes are committed, even if
-        `changes` is empty."""
+        """Append `changes`, as part of the transaction of `producer` if there is one.
+
+        `done` is called once, after this call has returned: with an error, or when these and all
+        earlier changes are settled. It waits for earlier changes even if `changes` is empty.
+        """
         size = sum(map(self._schema.size_of, changes))
         if self._closed or self.waiting_bytes + size > WAITING_BYTES_MAX:
             busy = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
@@ -122,22 +129,24 @@ class Appender:
             self._reactor.call_soon(self._flush)
 
     def keys_of(self, owner: str) -> set[Key]:
-        """Keys of an owner's pending changes, appended or not."""
+        """Return the keys of a group or transactional id that have uncommitted changes, whether or
+        not these are appended yet."""
         return set(self._pending.get(owner, ()))
 
     def is_pending(self, key: Key) -> bool:
-        """Does the key have a pending change, appended or not?"""
+        """Return whether the key has an uncommitted change, whether or not that is appended yet."""
         return key in self._pending.get(key[0], ())
 
     def unsettled(self) -> Iterator[StateChange]:
-        """The last pending change of each key."""
+        """Yield the latest uncommitted change of each key."""
         batches = [change for batch in self._open for change in batch.changes]
         waiting = [change for submission in self._waiting for change in submission.changes]
         for key, value in dict(batches + waiting).items():
             yield StateChange(key, value)
 
     def close(self) -> None:
-        """The leader epoch is over: answer all pending requests."""
+        """Fail all pending requests with NOT_COORDINATOR, because the leader epoch is over. Their
+        appended records may still be committed."""
         if self._closed:
             return
         self._closed = True
@@ -160,6 +169,7 @@ class Appender:
         limit = self._replica.max_message_bytes
         batch = _Batch()
         for submission in waiting:
+            # A batch belongs to one producer, and a marker is a batch of its own.
             if submission.end is not None or submission.producer != batch.producer or batch.end:
                 if batch.submissions:
                     yield batch
@@ -188,7 +198,7 @@ class Appender:
         batch.size += size
 
     def _append(self, batch: _Batch) -> None:
-        """Append with acks=-1: `on_done` runs at the commit."""
+        """Append the batch with acks=-1, and record its outcome when it is committed or refused."""
         self._open.append(batch)
 
         def done(outcome: AppendOutcome) -> None:
@@ -230,6 +240,8 @@ class Appender:
         while batches and batches[0].outcome is not None and not self._closed:
             batch = batches[0]
             assert batch.outcome is not None
+            # The batch was appended, but may or may not be committed. Neither applying nor dropping
+            # it is safe, so the coordinator closes, and the next one loads the log.
             if (batch.changes or batch.end) and batch.outcome not in _COMMITTED:
                 self._lost()
                 return
@@ -267,4 +279,5 @@ class Appender:
 
 
 _COMMITTED = (ErrorCode.NONE, ErrorCode.NOT_ENOUGH_REPLICAS_AFTER_APPEND)
-"""The second means that fewer replicas than min.insync.replicas have the batch."""
+"""With both outcomes the batch is committed. The second only adds that fewer replicas than
+min.insync.replicas have it."""

@@ -1,4 +1,5 @@
-"""The base of all coordinators: one partition of an internal topic, for one leader epoch."""
+"""The base class of all coordinators, each of which serves one partition of an internal topic for
+one leader epoch."""
 
 from __future__ import annotations
 
@@ -20,28 +21,29 @@ log = structlog.get_logger()
 
 
 class CoordinatorState(Enum):
-    """The state of a coordinator."""
+    """These are the stages of a coordinator's life. It serves requests only while it is ACTIVE."""
 
     LOADING = "loading"
     ACTIVE = "active"
     FAILED = "failed"
-    """The log could not be read; another leader may be able to."""
+    """The coordinator could not read its log. Another leader may be able to."""
     CLOSED = "closed"
 
 
 class LeaderConfirmation:
-    """Confirms that this broker still leads: one round to a majority for all callers of a pass."""
+    """This confirms with a majority that the broker still leads a partition. All callers in one
+    pass of the event loop share one round trip."""
 
     def __init__(self, replica: Replica, reactor: Reactor, active: Callable[[], bool]) -> None:
-        """`active()`: is the coordinator still active?"""
+        """`active` returns whether the coordinator is still active."""
         self._replica = replica
         self._reactor = reactor
         self._active = active
         self._waiting: list[Done] = []
 
     def ask(self, done: Done) -> None:
-        """Call `done` with NONE when a majority has confirmed that this leader has everything
-        acknowledged until now, else with NOT_COORDINATOR."""
+        """Call `done` with NONE when a majority has confirmed that this leader has every write
+        acknowledged until now, or else with NOT_COORDINATOR."""
         self._waiting.append(done)
         if len(self._waiting) == 1:
             self._reactor.call_soon(self._confirm)
@@ -61,7 +63,8 @@ class LeaderConfirmation:
 
 
 class PartitionCoordinator:
-    """Created when the replica's leadership is confirmed, closed when it is lost.
+    """This is the base of a coordinator for one partition of an internal topic. It is created when
+    the replica's leadership is confirmed, and closed when that is lost.
 
     Subclasses implement `_restore`, `_activate`, `_drop` and `expire`, and call `_start`.
     """
@@ -74,13 +77,13 @@ class PartitionCoordinator:
         apply: Callable[[StateChange], None],
         later: Callable[[Callable[[], None]], None],
     ) -> None:
-        """`apply` gets every committed and loaded change; `later` schedules slices of long work
-        (`time_slices`)."""
+        """`apply` gets every loaded and every newly committed change. `later` schedules the next
+        slice of long work (`raftlog.time_slices`)."""
         self.partition = replica.partition
         self.epoch = replica.leader_epoch
         self.state = CoordinatorState.LOADING
         self.on_loaded: Callable[[], None] = lambda: None
-        """Called when the coordinator has become active."""
+        """This callback runs when the coordinator has loaded its log and become active."""
         self._replica = replica
         self._reactor = reactor
         self._later = later
@@ -89,7 +92,8 @@ class PartitionCoordinator:
         self.confirm = LeaderConfirmation(
             replica, reactor, lambda: self.state is CoordinatorState.ACTIVE
         ).ask
-        """Callers confirm the leadership before they return committed results."""
+        """Call this before returning committed state to a client, so that a deposed leader serves
+        no stale data."""
         self._loader = Loader(
             replica,
             later,
@@ -105,23 +109,27 @@ class PartitionCoordinator:
         self._loader.start()
 
     def _seen(self, batches: Batches) -> None:
-        """These are the next batches that are loaded."""
+        """Let a subclass inspect the raw batches of the log, in order, while they are loaded."""
 
     def _restore(self) -> Iterator[None]:
-        """Slices of work after the committed state is loaded."""
+        """Let a subclass build its state from the loaded records before it becomes active. It
+        yields after each slice of work."""
         return iter(())
 
     def _activate(self) -> None:
-        """The coordinator is active now."""
+        """Let a subclass start its work when loading is complete."""
 
     def _drop(self) -> None:
-        """The coordinator is closed: answer waiting clients with NOT_COORDINATOR."""
+        """Let a subclass drop its state, and answer waiting clients with NOT_COORDINATOR, when the
+        coordinator closes."""
 
     def expire(self) -> None:
-        """Called periodically: delete what has expired."""
+        """Delete state that has expired. The broker calls this periodically on active
+        coordinators."""
 
     def _in_slices(self, work: Iterator[None]) -> None:
-        """Do long work between other work, as long as the coordinator is active."""
+        """Run `work` one step at a time, between the event loop's other work, as long as the
+        coordinator is active."""
         if self.state is CoordinatorState.ACTIVE and next(work, self) is None:
             self._later(lambda: self._in_slices(work))
 
@@ -140,8 +148,8 @@ class PartitionCoordinator:
         )
 
     def close(self) -> None:
-        """The leadership is lost: answer all pending requests with NOT_COORDINATOR and drop all
-        state."""
+        """Answer all pending requests with NOT_COORDINATOR and drop all state, as when the
+        leadership is lost."""
         if self.state is CoordinatorState.CLOSED:
             return
         self.state = CoordinatorState.CLOSED
@@ -156,5 +164,6 @@ class PartitionCoordinator:
         self._appender.submit(list(changes), done, producer)
 
     def end_transaction(self, end: TransactionEnd, done: Done) -> None:
-        """Write the marker of a transaction with changes in this partition."""
+        """Write the commit or abort marker of a transaction that has changes in this coordinator's
+        partition."""
         self._appender.end_transaction(end, done)

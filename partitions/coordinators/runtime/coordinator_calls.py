@@ -1,4 +1,4 @@
-"""Calls to the coordinators of groups and transactional ids, on this broker or another."""
+"""Calls the coordinator of a group or a transactional id, on this broker or another."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from partitions.errors import ErrorCode, KafkaError
 from raftlog.cbor_schema import CborSchema, OneOf
 
 TIMEOUT_US = 5_000_000
-"""share.coordinator.write.timeout.ms, and the same for the others."""
+"""A call to any coordinator times out after this long, the default of Kafka's
+share.coordinator.write.timeout.ms."""
 _ERROR = OneOf(ErrorCode)
 
 
 class CoordinatorCalls:
-    """Calls the coordinators of one kind."""
+    """This routes calls between brokers to the coordinators of one internal topic."""
 
     def __init__(
         self,
@@ -26,7 +27,8 @@ class CoordinatorCalls:
         coordinators: Coordinators[Any],
         answer: CborSchema = _ERROR,
     ) -> None:
-        """`answer`: the schema of their answers."""
+        """`answer` is the schema of the coordinators' responses. By default they are a bare error
+        code."""
         self._rpc = rpc
         self._leaders = leaders
         self._coordinators = coordinators
@@ -41,9 +43,11 @@ class CoordinatorCalls:
         failed: Done,
         unsupported: Callable[[], None] | None = None,
     ) -> None:
-        """Call the coordinator of the group or transactional id `name`. One of `done` and `failed`
-        is called: with the answer, or the reason why there is none. `unsupported` takes their
-        place if the coordinator's release lacks the operation."""
+        """Call the coordinator of the group or transactional id `name`.
+
+        Either `done` gets the response, or `failed` gets the reason why there is none. If the
+        coordinator's release lacks the operation, `unsupported` is called instead, if given.
+        """
 
         def answered(answer: RpcAnswer) -> None:
             if answer.error is None:

@@ -1,4 +1,5 @@
-"""The coordinators of one kind on one broker, and the mapping from ids to partitions."""
+"""Keeps one broker's coordinators for an internal topic, and maps group ids and transactional ids
+to its partitions."""
 
 from __future__ import annotations
 
@@ -18,27 +19,28 @@ from raftlog.time_slices import TimeSlices
 
 C = TypeVar("C", bound=PartitionCoordinator)
 CatchUp = Callable[[Callable[[bool], None]], None]
-"""Calls back with True when the image is at least as new as any broker's at the time of the call,
-with False if that is unknown."""
+"""This function calls back with True once the broker's metadata is at least as new as any broker's
+was at the time of the call, or with False if that cannot be ensured."""
 ID_BYTES_MAX = 4096
-"""Limit of the ids of groups and transactions: the log's records have less than 32 KiB for one."""
+"""A group id or transactional id may have this many bytes, which stays well below the 32 KiB that
+the log's records allow."""
 
 
 class Leaders(Protocol):
-    """The leaders of partitions."""
+    """This tells which broker leads each partition, as far as this broker knows."""
 
     def leader(self, group: int) -> Leader | None:
-        """The newest known leadership of a Raft group."""
+        """Return the newest known leader of a partition's Raft group, or None if none is known."""
 
     @property
     def leader_changes(self) -> ReplicaWatchers:
-        """Notified when results of `leader` have changed."""
+        """Return the watchers that are woken whenever a partition's known leader changes."""
 
 
 @only_reads
 def partition_for(name: str, count: int) -> int:
-    """The partition of a group or transactional id among `count`: Java's String.hashCode, without
-    its sign."""
+    """Return which of `count` partitions coordinates a group or transactional id. The hash is
+    Java's String.hashCode without its sign bit."""
     value = 0
     data = name.encode("utf-16-be", "surrogatepass")
     for unit in struct.unpack(f">{len(data) // 2}H", data):
@@ -47,10 +49,11 @@ def partition_for(name: str, count: int) -> int:
 
 
 class Coordinators(Generic[C]):
-    """One coordinator for each partition of `topic` that this broker leads."""
+    """This keeps one coordinator for each partition of the internal topic `topic` that this broker
+    leads."""
 
     invalid_id = ErrorCode.INVALID_REQUEST
-    """The error for an id that is too long."""
+    """Clients get this error for a group id or transactional id that is too long."""
 
     def __init__(
         self,
@@ -67,7 +70,7 @@ class Coordinators(Generic[C]):
         self._slices = TimeSlices(reactor)
 
     def _make(self, replica: Replica) -> C:
-        """A new coordinator."""
+        """Create the coordinator for a replica whose leadership has just been confirmed."""
         raise NotImplementedError
 
     def start(self) -> None:
@@ -81,7 +84,8 @@ class Coordinators(Generic[C]):
         self.start()
 
     def leadership(self, replica: Replica) -> None:
-        """A replica's leadership was confirmed here, or lost."""
+        """Close a partition's old coordinator and create a new one as needed, after this replica
+        has gained or lost the leadership."""
         if replica.topic != self.topic:
             return
         former = self._coordinators.get(replica.partition)
@@ -95,8 +99,8 @@ class Coordinators(Generic[C]):
 
     @only_reads
     def partition_of(self, name: str) -> int | None:
-        """The partition whose leader coordinates the group or transactional id; None if the topic
-        does not exist yet. Raises KafkaError if the id is too long."""
+        """Return the partition whose leader coordinates the group or transactional id, or None if
+        the internal topic does not exist yet. Raise KafkaError if the id is too long."""
         if len(name) > ID_BYTES_MAX or len(name.encode()) > ID_BYTES_MAX:
             text = f"a group id or transactional id has at most {ID_BYTES_MAX} bytes"
             raise KafkaError(self.invalid_id, text)
@@ -105,8 +109,8 @@ class Coordinators(Generic[C]):
 
     @only_reads
     def node_of(self, name: str, leaders: Leaders) -> int | None:
-        """The node that coordinates the group or transactional id, as far as known. Raises
-        KafkaError if the id is too long."""
+        """Return the broker that coordinates the group or transactional id, or None if that is
+        unknown. Raise KafkaError if the id is too long."""
         number = self.partition_of(name)
         topic = self._image().topic(self.topic)
         if topic is None or number is None:
@@ -116,21 +120,27 @@ class Coordinators(Generic[C]):
 
     @only_reads
     def nodes(self, leaders: Leaders) -> set[int] | None:
-        """The nodes of all coordinators in the cluster; None if some are unknown."""
+        """Return the brokers that lead partitions of the internal topic, or None if any leader is
+        unknown."""
         topic = self._image().topic(self.topic)
         found = [leaders.leader(each.group) for each in topic.partitions] if topic else []
         return None if None in found else {leader.node for leader in found if leader}
 
     @only_reads
     def find(self, name: str) -> C:
-        """The coordinator of a group or transactional id, if it is here and ready. Raises
-        KafkaError NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or COORDINATOR_NOT_AVAILABLE."""
+        """Return the coordinator of a group or transactional id, if it is on this broker and
+        active.
+
+        Otherwise raise KafkaError with NOT_COORDINATOR, COORDINATOR_LOAD_IN_PROGRESS or
+        COORDINATOR_NOT_AVAILABLE.
+        """
         partition = self.partition_of(name)
         return self.at(-1 if partition is None else partition)
 
     @only_reads
     def at(self, partition: int) -> C:
-        """The coordinator of a partition; raises the same errors."""
+        """Return the active coordinator of a partition. Raise KafkaError if it is not on this
+        broker, is still loading, or has failed to load."""
         coordinator = self._coordinators.get(partition)
         if coordinator is None or coordinator.state is CoordinatorState.CLOSED:
             raise KafkaError(
@@ -143,7 +153,8 @@ class Coordinators(Generic[C]):
 
     @only_reads
     def all(self) -> list[C]:
-        """Every coordinator here; raises KafkaError if one of them is not ready."""
+        """Return all active coordinators on this broker. Raise KafkaError if any coordinator is
+        still loading."""
         coordinators = [c for _, c in sorted(self._coordinators.items())]
         for coordinator in coordinators:
             if coordinator.state is CoordinatorState.LOADING:
@@ -152,7 +163,7 @@ class Coordinators(Generic[C]):
 
     @only_reads
     def by_state(self) -> dict[CoordinatorState, list[C]]:
-        """Every coordinator here by state, sorted by partition."""
+        """Return this broker's coordinators grouped by state, and sorted by partition."""
         found: dict[CoordinatorState, list[C]] = {state: [] for state in CoordinatorState}
         for _, coordinator in sorted(self._coordinators.items()):
             found[coordinator.state].append(coordinator)

@@ -1,8 +1,9 @@
-"""Loads a partition of an internal topic into memory, in time slices.
+"""Loads a partition of an internal topic into a new coordinator's memory, in time slices.
 
-A new leader reads from the log's start to its end at the time when the leadership was confirmed:
-only its own coordinator writes after it. Everything below is committed, or is about to be: the
-markers with which the replica aborts transactions after a rewind.
+A new leader reads from the log's start to the end that the log had when the leadership was
+confirmed; only its own coordinator writes after that. Everything below this end is committed,
+except perhaps the markers with which the replica aborts transactions after a rewind. The loader
+waits for their commit.
 
 Most records of such a log are overridden by later ones. So the loader first keeps the last value of
 each key as bytes, and then decodes only these values. A value that cannot be decoded is an error
@@ -31,16 +32,18 @@ from raftlog.errors import ReadFailed, WouldBlock
 from raftlog.time_slices import slices
 
 SLICE_BYTES = 64 * 1024
-"""Bytes read per slice: about a thousand records, in a millisecond or two."""
+"""The loader reads this many bytes per time slice: about a thousand records, in a millisecond or
+two."""
 SLICE_KEYS = 500
-"""Values decoded per slice, in a similar time."""
+"""The loader decodes this many values per time slice, which takes a millisecond or two."""
 
 T = TypeVar("T")
 Batches = list[tuple[BatchHeader, memoryview]]
 
 
 class LatestValues:
-    """The last value of every key, both encoded."""
+    """This collects the last value of every key in a log, without decoding the values. It keeps the
+    records of open transactions apart."""
 
     def __init__(self, schema: RecordCodec) -> None:
         self._schema = schema
@@ -51,8 +54,8 @@ class LatestValues:
         self._values[change.key] = change.value
 
     def put(self, batches: Batches, start: int) -> None:
-        """Add the records of further batches, from offset `start` on. Raises KafkaError or
-        BadRecord."""
+        """Add the records of the log's next batches, from offset `start` on. Raise KafkaError or
+        BadRecord if they are malformed."""
         for special, some in groupby(batches, key=_is_special):
             if special:
                 for header, batch in some:
@@ -73,7 +76,8 @@ class LatestValues:
             self._open.end(header.producer_id, marker.type is ControlType.COMMIT)
 
     def _read(self, batches: Batches, start: int) -> dict[bytes, bytes | None]:
-        """The last value of every key in these batches."""
+        """Return the last value of every key in these batches, ignoring records before offset
+        `start`."""
         fresh: dict[bytes | None, bytes | None] = {}
         for header, batch in batches:
             last_values(batch, header, fresh)
@@ -84,8 +88,11 @@ class LatestValues:
         return fresh  # type: ignore[return-value]
 
     def _read_singly(self, batches: Batches, start: int) -> dict[bytes, bytes | None]:
-        """The same for keys that are not in the form written here: other bytes may encode the same
-        key."""
+        """Return the last value of every key, decoding the keys one by one.
+
+        This slow path skips records before `start`, and normalizes keys that are not in the form
+        written here, since different bytes may encode the same key.
+        """
         found = {}
         for _, batch in batches:
             for record in iter_records(batch):
@@ -95,16 +102,19 @@ class LatestValues:
         return found
 
     def items(self) -> ItemsView[bytes, bytes | None]:
-        """(key, last value); the value of a deleted key is None."""
+        """Return each encoded key with its last encoded value, which is None if the key was
+        deleted."""
         return self._values.items()
 
     def open_items(self) -> Iterator[tuple[int, StateChange]]:
-        """(producer id, encoded change) of open transactions."""
+        """Return the encoded changes of transactions that are still open, each with its producer
+        id."""
         return self._open.items()
 
 
 class Loader:
-    """Loads one partition. It ends with a callback, unless it is cancelled."""
+    """This loads one partition of an internal topic, and then calls `done` or `failed`, unless it
+    is cancelled."""
 
     def __init__(
         self,
@@ -117,8 +127,9 @@ class Loader:
         failed: Callable[[str], None],
         seen: Callable[[Batches], None] = lambda batches: None,
     ) -> None:
-        """`later` schedules a slice (`time_slices`). `then`: further slices of work after all
-        records are loaded. `failed(reason)`: the log cannot be read. `seen` gets all batches."""
+        """`later` schedules a time slice (`raftlog.time_slices`). `then` is further work in slices,
+        which runs after all records are loaded. `failed` gets the reason if the log cannot be read.
+        `seen` gets all batches as they are read."""
         self._replica = replica
         self._later = later
         self._schema = schema
@@ -138,12 +149,13 @@ class Loader:
         self._later(self._step)
 
     def cancel(self) -> None:
-        """Stop; no callback follows."""
+        """Stop loading. Neither `done` nor `failed` is called afterwards."""
         self._cancelled = True
         self._latest = LatestValues(self._schema)
 
     def _step(self, error: ReadFailed | None = None) -> None:
-        """A read that has failed is repeated: clients are told meanwhile that this loads."""
+        """Do one slice of the load, and schedule the next. A read from the disk that fails is
+        retried, while clients get COORDINATOR_LOAD_IN_PROGRESS."""
         if self._cancelled:
             return
         if self._replica.high_watermark < self._end:
@@ -163,7 +175,8 @@ class Loader:
             self._later(self._step)
 
     def _work(self) -> Iterator[bool]:
-        """The load after all is read; yields False after every slice."""
+        """Decode and apply the collected values after the whole log is read, yielding False after
+        every slice."""
         latest, self._latest = self._latest, LatestValues(self._schema)
         for some in slices(latest.items(), SLICE_KEYS):
             for key, value in some:
@@ -191,5 +204,5 @@ class Loader:
 
 
 def _is_special(batch: tuple[BatchHeader, memoryview]) -> bool:
-    """Is it part of a transaction, or a control batch?"""
+    """Return whether the batch is transactional or a control batch."""
     return batch[0].transactional or batch[0].control

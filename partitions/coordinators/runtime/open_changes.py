@@ -1,7 +1,13 @@
-"""Changes that belong to transactions: they take effect when their transaction commits.
+"""Holds back the changes of open transactions, such as offset commits, until their transaction
+commits.
 
-As in the log, the last record of a key counts, and a transaction's records lie where they were
-written: a change outside of transactions that follows them replaces them.
+Among the records that take effect, the last one in the log wins, as it does in compaction. A
+transaction's record counts at the position where it was written, and not at its marker:
+
+    log                                            offset afterwards
+    transaction writes 5, commit marker            5
+    transaction writes 5, plain write 7, marker    7
+    plain write 7, transaction writes 5, abort     7
 """
 
 from __future__ import annotations
@@ -15,7 +21,7 @@ from raftlog.only_reads import only_reads
 
 
 class Producer(NamedTuple):
-    """The producer of a transaction."""
+    """This is the producer id and epoch with which a transaction is written."""
 
     id: int
     epoch: int
@@ -25,18 +31,20 @@ NO_PRODUCER = Producer(-1, -1)
 
 
 class OpenChanges:
-    """The changes of all open transactions in one partition, by producer id."""
+    """This holds the changes of all open transactions in one partition of an internal topic."""
 
     def __init__(
         self, apply: Callable[[StateChange], None], size_of: Callable[[StateChange], int]
     ) -> None:
-        """`apply` gets the changes that take effect."""
+        """`apply` is called with each change when it takes effect."""
         self._apply = apply
         self._size_of = size_of
         self._changes: dict[int, dict[Key, tuple[int, Any]]] = {}
-        """(place in the order of writing, value) by producer id and key."""
+        """By producer id and key, this has each change's sequence number in the order of writing,
+        and its value."""
         self._writers: dict[Key, dict[int, None]] = {}
-        """The producers of each key's changes, in the order of writing."""
+        """For each key, this has the producers with an open change of it, in the order of
+        writing."""
         self._written = 0
         self.size_bytes = 0
 
@@ -45,11 +53,12 @@ class OpenChanges:
         return len(self._writers)
 
     def __contains__(self, key: Key) -> bool:
-        """Has an open transaction changed the key?"""
+        """Return whether an open transaction has changed the key."""
         return key in self._writers
 
     def add(self, producer_id: int, change: StateChange) -> None:
-        """A transaction's change is in the log."""
+        """Hold back a change that a transaction has written to the log, until the transaction
+        ends."""
         mine = self._changes.setdefault(producer_id, {})
         self._written += 1
         self._drop(producer_id, change.key)
@@ -58,7 +67,7 @@ class OpenChanges:
         self.size_bytes += self._size_of(change)
 
     def items(self) -> Iterator[tuple[int, StateChange]]:
-        """(producer id, change) of all, in the order of writing."""
+        """Yield all held-back changes with their producer ids, in the order of writing."""
         found = [
             (written, producer_id, StateChange(key, value))
             for producer_id, changes in self._changes.items()
@@ -68,12 +77,14 @@ class OpenChanges:
             yield producer_id, change
 
     def apply(self, change: StateChange) -> None:
-        """A change outside of transactions is in the log."""
+        """Apply a non-transactional change, which supersedes the changes of its key in open
+        transactions."""
         self._replace(change.key, self._written + 1)
         self._apply(change)
 
     def end(self, producer_id: int, commits: bool) -> None:
-        """The marker of the producer's transaction is in the log."""
+        """Apply the producer's held-back changes if its transaction commits, and discard them if it
+        aborts."""
         mine = self._changes.get(producer_id, {})
         for key, (written, value) in list(mine.items()):
             self._drop(producer_id, key)
@@ -83,7 +94,8 @@ class OpenChanges:
         self._changes.pop(producer_id, None)
 
     def _replace(self, key: Key, written: int) -> None:
-        """Drop the key's earlier changes."""
+        """Discard the key's held-back changes whose sequence number is not above `written`, because
+        a later write has taken effect."""
         earlier = []
         for producer_id in self._writers.get(key, ()):
             if self._changes[producer_id][key][0] > written:

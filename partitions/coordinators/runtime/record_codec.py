@@ -1,4 +1,5 @@
-"""Decodes keys and values by the schemas in `partitions/wire/schemas/coordinators`.
+"""Decodes the keys and values of coordinators' records, by the schemas in
+`partitions/wire/schemas/coordinators`.
 
 A key begins with an int16 for its type, and a value with one for its version. The schemas have
 these as their first field, so `wire.encode_data` writes whole keys and values.
@@ -18,14 +19,15 @@ _DAMAGE = (MalformedFrame, StructError, IndexError, UnicodeDecodeError)
 
 
 def key_type(data: bytes) -> int:
-    """The type of a key; raises BadRecord."""
+    """Return the record type in a key's first two bytes. Raise BadRecord if the key is too
+    short."""
     if len(data) < 2:
         raise BadRecord(f"a record of {len(data)} bytes cannot be read")
     return data[0] << 8 | data[1]
 
 
 def read_key(layout: type[M], data: bytes) -> M:
-    """Decode a key; raises BadRecord."""
+    """Decode a record's key with the schema `layout`. Raise BadRecord if it is malformed."""
     try:
         key: M = data_decoder(layout, 0)(data)[1]
     except _DAMAGE as error:
@@ -34,7 +36,8 @@ def read_key(layout: type[M], data: bytes) -> M:
 
 
 def read_value(layout: type[M], data: bytes) -> M:
-    """Decode a value in its version; raises BadRecord."""
+    """Decode a record's value in the version with which it begins. Raise BadRecord if it is
+    malformed or from a newer release."""
     try:
         version = data[0] << 8 | data[1]
         if version > layout.SCHEMA.last:

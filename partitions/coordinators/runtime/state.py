@@ -1,4 +1,5 @@
-"""What a kind of coordinator gives to the runtime: its records."""
+"""The interface between the coordinator runtime and each kind of coordinator: changes, and their
+encoding as records."""
 
 from __future__ import annotations
 
@@ -9,37 +10,41 @@ from partitions.errors import ErrorCode
 
 Done = Callable[[ErrorCode], None]
 Key = Any
-"""A NamedTuple. Its first field is the owner: a group's or a transactional id."""
+"""A record's decoded key is a NamedTuple whose first field is its owner: a group id or a
+transactional id."""
 
 
 class StateChange(NamedTuple):
-    """One record: `key` gets `value`; None deletes it."""
+    """This is one decoded record of a coordinator's log: `key` gets `value`, or is deleted if that
+    is None."""
 
     key: Key
     value: Any
 
 
 class BadRecord(Exception):
-    """A record that this release cannot read: the text says which part."""
+    """This release cannot decode a record. The message says which part of it is the problem."""
 
 
 class RecordCodec(Protocol):
-    """The records of an internal topic as bytes; a module implements it."""
+    """This encodes and decodes the records of one internal topic. A module implements it."""
 
     def encode_key(self, key: Key, /) -> bytes:
-        """The record's key."""
+        """Serialize a record's key in its canonical form."""
 
     def encode_value(self, value: Any, /) -> bytes | None:
-        """The record's value; None: a tombstone."""
+        """Serialize a record's value, or return None for a tombstone."""
 
     def decode(self, key: bytes | None, value: bytes | None, /) -> StateChange | None:
-        """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
+        """Decode a record, or return None if the type of its key is unknown. Raise BadRecord if it
+        is malformed."""
 
     def is_as_written(self, key: bytes, /) -> bool:
-        """Is the key in the form of `encode_key`? Otherwise other bytes may encode the same key."""
+        """Return whether the key has the canonical form that `encode_key` writes. Otherwise
+        different bytes may stand for the same key."""
 
     def size_of(self, change: StateChange, /) -> int:
-        """Upper limit of the record's size in a batch."""
+        """Return an upper bound of the bytes that the record takes in a batch."""
 
 
 _TO_CLIENTS = {
@@ -56,5 +61,6 @@ _TO_CLIENTS = {
 
 
 def to_client(error: ErrorCode) -> ErrorCode:
-    """The error code for clients if an append of their record fails with `error`."""
+    """Translate the error of an append to a coordinator's log into the error that its client should
+    get."""
     return _TO_CLIENTS.get(error, error)

@@ -35,7 +35,8 @@ _ARGUMENTS = tuple_of(
 
 
 class TransactionAdmission:
-    """One per broker: asks coordinators, and answers for those here."""
+    """This lets a broker's partitions check a producer with its transaction coordinator, and serves
+    that call for the coordinators on this broker."""
 
     def __init__(
         self,
@@ -56,7 +57,8 @@ class TransactionAdmission:
         adds: bool,
         done: Done,
     ) -> None:
-        """Call `done` with NONE if the producer may write to these partitions."""
+        """Call `done` with NONE if these partitions are part of the producer's open transaction, or
+        else with the error. With `adds`, the coordinator adds them first."""
         arguments = [transactional_id, *producer, adds, list(map(list, partitions))]
         self._calls.call(transactional_id, OPERATION, arguments, done, failed=done)
 

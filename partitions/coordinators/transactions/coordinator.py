@@ -1,4 +1,4 @@
-"""The transactional ids of one partition of `__transaction_state`, for one leader epoch."""
+"""The transaction coordinator of one partition of `__transaction_state`, for one leader epoch."""
 
 from __future__ import annotations
 
@@ -37,37 +37,43 @@ from raftlog.time_slices import slices
 log = structlog.get_logger()
 
 PAUSED_US = 500_000
-"""A deadline that is noticed later means that the process was paused: requests are read first."""
+"""A timer that fires this late indicates that the process was paused. Waiting requests are then
+read before transactions time out."""
 AGAIN_US = 1_000_000
-"""Pause before a refused record of the coordinator itself is written again."""
+"""If a write that the coordinator makes on its own, such as an abort, is refused, it is retried
+after this pause."""
 LIVE_BYTES_MAX = 64 * 1024 * 1024
-"""Limit of the records in one partition; above it, new transactional ids are refused."""
+"""Above this size of live records in one partition, new transactional ids are refused."""
 SLICE_IDS = 500
-"""Transactional ids that are handled between other work."""
+"""One time slice restores, resumes or checks the expiry of this many transactional ids."""
 
 
 class TransactionSettings(NamedTuple):
-    """The broker settings for transactions."""
+    """These are the broker's settings for the transaction coordinator."""
 
     expiration_ms: int = 7 * 24 * 3600 * 1000
-    """transactional.id.expiration.ms."""
+    """transactional.id.expiration.ms: an id without an open transaction is deleted when it was not
+    used for this long."""
 
 
 Allocate = Callable[[Callable[[ErrorCode, int], None]], None]
-"""Calls back with a new producer id, or an error."""
+"""This function allocates a new producer id, and calls back with it or with an error."""
 Unheard = Callable[[Iterable[int], int], Collection[int]]
-"""See `Partitions.unheard`."""
+"""This is `Partitions.unheard`. It returns those of the given Raft groups for which this broker may
+have missed a newer leader."""
 OnProducer = Callable[[ErrorCode, Producer], None]
-"""Called once with the producer id and epoch to use from now on, or an error."""
+"""This callback is called once, with an error or with the producer id and epoch to use from now
+on."""
 
 
 class CommittedTransactions:
-    """The committed state of every transactional id in the partition."""
+    """This holds the committed state of every transactional id in one partition of
+    `__transaction_state`."""
 
     def __init__(self) -> None:
         self.by_id: dict[str, Transaction] = {}
         self.by_status = [0] * len(TransactionStatus)
-        """The number of ids in each status."""
+        """This counts the transactional ids in each status, indexed by the status's number."""
         self.live_bytes = 0
 
     def apply(self, change: StateChange) -> None:
@@ -84,7 +90,8 @@ class CommittedTransactions:
 
 
 class TransactionCoordinator(PartitionCoordinator):
-    """Answers requests in the order of their arrival for each id (`request_queues`)."""
+    """This coordinates the transactional ids of one partition of `__transaction_state`. The
+    requests for an id run one at a time, in the order of arrival (`request_queues`)."""
 
     def __init__(
         self,
@@ -97,7 +104,8 @@ class TransactionCoordinator(PartitionCoordinator):
         timed_out: Callable[[], None],
         unheard: Unheard,
     ) -> None:
-        """`timed_out` is called for every transaction that is aborted because of its age."""
+        """`timed_out` is called for every transaction that the coordinator aborts because of its
+        timeout."""
         self._committed = CommittedTransactions()
         super().__init__(replica, reactor, records, self._committed.apply, later)
         self._settings = settings
@@ -108,15 +116,19 @@ class TransactionCoordinator(PartitionCoordinator):
         self._queues = RequestQueues(reactor)
         self._timers = Deadlines[str](reactor, self._look, PAUSED_US)
         self._adds: dict[tuple[str, Producer], list[tuple[frozenset[TopicPartition], Done]]] = {}
-        """Waiting calls of `add_partitions`."""
+        """These `add_partitions` calls wait for their turn, by transactional id and producer. Each
+        list is written as one record."""
         self._finished: dict[str, Transaction] = {}
-        """Transactions whose markers are written, until their last record is committed."""
+        """These transactions have all their markers, but their Complete record is not committed
+        yet."""
         self._unfinished: list[tuple[str, Transaction]] = []
-        """Loaded transactions that are open, or have not all markers."""
+        """These loaded transactions are still open or still need markers. They are resumed when the
+        coordinator becomes active."""
         self._rewound_at = last_rewind(replica.histories)
         self._outdated: set[str] = set()
-        """Ids whose last record is older than a rewind of this log. Partitions may have seen later
-        epochs of their producer ids, and would take new batches for duplicates or refuse them."""
+        """These ids were last written before a forced recovery or a restore rewound this log.
+        Partitions may have seen later epochs of their producer ids, and would refuse new batches or
+        take them for duplicates."""
         self._start()
 
     # --- life cycle
@@ -135,6 +147,8 @@ class TransactionCoordinator(PartitionCoordinator):
         self._outdated &= self._committed.by_id.keys()
         for some in slices(list(self._committed.by_id.items()), SLICE_IDS):
             for name, known in some:
+                # A decided transaction blocks its id from the start, so that no request overtakes
+                # the markers that `_resume` sends later.
                 if known.is_ending:
                     self._queues.occupy(name)
                 if known.is_ending or known.status is TransactionStatus.ONGOING:
@@ -160,36 +174,44 @@ class TransactionCoordinator(PartitionCoordinator):
 
     @only_reads
     def get(self, name: str) -> Transaction | None:
-        """The state of a transactional id, if it exists."""
+        """Return the state of a transactional id, or None if it is unknown. A transaction counts as
+        complete as soon as its markers are written."""
         return self._finished.get(name) or self._committed.by_id.get(name)
 
     @property
     def by_status(self) -> list[int]:
-        """The number of ids in each status, as far as it is committed."""
+        """Return the number of transactional ids in each committed status, indexed by the status's
+        number."""
         return self._committed.by_status
 
     @only_reads
     def all(self) -> Iterator[tuple[str, Transaction]]:
-        """Every id with its state."""
+        """Yield every transactional id of this coordinator with its state."""
         for name, known in self._committed.by_id.items():
             yield name, self._finished.get(name, known)
 
     def _answer(self, error: ErrorCode, done: Done) -> None:
-        """Answer without a record. If another coordinator may know better, the leadership is
-        confirmed first; a record would do that by its commit."""
+        """Answer a request that writes no record.
+
+        If a newer coordinator may exist, the leadership is confirmed first, so that the response is
+        not stale. For other requests, the commit of their record proves the leadership.
+        """
         if self._unheard([self._replica.group], self._reactor.now_us()):
             self.confirm(lambda lost: done(lost or error))
         else:
             done(error)
 
     def _write(self, name: str, value: Transaction, done: Done) -> None:
-        """Write the next state; the id is busy until it is committed, and its markers are."""
+        """Write the next state of a transactional id. Its other requests wait until the record is
+        committed, and for a Prepare record until the markers are written too."""
         self._queues.occupy(name)
 
         def written(error: ErrorCode) -> None:
             if error is ErrorCode.NONE:
                 self._finished.pop(name, None)
                 self._outdated.discard(name)
+            # A committed Prepare record decides the transaction, so the client need not wait for
+            # the markers. They must not be sent earlier: the decision could still be lost.
             done(error)
             if error is ErrorCode.NONE and value.is_ending:
                 self._send_markers(name, value)
@@ -221,8 +243,11 @@ class TransactionCoordinator(PartitionCoordinator):
         return self.state is CoordinatorState.ACTIVE
 
     def _marked(self, name: str, known: Transaction) -> None:
-        """Every partition has the marker. The next request need not wait for the last record: its
-        own one follows in the log."""
+        """Complete a transaction whose markers are all written, and let the id's next request run.
+
+        That request need not wait for the Complete record, because its own record follows it in the
+        log.
+        """
         finished = self._finished[name] = transaction.finish(known, self._reactor.wall_ms())
         self._write_finished(name, finished)
         self._queues.release(name)
@@ -247,7 +272,8 @@ class TransactionCoordinator(PartitionCoordinator):
         self._submit([StateChange(TransactionKey(name), finished)], written)
 
     def _watch(self, name: str, known: Transaction) -> None:
-        """Abort the transaction when it has been open for too long, or was open at a rewind."""
+        """Set the timer that aborts an open transaction at its timeout, or at once if it was open
+        when this log was rewound."""
         open_ms = max(0, self._reactor.wall_ms() - known.started_ms)
         left_us = 0 if name in self._outdated else 1000 * max(0, known.timeout_ms - open_ms)
         self._timers.set(name, self._reactor.now_us() + left_us)
@@ -282,7 +308,8 @@ class TransactionCoordinator(PartitionCoordinator):
     def init_producer(
         self, name: str, timeout_ms: int, expected: Producer, done: OnProducer
     ) -> None:
-        """InitProducerId: a new epoch for the id, after an open transaction was aborted."""
+        """Handle InitProducerId: abort the id's open transaction if there is one, then call `done`
+        with a producer id and a new epoch."""
 
         def refuse(error: ErrorCode) -> None:
             done(error, NO_PRODUCER)
@@ -325,7 +352,8 @@ class TransactionCoordinator(PartitionCoordinator):
         return transaction.fence(self._past_lost_epochs(name, known), self._reactor.wall_ms())
 
     def _past_lost_epochs(self, name: str, known: Transaction) -> Transaction:
-        """After a rewind, all epochs count as used, so that the id gets a new producer id."""
+        """Treat all epochs as used if the id was last written before a rewind of this log, so that
+        it gets a new producer id."""
         if name not in self._outdated:
             return known
         return known._replace(epoch=max(known.epoch, LAST_EPOCH))
@@ -337,7 +365,8 @@ class TransactionCoordinator(PartitionCoordinator):
         change: Callable[[int, int], Transaction],
         done: OnProducer,
     ) -> None:
-        """Apply `change(fresh producer id, now)`; the id is allocated only if it is needed."""
+        """Write the state that `change(fresh producer id, now)` returns. A producer id is allocated
+        only if the transactional id is new or its epochs are used up."""
         if not transaction.needs_producer_id(known):
             self._change(name, known, partial(change, NONE), done)
             return
@@ -410,7 +439,8 @@ class TransactionCoordinator(PartitionCoordinator):
     def check_partitions(
         self, name: str, producer: Producer, partitions: Iterable[TopicPartition], done: Done
     ) -> None:
-        """Answer whether the partitions are part of the producer's open transaction."""
+        """Call `done` with NONE if the partitions are part of the producer's open transaction, or
+        else with the error."""
         topic_partitions = frozenset(partitions)
 
         def run() -> None:
@@ -426,7 +456,8 @@ class TransactionCoordinator(PartitionCoordinator):
     def end(
         self, name: str, producer: Producer, commits: bool, version: int, done: OnProducer
     ) -> None:
-        """EndTxn: commit or abort. Answered when it is decided, before the markers are written."""
+        """Handle EndTxn: commit or abort the transaction. `done` is called when the decision is
+        committed, before the markers are written."""
 
         def run() -> None:
             known = self.get(name)
@@ -444,7 +475,8 @@ class TransactionCoordinator(PartitionCoordinator):
     # --- expiry
 
     def expire(self) -> None:
-        """Delete ids that were not used for a long time."""
+        """Delete the transactional ids that have no open transaction, and were not used for
+        transactional.id.expiration.ms."""
         self._in_slices(self._expire())
 
     def _expire(self) -> Iterator[None]:

@@ -1,4 +1,4 @@
-"""The transaction coordinators of one broker."""
+"""Manages the transaction coordinators of one broker, and sums up their statistics."""
 
 from __future__ import annotations
 
@@ -24,18 +24,20 @@ from raftlog.seams import Reactor
 
 
 class TransactionStatistics(NamedTuple):
-    """The transactions that this broker coordinates."""
+    """These are the metrics of the transactions that this broker coordinates."""
 
     by_status: dict[TransactionStatus, int]
-    """The number of transactional ids."""
+    """This counts the transactional ids in each status."""
     timed_out: int
-    """Transactions aborted because of their age, since the start."""
+    """This counts the transactions that were aborted because of their timeout since the broker
+    started."""
     markers_missing: int
-    """Partitions that do not have the end of a decided transaction yet."""
+    """This counts the commit and abort markers that decided transactions still have to write."""
 
 
 class TransactionCoordinators(Coordinators[TransactionCoordinator]):
-    """One per broker."""
+    """This keeps a transaction coordinator for each partition of `__transaction_state` that the
+    broker leads."""
 
     def __init__(
         self,
@@ -47,7 +49,8 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
         unheard: Unheard,
         expiry_interval_us: int,
     ) -> None:
-        """`expiry_interval_us`: transaction.remove.expired.transaction.cleanup.interval.ms."""
+        """`expiry_interval_us` comes from
+        `transaction.remove.expired.transaction.cleanup.interval.ms`."""
         super().__init__(TRANSACTION_STATE, reactor, image, expiry_interval_us)
         self._settings = settings
         self._markers = markers
@@ -57,7 +60,8 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
 
     @only_reads
     def find(self, name: str) -> TransactionCoordinator:
-        """Also raises KafkaError INVALID_REQUEST for the empty id."""
+        """Return the active coordinator of a transactional id. Raise KafkaError if the id is empty,
+        or its coordinator is not here or not ready."""
         if not name:
             raise KafkaError(ErrorCode.INVALID_REQUEST, "transactional_id is empty")
         return super().find(name)
@@ -79,7 +83,7 @@ class TransactionCoordinators(Coordinators[TransactionCoordinator]):
 
     @only_reads
     def statistics(self) -> TransactionStatistics:
-        """The present numbers."""
+        """Return the current metrics, summed over this broker's active transaction coordinators."""
         counts = [coordinator.by_status for coordinator in self.by_state()[CoordinatorState.ACTIVE]]
         by_status = {status: sum(count[status] for count in counts) for status in TransactionStatus}
         return TransactionStatistics(by_status, self._timed_out, self._markers.missing)

@@ -1,11 +1,12 @@
-"""Writes the ends of transactions to the partitions' leaders, until every partition has its marker.
+"""Sends the commit and abort markers of transactions to the partitions' leaders, and writes them
+there.
 
     end_transactions  [[producer id, epoch, coordinator epoch, commits, epoch is new,
                         [[topic, partition], ...]], ...]  ->  [[error, ...], ...]
 
-The ends of one pass go to a broker together. A failed one is repeated when leaders change, or
-after a while. The sender stops when its coordinator is closed: the next one begins anew, and a
-partition recognizes a marker that it has already.
+The markers of one pass of the event loop go to a broker in one request. A failed marker is retried
+when leaders change, or after a pause. The sender stops when its coordinator is closed: the next
+coordinator sends all markers again, and a partition recognizes a marker that it already has.
 """
 
 from __future__ import annotations
@@ -33,9 +34,9 @@ from raftlog.types import ReplicaId
 OPERATION = "end_transactions"
 TIMEOUT_US = 10_000_000
 MARKERS_MAX = 10_000
-"""Limit of the markers in one request."""
+"""One request to a broker carries at most this many markers."""
 AGAIN_US = 500_000
-"""Pause before a failed marker is sent again, unless leaders change earlier."""
+"""A failed marker is sent again after this pause, or earlier if a partition's leader changes."""
 PARTITION = tuple_of(topic=Text(249), partition=Int(0))
 _END = tuple_of(
     producer_id=Int(0),
@@ -48,15 +49,16 @@ _END = tuple_of(
 _ENDS = Items(_END, low=1, high=MARKERS_MAX)
 _ERRORS = Items(Items(OneOf(ErrorCode), high=MARKERS_MAX), high=MARKERS_MAX)
 _WRITTEN = (ErrorCode.NONE, ErrorCode.INVALID_PRODUCER_EPOCH)
-"""The second means that the partition has seen a newer epoch: the transaction ended there."""
+"""Both outcomes count as written. The second means that the partition has seen a newer producer
+epoch, so the transaction has already ended there."""
 
 
 Part = tuple["_Task", list[TopicPartition]]
-"""Some of the partitions that a task misses."""
+"""This pairs a transaction's marker with some of the partitions that still need it."""
 
 
 class _Task:
-    """A transaction's end, and the partitions that do not have it yet."""
+    """This tracks one transaction's marker, and the partitions that do not have it yet."""
 
     __slots__ = ("_done", "end", "is_wanted", "missing")
 
@@ -73,14 +75,16 @@ class _Task:
         self.is_wanted = is_wanted
 
     def finish(self) -> None:
-        """Nothing is missing any more; may be called repeatedly."""
+        """Report that all markers are written, unless the coordinator has closed. Further calls do
+        nothing."""
         done, self._done = self._done, None
         if done is not None and self.is_wanted():
             done()
 
 
 class MarkerSender:
-    """Sends the markers of all coordinators of a broker."""
+    """This sends the transaction markers of all coordinators on a broker, and retries until they
+    are written."""
 
     def __init__(
         self,
@@ -96,10 +100,10 @@ class MarkerSender:
         self._catch_up = catch_up
         self._leaders = leaders
         self._tasks: set[_Task] = set()
-        """All that are not finished."""
+        """These transactions still have markers to write."""
         self._fresh: list[_Task] = []
         self._failed: dict[int, _Task] = {}
-        """By id of the object."""
+        """These tasks wait for the next retry, keyed by `id(task)`."""
         self._timer: Timer | None = None
         self._unwatch: Callable[[], None] = lambda: None
 
@@ -110,8 +114,8 @@ class MarkerSender:
         done: Callable[[], None],
         is_wanted: Callable[[], bool],
     ) -> None:
-        """Call `done` when all partitions have the marker. It ends early if `is_wanted()` is
-        false."""
+        """Write the marker `end` to all partitions, and then call `done`. Give up without calling
+        it once `is_wanted()` is false."""
         task = _Task(end, set(partitions), done, is_wanted)
         self._tasks.add(task)
         self._begin(task)
@@ -119,7 +123,7 @@ class MarkerSender:
     @property
     @only_reads
     def missing(self) -> int:
-        """The number of markers that are not written yet."""
+        """Return the number of markers that are not written yet."""
         return sum(len(task.missing) for task in self._tasks)
 
     def _finish(self, task: _Task) -> None:
@@ -152,7 +156,8 @@ class MarkerSender:
         self._rpc.call(node, OPERATION, ends, answered, TIMEOUT_US, answer=_ERRORS)
 
     def _by_leader(self, task: _Task) -> dict[int, list[TopicPartition]]:
-        """The missing partitions by the node of their leader."""
+        """Group the partitions that still need the marker by their leader's broker. Those without a
+        known leader are retried later."""
         found: dict[int, list[TopicPartition]] = {}
         image = self._image()
         for partition in sorted(task.missing):
@@ -168,7 +173,11 @@ class MarkerSender:
         return found
 
     def _forget_deleted(self, task: _Task, partition: TopicPartition, sure: bool) -> None:
-        """A partition was not in the image, which is up to date now if `sure`."""
+        """Stop sending a marker to a partition that was deleted, and retry the task.
+
+        `sure` means that the metadata has caught up. Without that, the partition may just be new,
+        and skipping it would leave the transaction open there.
+        """
         topic = self._image().topic(partition[0])
         if sure and (topic is None or partition[1] >= len(topic.partitions)):
             task.missing.discard(partition)
@@ -186,7 +195,7 @@ class MarkerSender:
                 self._again(task)
 
     def _again(self, task: _Task) -> None:
-        """Repeat the task when leaders have changed, or later."""
+        """Retry the task after a pause, or as soon as a partition's leader changes."""
         self._failed[id(task)] = task
         if self._timer is None:
             self._timer = self._reactor.call_at(self._reactor.now_us() + AGAIN_US, self._repeat)
@@ -203,7 +212,7 @@ class MarkerSender:
 
 
 def _requests(parts: list[Part]) -> Iterator[list[Part]]:
-    """The parts in lists with at most MARKERS_MAX partitions."""
+    """Split the markers for one broker into requests with at most MARKERS_MAX partitions each."""
     request: list[Part] = []
     size = 0
     for task, partitions in parts:
@@ -217,7 +226,7 @@ def _requests(parts: list[Part]) -> Iterator[list[Part]]:
 
 
 class MarkerWriter:
-    """Writes markers to the partitions that this broker leads."""
+    """This appends transaction markers to the partitions that this broker leads."""
 
     def __init__(
         self,
@@ -230,7 +239,8 @@ class MarkerWriter:
         self._groups = groups
 
     def serve(self, rpc: Rpc) -> None:
-        """Accept ends from coordinators on other brokers."""
+        """Register the call with which transaction coordinators send their markers to this
+        broker."""
         rpc.serve(OPERATION, _ENDS, self._serve)
 
     def _serve(self, sender: ReplicaId, ends: Any, on_answer: OnAnswer) -> None:
@@ -249,9 +259,12 @@ class MarkerWriter:
                 self.write(partition, TransactionEnd(*fields), partial(settled, row, at))
 
     def write(self, partition: TopicPartition, end: TransactionEnd, done: Done) -> None:
-        """Write one marker; `done` is called once, at once or later."""
+        """Append one marker to a partition, and call `done` once with the outcome, immediately or
+        later."""
         topic, number = partition
         try:
+            # The group coordinator writes this marker, because it must also apply or discard the
+            # transaction's offsets.
             if topic == CONSUMER_OFFSETS:
                 self._groups.at(number).end_transaction(end, done)
                 return

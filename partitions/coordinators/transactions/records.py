@@ -1,4 +1,5 @@
-"""Records of `__transaction_state` as bytes: Kafka's own schemas, so that Kafka's tools read them.
+"""Encodes the records of `__transaction_state`, in Kafka's schemas so that Kafka's tools can read
+them.
 
 A key is a version (0) and the transactional id. Values are written in version 1, which is flexible.
 """
@@ -17,7 +18,8 @@ _WRITTEN = 1
 _KEY_VERSION = bytes(2)
 _OVERHEAD_BYTES = 100
 _PARTITION_BYTES = 8
-"""Upper limit for a partition, without its topic's name."""
+"""A partition takes at most this many bytes in a transaction's record, not counting its topic's
+name."""
 
 
 class TransactionKey(NamedTuple):
@@ -27,7 +29,7 @@ class TransactionKey(NamedTuple):
 
 
 def size_of(change: StateChange) -> int:
-    """Upper limit of a record's size in a batch."""
+    """Return an upper bound of the bytes that the record takes in a batch."""
     size = _OVERHEAD_BYTES + len(change.key.transactional_id.encode())
     if change.value is not None:
         topics = {topic for topic, _ in change.value.partitions}
@@ -37,12 +39,12 @@ def size_of(change: StateChange) -> int:
 
 
 def encode_key(key: TransactionKey) -> bytes:
-    """The record's key."""
+    """Serialize the key of a transactional id's record."""
     return encode_data(record_keys.OwnerKey(owner=key.transactional_id), 0)
 
 
 def encode_value(value: Transaction | None) -> bytes | None:
-    """The record's value; None: a tombstone."""
+    """Serialize the state of a transactional id. None stays None, which is a tombstone."""
     if value is None:
         return None
     topics: dict[str, list[int]] = {}
@@ -66,7 +68,8 @@ def encode_value(value: Transaction | None) -> bytes | None:
 
 
 def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
-    """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
+    """Decode a record, or return None if the type of its key is unknown. Raise BadRecord if it is
+    malformed."""
     if key is None:
         raise BadRecord("a record has no key")
     if key_type(key):
@@ -76,7 +79,7 @@ def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
 
 
 def is_as_written(key: bytes) -> bool:
-    """Is the key in the form of `encode_key`?"""
+    """Return whether the key has the canonical form that `encode_key` writes."""
     return key[:2] == _KEY_VERSION and len(key) == 4 + int.from_bytes(key[2:4])
 
 

@@ -1,4 +1,5 @@
-"""The order of requests for a transactional id: each waits until the one before has its result."""
+"""Serializes the requests for each transactional id: a request waits until the previous one has its
+result."""
 
 from __future__ import annotations
 
@@ -10,15 +11,17 @@ from raftlog.seams import Reactor
 from raftlog.timeouts import Timeout, Timeouts
 
 WAIT_US = 1_000_000
-"""Limit of the wait; then the client gets CONCURRENT_TRANSACTIONS, and repeats its request."""
+"""A request waits at most this long for its transactional id. Then the client gets
+CONCURRENT_TRANSACTIONS, and retries."""
 WAITING_MAX = 20
-"""Limit of waiting requests for one id."""
+"""At most this many requests may wait for one transactional id. Further ones get
+CONCURRENT_TRANSACTIONS."""
 
 Refuse = Callable[[ErrorCode], None]
 
 
 class _Step:
-    """A waiting request."""
+    """This is one request that waits until its transactional id is free."""
 
     __slots__ = ("refuse", "run", "timeout")
 
@@ -29,7 +32,8 @@ class _Step:
 
 
 class _Queue:
-    """An id that is busy, or has waiting requests."""
+    """This holds the waiting requests of one transactional id. It exists only while the id is busy
+    or requests wait."""
 
     __slots__ = ("busy", "steps")
 
@@ -47,7 +51,8 @@ class RequestQueues:
         self._queues: dict[str, _Queue] = {}
 
     def enter(self, name: str, run: Callable[[], None], refuse: Refuse) -> None:
-        """Call `run` when the id is free, or `refuse` after a while. `run` may call `occupy`."""
+        """Call `run` when the transactional id is free, or `refuse` if the wait or the queue is too
+        long. `run` may call `occupy`."""
         queue = self._queues.get(name)
         if queue is None:
             run()
@@ -64,16 +69,18 @@ class RequestQueues:
         step.refuse(ErrorCode.CONCURRENT_TRANSACTIONS)
 
     def occupy(self, name: str) -> None:
-        """The id is busy until `release`."""
+        """Mark the transactional id as busy, so that its further requests wait until `release`."""
         self._queues.setdefault(name, _Queue()).busy = True
 
     def is_busy(self, name: str) -> bool:
-        """Is the id busy?"""
+        """Return whether the transactional id is occupied by a write, by markers, or by the
+        allocation of a producer id."""
         queue = self._queues.get(name)
         return queue is not None and queue.busy
 
     def release(self, name: str) -> None:
-        """The id is free: run what waits, until it is busy again."""
+        """Free the transactional id, and run its waiting requests until one of them occupies it
+        again."""
         queue = self._queues.get(name)
         if queue is None:
             return
@@ -86,7 +93,7 @@ class RequestQueues:
             del self._queues[name]
 
     def close(self) -> None:
-        """The coordinator is closed: refuse everything that waits."""
+        """Refuse all waiting requests with NOT_COORDINATOR, because the coordinator has closed."""
         queues, self._queues = self._queues, {}
         for queue in queues.values():
             while queue.steps:

@@ -1,7 +1,9 @@
-"""The state of one transactional id, and its transitions: functions that return the next state.
+"""The state of one transactional id, and its transitions as pure functions that return the next
+state.
 
-Each transition raises KafkaError for a request that does not fit the state. Epochs end before 32767
-because the coordinator needs one more to exclude a producer; then the id gets a new producer id.
+Each transition raises KafkaError for a request that does not fit the state. Producers get epochs
+only up to 32766, because the coordinator needs one more to fence a producer. When the epochs are
+used up, the id gets a new producer id.
 """
 
 from __future__ import annotations
@@ -15,14 +17,15 @@ from raftlog.only_reads import only_reads
 
 TopicPartition = tuple[str, int]
 LAST_EPOCH = 32766
-"""Producers get epochs up to this one."""
+"""Producers get epochs up to this one. The next and last 16-bit value is reserved for fencing."""
 NONE = -1
 BUMPS_EPOCH = 2
-"""The transaction version (KIP-890) from which on every transaction has an epoch of its own."""
+"""From this transaction version on (KIP-890), the end of every transaction raises the producer's
+epoch."""
 
 
 class TransactionStatus(IntEnum):
-    """Kafka's numbers."""
+    """These are the states of a transaction, with the numbers that Kafka stores."""
 
     EMPTY = 0
     ONGOING = 1
@@ -34,58 +37,68 @@ class TransactionStatus(IntEnum):
     @property
     @only_reads
     def label(self) -> str:
-        """Kafka's name: PrepareCommit."""
+        """Return Kafka's name for the status, such as PrepareCommit."""
         return self.name.title().replace("_", "")
 
 
 class Transaction(NamedTuple):
-    """The state of a transactional id."""
+    """This is the stored state of a transactional id: its producer, and its current or last
+    transaction."""
 
     producer_id: int
     epoch: int
     timeout_ms: int
-    """transaction.timeout.ms of the producer."""
+    """The coordinator aborts a transaction that is open for longer than this, the producer's
+    transaction.timeout.ms."""
     status: TransactionStatus = TransactionStatus.EMPTY
     partitions: frozenset[TopicPartition] = frozenset()
     updated_ms: int = NONE
     started_ms: int = NONE
     previous_producer_id: int = NONE
     next_producer_id: int = NONE
-    """The producer id after this transaction, because the epochs are used up."""
+    """If the epochs are used up, the transactional id switches to this producer id once the markers
+    are written. Otherwise this is -1."""
     version: int = 0
-    """The transaction version that the client used to end it."""
+    """The last transaction was ended with this transaction version (KIP-890)."""
     last_epoch: int = NONE
-    """The epoch of the client that asked for the present one with InitProducerId. It may repeat its
-    request, also to the next coordinator."""
+    """The client that requested the current epoch with InitProducerId had this epoch before, or -1.
+    It is stored so that even the next coordinator recognizes a retry."""
 
     @property
     def is_ending(self) -> bool:
-        """Is it decided, but not all markers are written?"""
+        """Return whether the transaction is decided, but its markers may not all be written yet."""
         return self.status in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.PREPARE_ABORT)
 
     @property
     def is_complete(self) -> bool:
-        """Has its last transaction ended in all partitions?"""
+        """Return whether the last transaction has its marker in all of its partitions."""
         return self.status in (TransactionStatus.COMPLETE_COMMIT, TransactionStatus.COMPLETE_ABORT)
 
     @property
     def commits(self) -> bool:
-        """Is or was its last transaction committed?"""
+        """Return whether the last transaction was decided as a commit, with or without all its
+        markers."""
         return self.status in (TransactionStatus.PREPARE_COMMIT, TransactionStatus.COMPLETE_COMMIT)
 
 
 def needs_producer_id(known: Transaction | None) -> bool:
-    """Are the epochs used up, so that the next one needs a new producer id?"""
+    """Return whether the next epoch needs a new producer id, because the transactional id is new or
+    its epochs are used up."""
     return known is None or known.epoch >= LAST_EPOCH
 
 
 def begin_producer(
     known: Transaction | None, timeout_ms: int, expected: Producer, fresh_id: int, now_ms: int
 ) -> Transaction:
-    """InitProducerId: a new epoch, which excludes earlier producers.
+    """Return the state after InitProducerId, with a new epoch that fences earlier producers.
 
-    `expected`: what the client had before, if it continues after an error (KIP-360). `fresh_id`: a
-    new producer id if `needs_producer_id`.
+    `expected` is the client's previous producer id and epoch, if it continues after an error
+    (KIP-360). `fresh_id` is a new producer id if `needs_producer_id` is true.
+
+        `expected` is                              result
+        absent, or the current producer            the next epoch
+        the one for which the current epoch began  the current epoch again, unless it is 32767
+        anything else                              PRODUCER_FENCED
     """
     if known is None:
         return Transaction(fresh_id, 0, timeout_ms, updated_ms=now_ms)
@@ -123,8 +136,10 @@ def begin_producer(
 
 
 def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
-    """Was the present epoch begun for this producer, who has not learned it? Either the response
-    was lost, or its transaction timed out. No other instance has started since."""
+    """Return whether the current epoch was begun for this producer, which has not learned it.
+
+    Either the response was lost, or its transaction timed out. No other instance has started since.
+    """
     if _ended_with_new_epoch(known, producer):
         return True
     is_own = producer.id in (known.producer_id, known.previous_producer_id)
@@ -132,7 +147,8 @@ def _had_last_epoch(known: Transaction, producer: Producer) -> bool:
 
 
 def _ended_with_new_epoch(known: Transaction, producer: Producer) -> bool:
-    """Is this the producer of the last transaction, whose end began the present epoch?"""
+    """Return whether this producer ran the last transaction, whose end raised the epoch to the
+    current one."""
     if not known.is_complete or known.version < BUMPS_EPOCH:
         return False
     if producer.epoch == LAST_EPOCH and known.epoch == 0:
@@ -141,8 +157,11 @@ def _ended_with_new_epoch(known: Transaction, producer: Producer) -> bool:
 
 
 def check_producer(known: Transaction | None, producer: Producer) -> Transaction:
-    """The state, if the request is from its present producer. Nobody has the epoch after the last
-    one: it only excludes a producer."""
+    """Return `known` if `producer` is the transactional id's current producer, or else raise
+    KafkaError.
+
+    The epoch after LAST_EPOCH is never valid, because it serves only to fence a producer.
+    """
     if known is None or known.producer_id != producer.id:
         raise KafkaError(
             ErrorCode.INVALID_PRODUCER_ID_MAPPING,
@@ -167,7 +186,8 @@ def add_partitions(
     partitions: frozenset[TopicPartition],
     now_ms: int,
 ) -> Transaction:
-    """Add partitions to the open transaction, or begin one. The same object if nothing changes."""
+    """Add partitions to the open transaction, or begin one. Return `known` itself if nothing
+    changes."""
     known = check_producer(known, producer)
     if known.status is not TransactionStatus.ONGOING:
         return known._replace(
@@ -184,7 +204,7 @@ def add_partitions(
 def check_partitions(
     known: Transaction | None, producer: Producer, partitions: frozenset[TopicPartition]
 ) -> None:
-    """Check that these partitions are part of the open transaction."""
+    """Raise KafkaError unless these partitions are part of the producer's open transaction."""
     known = check_producer(known, producer)
     if known.status is not TransactionStatus.ONGOING or not partitions <= known.partitions:
         raise KafkaError(
@@ -201,7 +221,16 @@ def end(
     fresh_id: int,
     now_ms: int,
 ) -> Transaction:
-    """EndTxn. The same object if the transaction ended before: the client repeats its request."""
+    """Return the state after EndTxn, or `known` itself if the request is a retry.
+
+    state                     request                       result
+    Ongoing                   commit or abort               PrepareCommit or PrepareAbort
+    Complete, same producer   the same outcome              unchanged
+    aborted, same producer    commit, from version 2 on     PRODUCER_FENCED
+    Complete, same producer   any other opposite outcome    INVALID_TXN_STATE
+    no open transaction       abort, from version 2 on      CompleteAbort with the next epoch
+    no open transaction       anything else                 INVALID_TXN_STATE
+    """
     if known is not None and _is_repeated(known, producer, version):
         if commits and not known.commits and version >= BUMPS_EPOCH:
             # A client repeats only what it sent, so it was the coordinator that aborted.
@@ -229,7 +258,8 @@ def end(
 
 
 def _is_repeated(known: Transaction, producer: Producer, version: int) -> bool:
-    """Is the request about the transaction that ended last?"""
+    """Return whether an EndTxn request refers to the transaction that has completed last, and so is
+    a retry."""
     if not known.is_complete or known.epoch > LAST_EPOCH:
         return False  # in the second case, the client must not go on with this epoch
     if version < BUMPS_EPOCH:
@@ -245,8 +275,8 @@ def _with_next_epoch(known: Transaction, version: int, fresh_id: int) -> Transac
 
 
 def fence(known: Transaction, now_ms: int) -> Transaction:
-    """Abort the open transaction with a new epoch, which excludes its producer until that asks for
-    the epoch with InitProducerId."""
+    """Abort the open transaction with a new epoch, which fences its producer until the producer
+    requests that epoch with InitProducerId."""
     return known._replace(
         epoch=known.epoch + 1,
         status=TransactionStatus.PREPARE_ABORT,
@@ -257,7 +287,8 @@ def fence(known: Transaction, now_ms: int) -> Transaction:
 
 
 def finish(known: Transaction, now_ms: int) -> Transaction:
-    """All markers of the transaction are written."""
+    """Return the Complete state of a transaction whose markers are all written. If the epochs were
+    used up, switch to the next producer id."""
     status = (
         TransactionStatus.COMPLETE_COMMIT if known.commits else TransactionStatus.COMPLETE_ABORT
     )

@@ -1,12 +1,15 @@
-"""Authentication of clients: the mechanisms of SASL, and the state of each connection's
-authentication.
+"""Authenticates clients with SASL: the mechanisms, and the state of each connection.
 
-- `exchange`: the interface of mechanisms: messages in, an answer or the client's user out.
-- `scram`, `plain`, `oauthbearer`, `gssapi`: the mechanisms. `ldap` has other users for PLAIN, which
-  `ldap_entries` finds, and `json_web_tokens` checks the tokens of OAUTHBEARER.
-- `authentication`: the state of one connection, which chooses a mechanism and may be repeated.
-- `authentications`: all connections of a broker: time limits, deleted users, sessions that end.
+- `exchange` is the interface of mechanisms, which take messages and return a response or the
+  authenticated user.
+- `scram`, `plain`, `oauthbearer` and `gssapi` are the mechanisms. `ldap` checks PLAIN passwords
+  against an LDAP server, on which `ldap_entries` finds the users. `json_web_tokens` validates the
+  tokens of OAUTHBEARER.
+- `authentication` is the state of one connection, which chooses a mechanism and may
+  re-authenticate.
+- `authentications` has all connections of a broker, and handles timeouts, deleted users and expired
+  sessions.
 
-Nothing here does I/O or knows the protocol of Kafka: `partitions.api.security.authentication` has
-the requests that carry the messages. No error tells a client whether a user exists.
+Nothing here does I/O or knows Kafka's protocol: `partitions.api.security.authentication` has the
+requests that carry the messages. No error tells a client whether a user exists.
 """

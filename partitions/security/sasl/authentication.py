@@ -1,7 +1,7 @@
-"""The authentication of one connection: it chooses a mechanism, exchanges messages, and may
+"""The SASL state of one connection, which chooses a mechanism, exchanges messages, and may
 re-authenticate.
 
-A connection keeps its user and mechanism (KIP-368): whoever wants others has to connect again.
+A connection keeps its user and mechanism (KIP-368). To change either, a client must connect again.
 """
 
 from __future__ import annotations
@@ -22,42 +22,52 @@ if TYPE_CHECKING:
     from partitions.security.sasl.json_web_tokens import IssuerKeys
 
 LIFETIME_MS_MAX: Final = 100 * 365 * 86_400_000
-"""Java's clients count it in nanoseconds, with 64 bits."""
+"""A session's lifetime is capped at 100 years, because Java clients convert it to nanoseconds in 64
+bits."""
 
 
 class EnabledMechanism(NamedTuple):
-    """An enabled mechanism of a listener."""
+    """This is a SASL mechanism that a listener offers. `start` creates the exchange for one
+    authentication."""
 
     start: Callable[[], Exchange]
     lifetime_ms_max: int = 0
-    """connections.max.reauth.ms; 0: clients need not re-authenticate."""
+    """connections.max.reauth.ms: clients must re-authenticate within this time. With 0, only
+    expiring credentials limit a session."""
     keys: IssuerKeys | None = None
-    """Those of OAUTHBEARER, to be fetched by the host."""
+    """For OAUTHBEARER, these are the token issuer's public keys, which the host must fetch. Other
+    mechanisms have None."""
 
 
 @dataclass(frozen=True, slots=True)
 class SaslRules:
-    """How the clients of a listener authenticate."""
+    """These are one listener's SASL mechanisms by name, and its limits for clients that
+    authenticate."""
 
     mechanisms: Mapping[str, EnabledMechanism] = field(default_factory=dict)
     request_bytes_max: int = 524_288
-    """sasl.server.max.receive.size"""
+    """sasl.server.max.receive.size: a request may have this many bytes before the client has
+    authenticated."""
     failure_delay_us: int = 100_000
-    """connection.failed.authentication.delay.ms"""
+    """connection.failed.authentication.delay.ms: the broker waits this long before it reports a
+    failed authentication."""
 
 
 class SaslStep(NamedTuple):
-    """The answer to one message."""
+    """This is the broker's response to one SASL message, and whether it completes the
+    authentication."""
 
     answer: bytes | None
     done: bool = False
-    """The client is authenticated."""
+    """This is true if the client is now authenticated."""
     lifetime_ms: int | None = None
-    """When `done`: the client must re-authenticate within this time; None: never."""
+    """Once `done`, the client must re-authenticate within this time. None means that it never has
+    to."""
 
 
 class _Failed:
-    """After a failure there is no second attempt on the same connection."""
+    """This exchange refuses every message, so that a connection gets no second attempt after a
+    failure."""
 
     def respond(self, message: bytes) -> Authenticated:
         raise SaslFailed("the authentication has failed before")
@@ -67,7 +77,8 @@ _FAILED = _Failed()
 
 
 class Authentication:
-    """A state machine without a clock. After SaslFailed the connection has to be closed."""
+    """This is the SASL state machine of one connection; it has no clock. After SaslFailed the
+    caller must close the connection."""
 
     __slots__ = ("_current", "_exchange", "is_valid", "mechanism", "rules", "user")
 
@@ -75,16 +86,19 @@ class Authentication:
         self.rules = rules
         self.mechanism = ""
         self.user: str | None = None
-        """None until the first authentication."""
+        """This is the authenticated user, or None until the first authentication has succeeded."""
         self.is_valid: Callable[[], bool] = always
-        """Are the client's credentials still valid?"""
+        """This returns whether the credentials with which the client authenticated are still
+        valid."""
         self._exchange: Exchange | None = None
-        """What the next message is for."""
+        """This exchange gets the client's next message. It is None if no authentication is in
+        progress."""
         self._current: Exchange = _FAILED
-        """What the last message was for."""
+        """This exchange got the client's last message, and is resumed if that step succeeds."""
 
     def choose(self, mechanism: str) -> bool:
-        """Start an authentication. False: the listener does not have this mechanism."""
+        """Start an authentication, or return False if the listener does not offer this mechanism.
+        Raise SaslFailed if one is in progress, or the mechanism changes."""
         found = self.rules.mechanisms.get(mechanism)
         if found is None:
             return False
@@ -97,15 +111,19 @@ class Authentication:
         return True
 
     def respond(self, message: bytes, wall_ms: int) -> SaslStep | BlockingCheck:
-        """The answer to the client's next message. Blocking: pass its result to `proceed`."""
+        """Process the client's next SASL message. If a BlockingCheck is returned, run it in a
+        thread and pass its result to `proceed`."""
         if self._exchange is None:
             raise SaslFailed("the client has not chosen a mechanism")
+        # Fail closed: the connection counts as failed until `proceed` gets this step's result, so
+        # an exception cannot leave the exchange usable.
         self._current, self._exchange = self._exchange, _FAILED  # until it has not
         result = self._current.respond(message)
         return result if isinstance(result, BlockingCheck) else self.proceed(result, wall_ms)
 
     def proceed(self, result: bytes | Authenticated, wall_ms: int) -> SaslStep:
-        """The answer to the client, from that of the mechanism."""
+        """Turn the mechanism's result, a challenge or an authenticated user, into the response to
+        the client. Raise SaslFailed if the user or the credentials have changed."""
         if isinstance(result, bytes):
             self._exchange = self._current
             return SaslStep(result)

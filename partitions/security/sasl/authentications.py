@@ -1,9 +1,9 @@
-"""The authentications of all connections of a broker.
+"""Tracks the SASL authentication of all connections of a broker.
 
-Checks that block are run by the host, in threads (`run_blocking`).
+The host runs checks that block in threads (`run_blocking`).
 
-A connection that has not authenticated has a limited time for it. One whose session has ended may
-only be used to re-authenticate, as in Kafka. One whose user was deleted, or has another password,
+A new connection has a limited time to authenticate. A connection whose session has expired may only
+be used to re-authenticate, as in Kafka. A connection whose user was deleted, or has a new password,
 is closed.
 """
 
@@ -26,9 +26,10 @@ if TYPE_CHECKING:
 
 PLACE: Final = "login"
 AUTHENTICATION_US_MAX: Final = 30_000_000
-"""Time for a connection's first authentication."""
+"""A new connection is closed if it has not authenticated within this time."""
 CHECK_DELAY_US: Final = 1_000_000
-"""Changes of credentials within this time are checked together."""
+"""Open connections are checked this long after credentials change, so that one check covers a burst
+of changes."""
 
 
 Done = Callable[[bytes | Authenticated | SaslFailed | NotReady], None]
@@ -36,26 +37,29 @@ Outcome = SaslStep | SaslFailed | NotReady
 
 
 class SaslConnection(Protocol):
-    """The connection of an authentication; a `partitions.server.session.KafkaSession`."""
+    """This is what SASL needs from a client's connection. `partitions.server.session.KafkaSession`
+    implements it."""
 
     connection_id: int
     listener: str
 
     def require_authentication(self) -> None:
-        """Accept nothing but the requests of an authentication, until `authenticated`."""
+        """Accept only the requests needed to authenticate, until `authenticated` is called."""
 
     def expect_bare_tokens(self) -> None:
-        """Frames are messages of the mechanism, without a request header, until `authenticated`."""
+        """Treat incoming frames as raw SASL messages without a Kafka request header, until
+        `authenticated` is called."""
 
     def authenticated(self, principal: Principal) -> None:
-        """The client is `principal`, and may use all requests."""
+        """Give the connection its principal, and accept all kinds of requests from now on."""
 
     def end(self, reason: str, *, quietly: bool = False) -> None:
-        """Close the connection after its responses. `quietly`: the reason is in the log already."""
+        """Close the connection once its responses are sent. With `quietly` the reason is not
+        logged, because it already was."""
 
 
 class OpenAuthentication:
-    """A connection with its authentication."""
+    """This pairs an open connection with its SASL state and its timeout."""
 
     __slots__ = ("authentication", "connection", "timeout")
 
@@ -63,7 +67,8 @@ class OpenAuthentication:
         self.connection = connection
         self.authentication = authentication
         self.timeout: Timeout | None = None
-        """The end of the time for authentication, or of the session."""
+        """This timeout fires when the time for the first authentication is over, or later when the
+        session expires."""
 
 
 def _not_started(check: BlockingCheck, done: Done) -> None:
@@ -71,34 +76,40 @@ def _not_started(check: BlockingCheck, done: Done) -> None:
 
 
 class Authentications:
-    """One per broker."""
+    """This authenticates all of a broker's connections on SASL listeners, and enforces their
+    timeouts."""
 
     def __init__(
         self, reactor: Reactor, timeouts: Timeouts, listeners: Mapping[str, SaslRules]
     ) -> None:
-        """`listeners`: those whose clients have to authenticate."""
+        """`listeners` has the SASL rules of each listener whose clients must authenticate, by
+        name."""
         self._reactor = reactor
         self._timeouts = timeouts
         self._listeners = listeners
         self._open: dict[int, OpenAuthentication] = {}
         self._credentials: object = None
-        """Those that all authentications were last checked with."""
+        """These were the cluster's credentials at the last change of the metadata, kept to notice
+        when they change."""
         self._checks = False
         self.run_blocking: Callable[[BlockingCheck, Done], None] = _not_started
-        """Runs a check in a thread, and calls back with its result; set by the host."""
+        """This runs a blocking check in a thread, and calls back with its result. The host sets
+        it."""
 
     @property
     def listeners(self) -> list[str]:
-        """The names of those whose clients have to authenticate."""
+        """Return the names of the listeners whose clients must authenticate."""
         return list(self._listeners)
 
     def key_sets(self) -> list[IssuerKeys]:
-        """The keys that the host has to fetch."""
+        """Return the OAUTHBEARER key sets of all listeners, which the host must fetch and
+        refresh."""
         mechanisms = [m for rules in self._listeners.values() for m in rules.mechanisms.values()]
         return [mechanism.keys for mechanism in mechanisms if mechanism.keys is not None]
 
     def begin(self, connection: SaslConnection) -> SaslRules | None:
-        """The rules for a new connection; None if its listener has no authentication."""
+        """Register a new connection and start its timeout for authenticating. Return its listener's
+        SASL rules, or None if the listener does not use SASL."""
         rules = self._listeners.get(connection.listener)
         if rules is not None:
             opened = self._open[connection.connection_id] = OpenAuthentication(
@@ -109,16 +120,18 @@ class Authentications:
         return rules
 
     def of(self, connection_id: int) -> Authentication | None:
-        """The authentication of a connection; None if its listener has no authentication."""
+        """Return a connection's SASL state, or None if its listener does not use SASL."""
         opened = self._open.get(connection_id)
         return None if opened is None else opened.authentication
 
     def expect_bare_tokens(self, connection_id: int) -> None:
-        """The messages of the authentication that has just begun have no request header."""
+        """Tell a connection that the messages of its current authentication come without Kafka
+        request headers, as after SaslHandshake version 0."""
         self._open[connection_id].connection.expect_bare_tokens()
 
     def respond(self, connection_id: int, message: bytes) -> SaslStep | Pending[Outcome]:
-        """The answer to the next message of an authentication; raises SaslFailed, NotReady."""
+        """Process a connection's next SASL message, and return the response, or a Pending if the
+        check blocks. Raise SaslFailed or NotReady if it fails at once."""
         opened = self._open[connection_id]
         step = opened.authentication.respond(message, self._reactor.wall_ms())
         if isinstance(step, SaslStep):
@@ -150,7 +163,8 @@ class Authentications:
             pending.resolve(step)
 
     def not_checked(self, error: Exception) -> NotReady:
-        """The outcome of an authentication whose check has raised an unexpected exception."""
+        """Report an unexpected exception in a check of credentials, and return the NotReady error
+        that denies the authentication."""
         boundary_of(self._reactor).contain(PLACE, error)
         return NotReady(f"the authentication could not be checked: {type(error).__name__}")
 
@@ -167,19 +181,21 @@ class Authentications:
         return step
 
     def refuse(self, connection_id: int, reason: str, *, quietly: bool = True) -> None:
-        """Close a connection whose authentication has failed. `quietly`: the log has the reason."""
+        """Close a connection whose authentication has failed. With `quietly` the reason is not
+        logged, because it already was."""
         opened = self._open.get(connection_id)
         if opened is not None:
             opened.connection.end(reason, quietly=quietly)
 
     def ended(self, connection_id: int) -> None:
-        """The connection is closed."""
+        """Forget a connection that has closed, and cancel its timeout."""
         opened = self._open.pop(connection_id, None)
         if opened is not None:
             self._clear_timeout(opened)
 
     def image_changed(self, image: MetadataImage) -> None:
-        """Soon close the connections of users whose credentials have changed."""
+        """If the metadata's credentials have changed, schedule a check that closes the connections
+        of the affected users."""
         if image.credentials is self._credentials:
             return
         self._credentials = image.credentials

@@ -1,4 +1,4 @@
-"""The interface of SASL mechanisms."""
+"""The interface that all SASL mechanisms implement, with its results and errors."""
 
 from __future__ import annotations
 
@@ -11,45 +11,53 @@ ACTS_AS: Final = "the client wants to act for another user, which is not support
 
 
 class SaslFailed(Exception):
-    """The client cannot authenticate. The text is for the broker's log: the client only learns that
-    its credentials are not accepted."""
+    """The client has failed to authenticate. The message is for the broker's log; the client only
+    learns that its credentials are not accepted."""
 
     def __init__(self, reason: str, user: str = "") -> None:
-        """`user`: who the client claims to be, if it has said so."""
+        """`user` is the name that the client claims, or empty if it has not sent one."""
         super().__init__(reason)
         self.user = user
 
 
 def always() -> bool:
-    """For credentials that are valid as long as the broker runs."""
+    """Return True. This is the validity check for credentials that cannot be revoked while the
+    broker runs."""
     return True
 
 
 class NotReady(Exception):
-    """The broker cannot check credentials at the moment: clients should connect again."""
+    """The broker cannot check credentials at the moment, so the client should connect again
+    later."""
 
 
 class Authenticated(NamedTuple):
-    """The client has proved who it is."""
+    """This is the result of a successful SASL exchange: the client has proved that it is `user`."""
 
     user: str
     answer: bytes | None = b""
-    """The last message to the client; None if the mechanism ends with the client's message."""
+    """This is the last message to send to the client, or None if the mechanism ends with the
+    client's message."""
     expires_ms: int | None = None
-    """The wall-clock time at which its credentials expire."""
+    """The client's credentials expire at this wall-clock time. None means that they do not
+    expire."""
     is_valid: Callable[[], bool] = always
-    """Would the same credentials still be accepted?"""
+    """This returns whether the credentials that the client used would still be accepted."""
 
 
 class BlockingCheck(NamedTuple):
-    """A check that waits for others, such as an LDAP server: the host runs it in a thread."""
+    """This is a step of an authentication that blocks, for example on an LDAP server. The host runs
+    it in a thread."""
 
     run: Callable[[], bytes | Authenticated]
-    """The answer to the client's message, or the result. Raises SaslFailed, NotReady."""
+    """This performs the check, and returns the next challenge or the authenticated user. It raises
+    SaslFailed or NotReady."""
 
 
 class Exchange(Protocol):
-    """One authentication with one mechanism, from the first message to the result."""
+    """An exchange is one authentication with one SASL mechanism, from the first message to the
+    result."""
 
     def respond(self, message: bytes) -> bytes | Authenticated | BlockingCheck:
-        """The answer to the client's next message, or the result. Raises SaslFailed, NotReady."""
+        """Process the client's next message, and return a challenge, the authenticated user, or a
+        check to run in a thread. Raise SaslFailed or NotReady on failure."""

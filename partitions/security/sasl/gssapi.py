@@ -1,7 +1,7 @@
-"""GSSAPI (RFC 4752): clients prove with Kerberos who they are.
+"""The SASL mechanism GSSAPI (RFC 4752), with which clients authenticate by Kerberos.
 
-After the messages of Kerberos, both sides agree on how to protect what follows: not at all, as in
-Kafka. TLS does this.
+After the Kerberos tokens, both sides negotiate a security layer for the rest of the connection. As
+in Kafka the broker offers none, and leaves protection to TLS.
 """
 
 from __future__ import annotations
@@ -12,39 +12,44 @@ from typing import Final, Protocol
 from partitions.security.sasl.exchange import Authenticated, BlockingCheck, SaslFailed
 
 NO_PROTECTION: Final = b"\1\0\0\0"
-"""The only choice, and the size of protected messages."""
+"""This is the broker's only offer of a security layer (RFC 4752): none, with a maximum size of 0
+for protected messages."""
 
 
 class GssapiContext(Protocol):
-    """One client's side of Kerberos. All methods may block, and raise SaslFailed."""
+    """This is the broker's Kerberos context for one client. All methods may block, and raise
+    SaslFailed on errors."""
 
     complete: bool
-    """Has the client proved who it is?"""
+    """This becomes true when the client has proved its identity."""
 
     def step(self, token: bytes) -> bytes:
-        """The answer to the client's next token."""
+        """Process the client's next Kerberos token, and return the token to send back, which may be
+        empty."""
 
     def principal(self) -> str:
-        """Who the client is."""
+        """Return the client's Kerberos principal, once the context is complete."""
 
     def wrap(self, message: bytes) -> bytes:
-        """Sign a message."""
+        """Sign a message for the client, without encrypting it."""
 
     def unwrap(self, message: bytes) -> bytes:
-        """Check a message's signature."""
+        """Verify the signature of a client's message, and return its content."""
 
 
 class GssapiExchange:
-    """One authentication, which takes three or four messages."""
+    """This is one Kerberos authentication, which takes three or four messages."""
 
     def __init__(self, context: GssapiContext, user: Callable[[str], str | None]) -> None:
-        """`user`: the name of a principal's user, None if it may not authenticate."""
+        """`user` maps a Kerberos principal to a user name, or to None if the principal may not
+        authenticate."""
         self._context = context
         self._user = user
         self._offered = False
 
     def respond(self, message: bytes) -> BlockingCheck:
-        """The answer to the client's next message."""
+        """Return the check that processes the client's next message in a thread, since Kerberos
+        calls may block."""
         return BlockingCheck(lambda: self._proceed(message))
 
     def _proceed(self, message: bytes) -> bytes | Authenticated:
@@ -60,8 +65,11 @@ class GssapiExchange:
         return self._context.wrap(NO_PROTECTION)
 
     def _finish(self, choice: bytes) -> Authenticated:
-        """The choice may also name another user, which is ignored, as in Kafka: clients send all
-        kinds of names."""
+        """Validate the client's choice of security layer, and map its Kerberos principal to a user.
+
+        An authorization id in the choice is ignored, as in Kafka, because clients send all kinds of
+        names there.
+        """
         principal = self._context.principal()
         if len(choice) < len(NO_PROTECTION) or choice[0] != NO_PROTECTION[0]:
             raise SaslFailed("the client wants protected messages, use TLS instead", principal)

@@ -1,7 +1,7 @@
-"""Checks JSON Web Tokens (RFC 7519): signature, time, issuer, audience and scopes.
+"""Validates JSON Web Tokens (RFC 7519): their signature, times, issuer, audience and scopes.
 
-Only asymmetric signatures are accepted. The keys are public: if they were also taken as secrets of
-an HMAC, anybody could sign.
+Only asymmetric signatures are accepted. The issuer's keys are public, so if they were also accepted
+as HMAC secrets, anybody could sign a token.
 """
 
 from __future__ import annotations
@@ -26,40 +26,45 @@ _SIGNS_WITH: Final = {
     "Ed25519": ("EdDSA", "Ed25519"),
     "Ed448": ("EdDSA", "Ed448"),
 }
-"""The algorithms of RSA's keys, and of those on each curve."""
+"""This lists the signature algorithms that are accepted for RSA keys, and for the keys of each
+elliptic curve."""
 ALGORITHMS: Final = tuple(dict.fromkeys([name for names in _SIGNS_WITH.values() for name in names]))
 TOKEN_BYTES_MAX: Final = 65_536
 KEYS_MAX: Final = 1_000
 CANDIDATES_MAX: Final = 8
-"""Keys that are tried for a token that does not name a single one."""
+"""At most this many keys are tried for a token whose header does not identify a single one."""
 _KINDS: Final[dict[str, Any]] = {"RSA": (RSAKey, "ne"), "EC": (ECKey, "xy"), "OKP": (OKPKey, "x")}
-"""With the names of their public numbers."""
+"""This maps a JSON Web Key's type to its class, and to the one-letter names of its public
+parameters."""
 _THUMBPRINTS: Final = ("x5t", "x5t#S256")
 
 
 class _Key(NamedTuple):
     public: Any
     names: dict[str, Any]
-    """Its id and thumbprints."""
+    """This has the key's id and certificate thumbprints, by which a token's header can select
+    it."""
     algorithms: tuple[str, ...]
 
 
 class TokenRules(NamedTuple):
-    """What a valid token has; the settings `sasl.oauthbearer.*`."""
+    """These are the requirements for a valid token, from the settings `sasl.oauthbearer.*`."""
 
     issuer: str | None = None
-    """None: any."""
+    """A token must have this issuer. None accepts any issuer."""
     audiences: tuple[str, ...] = ()
-    """One of them is enough; empty: any."""
+    """A token must name at least one of these audiences. If there are none, any audience is
+    accepted."""
     scopes: frozenset[str] = frozenset()
-    """All of them are needed."""
+    """A token must have all of these scopes."""
     skew_s: int = 30
     user_claim: str = "sub"
     scope_claim: str = "scope"
 
 
 class IssuerKeys:
-    """The public keys of the tokens' issuer, which the host fetches."""
+    """This holds the public keys with which tokens are verified. The host fetches them from the
+    issuer's `url`."""
 
     def __init__(self, url: str, refresh_ms: int, retry_ms: int, retry_ms_max: int) -> None:
         self.url = url
@@ -67,12 +72,16 @@ class IssuerKeys:
         self.retry_ms = retry_ms
         self.retry_ms_max = retry_ms_max
         self.on_unknown: Callable[[], None] = lambda: None
-        """Called when a token has another key than these: the issuer may have new ones."""
+        """This callback runs when a token matches no known key, because the issuer may have rotated
+        its keys."""
         self._known: list[_Key] = []
 
     def replace(self, text: bytes) -> int:
-        """Use the keys of a JSON Web Key Set (RFC 7517); returns their number. Keys that cannot
-        sign tokens are left out. ValueError if there are no others."""
+        """Replace the keys by those of a JSON Web Key Set (RFC 7517), and return their number.
+
+        Keys that cannot verify tokens are left out. If none remains, raise ValueError and keep the
+        old keys.
+        """
         try:
             made = [_key(each) for each in json.loads(text)["keys"][:KEYS_MAX]]
         except (TypeError, KeyError, RecursionError) as error:
@@ -84,8 +93,11 @@ class IssuerKeys:
         return len(keys)
 
     def find(self, header: dict[str, Any]) -> list[Any]:
-        """The keys that may have signed a token with this header; SaslFailed if there is none,
-        NotReady before the first fetch. Keys and URLs in the header itself are never used."""
+        """Return the keys that may have signed a token with this header. Keys and URLs in the
+        header itself are never used.
+
+        Raise SaslFailed if no key matches, and NotReady before the first fetch.
+        """
         if not self._known:
             raise NotReady("the keys for tokens have not been fetched yet")
         found = [key for key in self._known if header["alg"] in key.algorithms]
@@ -100,7 +112,7 @@ class IssuerKeys:
 
 
 def _key(data: Any) -> _Key | None:
-    """The key, or None if it is not a public key for signatures."""
+    """Parse one JSON Web Key, or return None if it is not a usable public key for signatures."""
     try:
         given = {name: each for name, each in data.items() if each is not None}
         if given.get("use", "sig") != "sig" or "verify" not in given.get("key_ops", ["verify"]):
@@ -119,7 +131,8 @@ def _key(data: Any) -> _Key | None:
 
 
 def _url_safe(text: str) -> str:
-    """Some issuers write ordinary base64, or padding."""
+    """Convert a key's parameter to unpadded URL-safe base64, because some issuers use ordinary
+    base64 or padding."""
     return "".join(text.split()).rstrip("=").replace("+", "-").replace("/", "_")
 
 
@@ -128,7 +141,7 @@ def _decoded(text: bytes) -> bytes:
 
 
 def _signed_claims(token: bytes, keys: IssuerKeys) -> dict[str, Any]:
-    """The claims of a token whose signature is right."""
+    """Verify the token's signature, and return its claims, which are not validated yet."""
     head, body, signature = map(_decoded, token.split(b"."))
     header = json.loads(head)
     if not isinstance(header, dict) or header.get("alg") not in ALGORITHMS:
@@ -145,7 +158,8 @@ def _signed_claims(token: bytes, keys: IssuerKeys) -> dict[str, Any]:
 
 
 def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int) -> Authenticated:
-    """The user of a valid token; raises SaslFailed."""
+    """Validate a token, and return its user and expiry. Raise SaslFailed if it is invalid, and
+    NotReady if no keys are fetched yet."""
     if len(token) > TOKEN_BYTES_MAX:
         raise SaslFailed(f"a token of {len(token)} bytes")
     try:
@@ -178,7 +192,7 @@ def _claims(rules: TokenRules, wall_ms: int) -> jwt.JWTClaimsRegistry:
 
 
 def _scopes(claim: object) -> frozenset[str]:
-    """A text with spaces (RFC 8693), or a list."""
+    """Parse the scope claim, which is either a space-separated string (RFC 8693) or a list."""
     if isinstance(claim, str):
         return frozenset(claim.split())
     listed = claim if isinstance(claim, list) else []
@@ -186,5 +200,5 @@ def _scopes(claim: object) -> frozenset[str]:
 
 
 def _reason(error: Exception) -> str:
-    """A text without anything of the token."""
+    """Describe a validation error for the log, without quoting any part of the token."""
     return getattr(error, "description", "") or getattr(error, "error", "") or type(error).__name__

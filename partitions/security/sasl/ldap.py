@@ -1,9 +1,8 @@
-"""PLAIN with the users of an LDAP server: the broker authenticates there with the client's
-password.
+"""SASL PLAIN for the users of an LDAP server, to which the broker binds with the client's password.
 
 To LDAP, `Alice` and `alice` are one user, as are names that differ by spaces or invisible
-characters. To ACLs they would be several. So names are in lower case here, with single
-spaces between words and no invisible characters.
+characters. To ACLs they would be several. So names are converted to lower case, and must have
+single spaces between words and no invisible characters.
 """
 
 from __future__ import annotations
@@ -18,23 +17,27 @@ from partitions.security.sasl.ldap_entries import Check, spelling
 from partitions.security.sasl.plain import user_and_password
 
 REMEMBERED_US: Final = 30_000_000
-"""A password is not checked again within this time, so that many clients can connect at once."""
+"""An accepted password is cached for this long, so that many clients can connect at once without
+flooding the LDAP server."""
 REMEMBERED_MAX: Final = 10_000
 
 
 class LdapUsers:
-    """The users of one server, and the passwords that it has just accepted."""
+    """This checks passwords against one LDAP server, and briefly caches those that it has
+    accepted."""
 
     def __init__(self, is_right: Check, now_us: Callable[[], int], key: bytes) -> None:
-        """`key`: a random one, for the memory."""
+        """`key` is a random secret, with which the cached passwords are hashed."""
         self._is_right = is_right
         self._now_us = now_us
         self._key = key
         self._accepted: OrderedDict[bytes, int] = OrderedDict()
-        """Until when, by a hash of user and password."""
+        """This maps the keyed hash of an accepted user and password to the time at which the cache
+        entry expires."""
 
     def check(self, name: str, password: bytes) -> Authenticated | BlockingCheck:
-        """Raises SaslFailed if it is clear without the server."""
+        """Accept a cached password at once, or return the check that asks the LDAP server. Raise
+        SaslFailed for a name or password that can never be valid."""
         user = spelling(name)
         if not user.isprintable() or "" in user.split(" "):
             raise SaslFailed("the name has characters that are not supported with LDAP", name)
@@ -48,7 +51,8 @@ class LdapUsers:
         return BlockingCheck(lambda: self._ask(user, password, secret))
 
     def _ask(self, user: str, password: bytes, secret: bytes) -> Authenticated:
-        """Runs in a thread."""
+        """Check the password with the LDAP server, and cache it if it is accepted. This blocks, and
+        runs in a thread."""
         if not self._is_right(user, password):
             raise SaslFailed("the LDAP server refuses the user or password", user)
         self._accepted.pop(secret, None)  # to the end
@@ -59,7 +63,7 @@ class LdapUsers:
 
 
 class LdapExchange:
-    """One authentication, which is a single message."""
+    """This is one PLAIN authentication against an LDAP server, which takes a single message."""
 
     def __init__(self, users: LdapUsers) -> None:
         self._users = users

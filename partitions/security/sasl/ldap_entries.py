@@ -1,4 +1,5 @@
-"""Finds the entry of a user on an LDAP server, and binds as this entry."""
+"""Finds a user's entry on an LDAP server, by a DN template or a search, and binds as that entry to
+check the password."""
 
 from __future__ import annotations
 
@@ -12,41 +13,45 @@ from partitions.security.sasl.exchange import UNKNOWN, SaslFailed
 SEVERAL: Final = "the LDAP server has several entries for this user"
 _SPECIAL: Final = re.compile(r'[\\,+"<>;=#]')
 _OTHER_FORMS: Final = re.compile(r"[\\/={]")
-"""With these, a name could be a DN, or another name of some account in Active Directory."""
+"""A name with one of these characters could be read as a DN, or as another form of some account's
+name in Active Directory."""
 Check = Callable[[str, bytes], bool]
-"""Is this the user's password? Blocks; raises SaslFailed, and NotReady without an answer."""
+"""This function takes a user and a password, and returns whether they match. It blocks, and raises
+SaslFailed for an unusable user, or NotReady if the server does not respond."""
 
 
 class LdapSearch(NamedTuple):
-    """How to search for a user."""
+    """This says where and how the broker searches the LDAP directory for a user's entry."""
 
     base: str
     filter: str
-    """With `{}` for the name."""
+    """In this LDAP search filter, `{}` stands for the user's name."""
     account: str | None = None
-    """The DN with which the broker authenticates to search. None: it searches anonymously."""
+    """The broker binds with this DN to search. With None, it searches anonymously."""
     password: str | None = None
 
 
 class LdapDirectory(Protocol):
-    """An LDAP server. Its methods block, and raise NotReady without an answer."""
+    """This is the interface of an LDAP server. Its methods block, and raise NotReady if the server
+    does not respond."""
 
     def bind(self, dn: str, password: bytes) -> bool:
-        """Does the server accept this DN and password?"""
+        """Return whether the server accepts this DN and password."""
 
     def search(self, search: LdapSearch, user: str) -> list[str]:
-        """The DNs of the user's entries, at most two."""
+        """Return the DNs of the entries that match the user, at most two."""
 
 
 def spelling(name: str) -> str:
-    """A name as ACLs have it."""
+    """Normalize an LDAP user's name to the form that ACLs must use: lower case, in Unicode NFC."""
     return unicodedata.normalize("NFC", name.lower())
 
 
 def by_dn(directory: LdapDirectory, template: str) -> Check:
-    """`template`: the DN of every user, or a name of Active Directory, with `{}` for the name.
+    """Return a password check that binds as `template` with the user's name in place of `{}`.
 
-    Names are ASCII: a server may take `josé` for `jose`, and only a search shows which one exists.
+    The template is a DN, or an account name of Active Directory. Names must be ASCII: a server may
+    take `josé` for `jose`, and only a search shows which one exists.
     """
 
     def check(user: str, password: bytes) -> bool:
@@ -64,7 +69,8 @@ def by_dn(directory: LdapDirectory, template: str) -> Check:
 
 
 def by_search(directory: LdapDirectory, search: LdapSearch) -> Check:
-    """A user is the only entry that the search finds."""
+    """Return a password check that searches for the user's entry and binds as it. The search must
+    find exactly one entry."""
 
     def check(user: str, password: bytes) -> bool:
         found = directory.search(search, user)

@@ -1,7 +1,8 @@
-"""OAUTHBEARER (RFC 7628): the client sends a token that its identity provider has signed.
+"""The SASL mechanism OAUTHBEARER (RFC 7628), in which the client sends a token that its identity
+provider has signed.
 
-An invalid token fails at once. RFC 7628 has another round of messages for the details, but some
-clients take its first one for a success.
+An invalid token fails at once. RFC 7628 has another round trip for the error's details, but some
+clients take its first message for a success.
 """
 
 from __future__ import annotations
@@ -19,10 +20,10 @@ _TOKEN: Final = re.compile(rb"(?:^|\x01)auth=bearer +([^ \x01]+)\x01", re.IGNORE
 
 
 class OauthBearerExchange:
-    """One authentication, which is a single message."""
+    """This is one OAUTHBEARER authentication, which takes a single message."""
 
     def __init__(self, check: Callable[[bytes], Authenticated]) -> None:
-        """`check`: the user of a token, or SaslFailed."""
+        """`check` validates a token and returns its user, or raises SaslFailed."""
         self._check = check
 
     def respond(self, message: bytes) -> Authenticated:

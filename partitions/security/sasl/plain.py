@@ -1,4 +1,5 @@
-"""PLAIN (RFC 4616): the client sends its password, so the connection should be encrypted."""
+"""The SASL mechanism PLAIN (RFC 4616). The client sends its password, so the connection should be
+encrypted."""
 
 from __future__ import annotations
 
@@ -9,11 +10,12 @@ from typing import Final
 from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Authenticated, SaslFailed
 
 NAME_BYTES_MAX: Final = 1024
-"""Of user names and passwords."""
+"""A user name or a password in a PLAIN message may have at most this many bytes."""
 
 
 def user_and_password(message: bytes) -> tuple[str, bytes]:
-    """What the client's only message has; raises SaslFailed."""
+    """Parse a PLAIN message into the user and the password. Raise SaslFailed if it is malformed, or
+    asks to act as another user."""
     parts = message.split(b"\0")
     if len(parts) != 3 or any(len(part) > NAME_BYTES_MAX for part in parts):
         raise SaslFailed("the message is malformed")
@@ -25,10 +27,11 @@ def user_and_password(message: bytes) -> tuple[str, bytes]:
 
 
 class PlainExchange:
-    """One authentication, which is a single message."""
+    """This is one PLAIN authentication against a fixed table of passwords, which takes a single
+    message."""
 
     def __init__(self, passwords: Mapping[str, str]) -> None:
-        """`passwords` by user."""
+        """`passwords` maps each user's name to its password."""
         self._passwords = passwords
 
     def respond(self, message: bytes) -> Authenticated:

@@ -1,8 +1,8 @@
-"""SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677), the broker's side.
+"""The broker's side of SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677).
 
 As in Kafka, names and passwords are UTF-8 as given, without SASLprep, and there is no channel
-binding. A user who does not exist gets a salt like everybody else, always the same one, and fails
-with the last message, as with a wrong password.
+binding. An unknown user gets a made-up salt, always the same one, and fails only at the last
+message, as with a wrong password. So a client cannot find out which users exist.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ from metadata.cluster.scram_credentials import NOBODY, ScramMechanism
 from partitions.security.sasl.exchange import ACTS_AS, UNKNOWN, WRONG, Authenticated, SaslFailed
 
 MESSAGE_BYTES_MAX: Final = 8192
-"""Names have at most 1,000 characters."""
+"""A SCRAM message may have this many bytes, which leaves space for user names of up to 1,000
+characters."""
 _NONCE: Final = r"[\x21-\x2b\x2d-\x7e]+"
 _EXTENSIONS: Final = r"(?:,[A-Za-z]=[^,\x00]+)*"
 _FIRST: Final = re.compile(
@@ -40,22 +41,26 @@ class _Keys(NamedTuple):
 
 
 class ScramExchange:
-    """One authentication: two messages of the client, two answers."""
+    """This is one SCRAM authentication, in which the client sends two messages and gets two
+    responses."""
 
     def __init__(
         self, mechanism: ScramMechanism, image: Callable[[], MetadataImage], nonce: str
     ) -> None:
-        """`image` has the users; `nonce`: random printable characters, but no comma."""
+        """`image` returns the metadata with the users' credentials. `nonce` must be random
+        printable characters without a comma."""
         self._mechanism = mechanism
         self._image = image
         self._nonce = nonce
         self._header = ""
         self._signed = ""
-        """The messages so far, as both sides sign them."""
+        """This is the start of RFC 5802's AuthMessage: the messages so far, which both sides
+        sign."""
         self._keys: _Keys | None = None
 
     def respond(self, message: bytes) -> bytes | Authenticated:
-        """The answer to the first message, and the result after the second one."""
+        """Return the challenge for the client's first message, and the authenticated user for its
+        second. Raise SaslFailed on failure."""
         text = _text(message)
         return self._first(text) if self._keys is None else self._final(text, self._keys)
 
@@ -111,7 +116,7 @@ class ScramExchange:
         )
 
     def _proves(self, proof: bytes, signed: bytes, credential: ScramCredential) -> bool:
-        """Does the proof come from somebody who knows the password?"""
+        """Return whether the client's proof shows that it knows the password."""
         signature = hmac.digest(credential.stored_key, signed, self._mechanism.hash)
         if len(proof) != len(signature):
             return False
@@ -137,7 +142,7 @@ def _decoded(text: str) -> bytes:
 
 
 def _unescaped(name: str) -> str:
-    """Names have `=2C` for a comma and `=3D` for an equals sign."""
+    """Decode a SCRAM user name, in which `=2C` stands for a comma and `=3D` for an equals sign."""
     if re.search(r"=(?!2C|3D)", name):
         raise SaslFailed("the name is malformed")
     return name.replace("=2C", ",").replace("=3D", "=")

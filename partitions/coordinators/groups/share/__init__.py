@@ -1,13 +1,25 @@
-"""Share groups (KIP-932): queues on topics. Many members read one partition, and each record is
-acknowledged by itself.
+"""Share groups (KIP-932), which use topics as queues: many members read one partition, and each
+record is acknowledged individually.
 
-- `group` has the members and their partitions, at the group's coordinator. Several may read the
-  same partition, so a member gets its new assignment at once.
-- `share_partition` has the rules: which records are acquired by whom, and which are done. There is
-  one for each partition and group, at the partition's `leader`.
-- Its state is kept by a `state_coordinator`, in `__share_group_state`.
-- `backoff` has the pauses between deliveries, and `resting` keeps them while there are no members.
-- `isolation` finds the record that kills workers, and `bounds` tells which groups are held up.
+At the group's coordinator:
+
+- `group` has the members and their partitions, and `records` encodes them. Several members may read
+  the same partition, so a member gets its new assignment at once.
+
+At each partition's leader:
+
+- `share_partition` decides which records are acquired by whom, and which are done. Its *window* is
+  the range of offsets that one group has in flight in one partition.
+- `leader` drives the windows and writes their state, and `reading` reads the log for them.
+- `backoff` computes the pauses between deliveries, and `resting` keeps them while a group has no
+  members. `isolation` finds the record that crashes workers.
+- `dead_letters` writes failed records to a dead-letter topic; `dead_letter_batch` encodes them.
+- `traffic` counts records for the metrics, and `bounds` reports which limit blocks a group.
+
+At the leaders of `__share_group_state`:
+
+- `state_coordinator` stores the windows' durable state, encoded by `state_records`. Partition
+  leaders reach it through `state_coordinators`.
 
 Start reading at `share_partition`.
 """

@@ -1,23 +1,26 @@
-"""How long a record of a share group waits after a delivery that failed."""
+"""Computes how long a share group waits before it redelivers a record whose delivery has failed."""
 
 from __future__ import annotations
 
 from typing import NamedTuple
 
 JITTER = 0.2
-"""A pause is up to this share longer, so that what failed together does not return together."""
+"""A pause is randomly lengthened by up to this fraction, so that records that failed together are
+not redelivered together."""
 
 
 class RedeliveryBackoff(NamedTuple):
-    """The group's settings `share.redelivery.backoff.*`."""
+    """This is a share group's exponential backoff between deliveries, from its settings
+    `share.redelivery.backoff.*`."""
 
     first_us: int = 0
-    """The pause after the first delivery; 0: there are no pauses."""
+    """A record pauses this long after its first failed delivery. With 0, records never pause."""
     max_us: int = 0
-    """Pauses grow no further. It does not shorten the first one."""
+    """Pauses stop growing at this length. A value below `first_us` does not shorten them."""
     factor: float = 1.0
 
     def pause_us(self, deliveries: int, chance: float = 0.0) -> int:
-        """The pause after so many deliveries. `chance` is from 0 to 1, and only lengthens it."""
+        """Return the pause after this many failed deliveries. `chance` is a random number from 0 to
+        1, which only lengthens the pause."""
         grown = min(self.first_us * self.factor ** (deliveries - 1), self.max_us)
         return round(max(self.first_us, grown) * (1 + JITTER * chance))

@@ -1,5 +1,5 @@
-"""Tells which limit keeps the members of a share group from further records, for health and for
-`quorate queue list`."""
+"""Reports which limit keeps a share group's members from acquiring more records, for health checks
+and `quorate queue list`."""
 
 from __future__ import annotations
 
@@ -21,14 +21,16 @@ _MEMORY: Final = (
 
 
 def reached(leader: ShareLeader) -> Iterator[tuple[ShareKey, str]]:
-    """Yield the groups that are held up in partitions of this broker, with the reasons."""
+    """Yield each share group and partition on this broker that is blocked by a limit, with the
+    reason."""
     for key in [*[led.key for led in leader], *[key for key, _ in leader.resting]]:
         if reason := reached_by(leader, key):
             yield key, reason
 
 
 def reached_by(leader: ShareLeader, key: ShareKey) -> str | None:
-    """Return why this group is held up in this partition, and the cure."""
+    """Return a message that names the limit that blocks this group in this partition, and the
+    remedy. Return None if no limit does."""
     led = leader.find(key)
     window = leader.resting.find(key) if led is None else led.partition
     if window is None:

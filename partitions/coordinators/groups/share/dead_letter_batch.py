@@ -1,11 +1,11 @@
-"""Dead letters as a batch of records, in Kafka's form (KIP-1191).
+"""Encodes a share group's failed records as a batch of dead letters, in Kafka's format (KIP-1191).
 
 A dead letter has headers that say which record failed, where and why. With `copies` it also has the
 record's key, value and headers. The dead-letter topic's `max.message.bytes` only limits how many
 dead letters share a batch: the record was accepted, and its dead letter may soon be the only copy.
 
-A dead letter that its topic refuses would stop the group. So a dead letter gets a key where it
-needs one, and a header that the topic refuses gets another name. A replay undoes both.
+A dead letter that its topic refuses would block the group. So a dead letter gets a key if the topic
+requires one, and a header that the topic refuses is renamed. A replay undoes both.
 """
 
 from __future__ import annotations
@@ -34,16 +34,19 @@ from raftlog.errors import WouldBlock
 from raftlog.types import Buffer
 
 BATCH_BYTES = 64 * 1024
-"""That takes about 10 ms. A batch has more if its only dead letter is larger."""
+"""A batch of dead letters has at most this size, which takes about 10 ms to build. Only a single
+dead letter may be larger."""
 DEAD_LETTER_BYTES_MAX = BATCH_BYTES_MAX + 128 * 1024
-"""The largest record fits with the dead letter's headers, and brokers can still replicate the
-batch."""
+"""This limit fits the largest possible record plus a dead letter's headers, and still lets brokers
+replicate the batch."""
 RECORDS_MAX = 100_000
-"""In a batch of the source; the records of a larger one are not copied."""
+"""If the source batch has more records than this, it is not decoded, and its dead letters have no
+copy of their records."""
 HEADERS_MAX = 5_000
-"""In a batch, besides those of its first dead letter; a record with more is not copied."""
+"""A batch of dead letters copies at most this many headers. A record that alone has more is not
+copied."""
 _ANY_BYTES = "surrogateescape"
-"""Names of headers are copied also if they are not UTF-8."""
+"""This error handler lets header names be copied unchanged even if they are not valid UTF-8."""
 _REJECTED = f"{REJECTED}."
 _EXHAUSTED = f"{EXHAUSTED}."
 _TOO_LARGE = f" {NOT_COPIED}: it is too large for this topic."
@@ -52,30 +55,31 @@ _UNREADABLE = f" {NOT_COPIED}: it cannot be decoded."
 
 
 class Demands(NamedTuple):
-    """What the dead-letter topic accepts."""
+    """These are the dead-letter topic's requirements for the batches written to it."""
 
     bytes_max: int
-    """It limits a batch of several dead letters."""
+    """A batch of several dead letters must not exceed this size. A single dead letter may."""
     needs_keys: bool = False
     refuses_header: Callable[[str, bytes | None], bool] | None = None
     dead_letter_bytes_max: int = DEAD_LETTER_BYTES_MAX
 
 
 class DeadLetters(NamedTuple):
-    """A batch of dead letters."""
+    """This is one encoded batch of dead letters, ready to be appended to the dead-letter topic."""
 
     batch: Buffer
-    """Empty if none of the records exists any more."""
+    """The batch is empty if none of the failed records is in the log any more."""
     records: int
     end: int
-    """All failed records before this offset are in the batch."""
+    """All failed records before this source offset are in the batch, unless the log has lost
+    them."""
 
 
 class _Source(NamedTuple):
     failed: FailedRecords
     record: Record
     fault: str = ""
-    """Why the content is missing."""
+    """This explains why the record's content could not be copied. It is empty if it could."""
 
 
 class _NotInMemory(NamedTuple):
@@ -92,8 +96,11 @@ def build_dead_letters(
     demands: Demands,
     now_ms: int,
 ) -> DeadLetters:
-    """Dead letters for the first of these records, as many as fit. Raises KafkaError if the log
-    cannot be read, and WouldBlock for the first record."""
+    """Build one batch with the dead letters of as many `failed` records as fit, beginning with the
+    first.
+
+    Raise KafkaError if the log cannot be read, and WouldBlock if the first record is not in memory.
+    """
     encoder, bytes_max = _Encoder(group_id, replica, demands, copies=copies), demands.bytes_max
     data, count, end, headers = bytearray(), 0, failed[-1].last + 1, 0
     for source in _sources(replica, failed):
@@ -124,7 +131,8 @@ def _batch(records: Buffer, count: int, now_ms: int) -> Buffer:
 
 
 class _Encoder:
-    """Only the offset differs between the headers of neighbours: the others are encoded once."""
+    """This encodes dead letters for one partition. Consecutive ones usually differ only in the
+    offset header, so the other headers are cached."""
 
     def __init__(self, group_id: str, replica: Replica, demands: Demands, *, copies: bool) -> None:
         self._demands = demands
@@ -137,7 +145,7 @@ class _Encoder:
         self._reason = b""
 
     def encode(self, number: int, source: _Source) -> bytes:
-        """The dead letter as record `number` of its batch."""
+        """Encode the dead letter of one failed record, as record `number` of its batch."""
         failed, record, fault = source
         if self._last != (*failed[2:], fault):
             self._last = *failed[2:], fault
@@ -197,7 +205,8 @@ _NAMES = frozenset(
 
 
 def _sources(replica: Replica, failed: Iterable[FailedRecords]) -> Iterator[_Source | _NotInMemory]:
-    """The failed records in order, without those that were deleted. Each batch is read once."""
+    """Read the failed records from the log in order, each batch once. Records that were deleted are
+    skipped."""
     left, at = deque(failed), replica.log_start_offset
     while left:
         at = max(at, left[0].first)
@@ -234,7 +243,8 @@ def _of_batch(header: BatchHeader, batch: Buffer, failed: list[FailedRecords]) -
 
 
 def _decoded(header: BatchHeader, batch: Buffer, failed: list[FailedRecords]) -> Iterator[_Source]:
-    """Only the failed records are decoded. Raises KafkaError or IndexError."""
+    """Yield the failed records of one batch, without decoding the others. Raise KafkaError or
+    IndexError if the batch is malformed or too large."""
     if header.records_count > RECORDS_MAX:
         raise KafkaError(ErrorCode.MESSAGE_TOO_LARGE, f"{header.records_count} records")
     data = bytes(decompress(header.codec, memoryview(batch)[HEADER_BYTES : header.size]))
@@ -263,7 +273,7 @@ def _decoded(header: BatchHeader, batch: Buffer, failed: list[FailedRecords]) ->
 
 
 def _headers_count(data: bytes, at: int) -> int:
-    """Of the record whose key is at this position."""
+    """Return the number of headers of the record whose key begins at position `at`."""
     for _ in ("key", "value"):
         size, at = read_varint(data, at)
         at += max(0, size)

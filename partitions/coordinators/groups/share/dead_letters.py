@@ -1,12 +1,16 @@
-"""Writes the dead letters of share groups (KIP-1191).
+"""Writes the failed records of share groups to their dead-letter topics (KIP-1191).
 
-When records have failed, the group's state says so first: they are ARCHIVING, and not delivered
-again. Then their dead letters are written to the group's dead-letter topic, and when these are
-durable, the records are archived. The next leader continues with those that are still ARCHIVING, so
-a dead letter may be written twice, but none is missing.
+Each step begins only when the previous one is durable:
 
-A write that fails is repeated, with growing pauses, until it succeeds. The group's window does not
-move on meanwhile, which limits the number of such records.
+1. The group's state marks the records as ARCHIVING, so they are never delivered again.
+2. Their dead letters are written to the group's dead-letter topic.
+3. The state marks the records as ARCHIVED.
+
+The next leader continues with the records that are still ARCHIVING. So a dead letter may be written
+twice, but none is lost.
+
+A write that fails is retried with backoff until it succeeds. Meanwhile the records count against
+the group's limit of records in flight, which bounds their number.
 """
 
 from __future__ import annotations
@@ -32,18 +36,20 @@ from raftlog.time_slices import TimeSlices
 log = get_logger()
 
 WRITES_MAX = 16
-"""Batches that are written at the same time."""
+"""A broker writes at most this many batches of dead letters at the same time."""
 AGAIN_US = 250_000
-"""The first pause after a failure; it doubles with each."""
+"""A failed write of dead letters is first retried after this pause, which doubles with each
+failure."""
 AGAIN_MAX_US = 8_000_000
 PATIENCE_US = 5_000_000
-"""Failures are logged when they last longer: a new leader is found sooner."""
+"""Failures are logged only when they last longer than this, so that an ordinary leader election is
+not reported."""
 REPEAT_US = 60_000_000
-"""Interval between two log lines about a group whose dead letters cannot be written."""
+"""Two log lines about a group whose dead letters cannot be written are at least this far apart."""
 
 
 class DeadLetterDestination(NamedTuple):
-    """A partition of a dead-letter topic."""
+    """This is the partition of a dead-letter topic to write to, with the topic's requirements."""
 
     topic: Topic
     partition: int
@@ -54,19 +60,20 @@ OnWritten = Callable[[KafkaError | None], None]
 
 
 class DeadLetterTopics(Protocol):
-    """Access to the topics, on whichever brokers they are."""
+    """This gives access to dead-letter topics, whichever brokers lead their partitions."""
 
     def find(self, topic: str, source: Replica) -> DeadLetterDestination:
-        """Where the dead letters of a partition go. Raises KafkaError if they cannot be written,
-        with a reason that tells an operator what to do."""
+        """Choose the partition of `topic` that gets the dead letters of `source`. If they cannot be
+        written, raise KafkaError with a reason that tells an operator what to do."""
 
     def write(self, destination: DeadLetterDestination, batch: bytes, done: OnWritten) -> None:
-        """Write a batch; `done` is called once, at once or within a bounded time, when it is
-        durable, or with the error."""
+        """Append a batch, and call `done` once within a bounded time: with None when the batch is
+        durable, or with the error. The call may be immediate."""
 
 
 class _Trouble:
-    """Dead letters of a group that cannot be written."""
+    """This tracks a group whose dead letters currently cannot be written, and when that was last
+    logged."""
 
     def __init__(self, since_us: int) -> None:
         self.since_us = since_us
@@ -75,7 +82,8 @@ class _Trouble:
         self.partitions: set[LedSharePartition] = set()
 
     def is_news(self, reason: str | None, now_us: int) -> bool:
-        """Is it time to log this reason?"""
+        """Return whether to log this failure now, and remember it if so. A reason is not logged
+        twice in a row."""
         if now_us < self.since_us + PATIENCE_US:
             return False
         if self.logged_us is not None and (
@@ -87,7 +95,8 @@ class _Trouble:
 
 
 class DeadLetterWriter:
-    """One per broker."""
+    """This writes the dead letters of all share partitions that one broker leads, and retries until
+    they are durable."""
 
     def __init__(
         self, reactor: Reactor, rules: Callable[[str], GroupRules], topics: DeadLetterTopics
@@ -96,26 +105,28 @@ class DeadLetterWriter:
         self._rules = rules
         self._topics = topics
         self._busy: set[LedSharePartition] = set()
-        """These partitions have a task."""
+        """A task is writing or retrying the dead letters of these share partitions."""
         self._waiting: deque[tuple[LedSharePartition, Callable[[None], None]]] = deque()
         self._writing: set[LedSharePartition] = set()
         self._goes_on = False
         self._slices = TimeSlices(reactor)
         self._troubles: dict[str, _Trouble] = {}
-        """By group."""
+        """This has the groups whose dead letters currently cannot be written, by group id."""
         self.written = 0
-        """Dead letters, since the broker's start."""
+        """This counts the dead letters written since the broker started."""
         self.failures = 0
-        """Batches that could not be written."""
+        """This counts the failed attempts to write a batch of dead letters."""
 
     @property
     def stuck_s(self) -> float:
-        """For how long the dead letters of some group have failed to be written."""
+        """Return the longest time for which any group's dead letters have been failing, or 0 if
+        none are."""
         now_us = self._reactor.now_us()
         return max([now_us - each.since_us for each in self._troubles.values()], default=0) / 1e6
 
     def write(self, led: LedSharePartition) -> None:
-        """Write the dead letters of `led.failed`, unless that is under way or fails."""
+        """Start a task that writes the dead letters of `led.failed`, unless one is already writing
+        or retrying them."""
         if led not in self._busy:
             self._busy.add(led)
             Task(
@@ -142,7 +153,8 @@ class DeadLetterWriter:
                 led.check()  # Without members, the group may have been deleted: this closes `led`.
 
     async def _write_batch(self, led: LedSharePartition) -> None:
-        """If dead letters are left, `write` is called again when the archived state is durable."""
+        """Write one batch of dead letters, then archive their records. If more are left, `write` is
+        called again once the archived state is durable."""
         led.skip_deleted()
         failed, rules = led.failed, self._rules(led.key.group_id)
         if not failed:
@@ -209,7 +221,8 @@ class DeadLetterWriter:
             )
 
     def _solved(self, led: LedSharePartition) -> None:
-        """The partition's dead letters are written, or another broker's business."""
+        """Stop counting the share partition as failing: its dead letters are written, or this
+        broker no longer handles them."""
         trouble = self._troubles.get(led.key.group_id)
         if trouble is None:
             return

@@ -1,4 +1,4 @@
-"""One share group: its members and their partitions."""
+"""The membership of one share group, and the assignor that gives its members their partitions."""
 
 from __future__ import annotations
 
@@ -27,8 +27,12 @@ from raftlog.only_reads import only_reads
 
 
 def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> Assignments:
-    """Kafka's assignor `simple`: as if there were so many copies of each partition that every
-    member gets one."""
+    """Assign partitions like Kafka's share assignor `simple`, so that every member gets at least
+    one.
+
+    With more members than partitions, the uniform assignor runs on virtual copies of each
+    partition. For example, 5 members on 2 partitions make 3 copies of each.
+    """
     copies: dict[bytes, int] = {}
     for subscribers, topics in by_subscribers(members).items():
         partitions = max(1, sum([sizes[topic] for topic in topics]))
@@ -36,7 +40,8 @@ def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> 
     used = Counter[TopicIdPartition]()
 
     def with_copies(assigned: Assignment) -> Assignment:
-        """Copy 2 of partition 1 of 5 is 11."""
+        """Map a member's partitions to unused virtual copies. In a topic with 5 partitions, copy 2
+        of partition 1 has the number 2 * 5 + 1 = 11."""
         found = []
         for topic, partition in assigned:
             size, copy = sizes.get(topic, 0), used[topic, partition]
@@ -56,21 +61,23 @@ def assign_simple(members: Sequence[Subscriber], sizes: Mapping[bytes, int]) -> 
 
 
 class ShareGroup(SubscriberGroup):
-    """Its members share partitions."""
+    """This is the state machine of a share group's membership. Several members may be assigned the
+    same partition."""
 
     layout = LAYOUT
     assignors: ClassVar[Mapping[str, Assignor]] = {"simple": assign_simple}
 
     def is_full(self, request: MemberHeartbeat) -> bool:
-        """Its topics are all that a member says."""
+        """Return whether the heartbeat has the subscribed topics, which are all that a share
+        group's member reports."""
         return request.topics is not None
 
     def claims(self, member: AssignedMember[Subscription], partitions: Assignment) -> Assignment:
-        """Others may read these partitions, too."""
+        """Claim nothing, because other members of a share group may read the same partitions."""
         return NOTHING
 
     @property
     @only_reads
     def state(self) -> str:
-        """Kafka has only these two."""
+        """Return Stable or Empty, the only states that Kafka shows for a live share group."""
         return "Stable" if self.members else "Empty"

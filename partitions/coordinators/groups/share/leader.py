@@ -1,12 +1,15 @@
-"""The share groups of a partition, at its leader.
+"""Serves share groups at a partition's leader: delivers records, and makes acknowledgements
+durable.
 
-The leader reads a group's state from its coordinator when the first member comes. Deliveries need
-no write. The end of one does: an acknowledgement is answered when the new state is durable there.
-There is one write at a time, which has all changes until then, so their order is that of the
-requests. When the leadership ends, everything is dropped, and the next leader reads the state.
+The leader reads a group's state from its share coordinator when the first member fetches. Acquiring
+records needs no write. Ending a delivery does: an acknowledgement is answered when the new state is
+durable at the coordinator. One write is in flight at a time, and has all changes until then, so
+they are stored in the order of the requests. When the leadership ends, everything is dropped, and
+the next leader reads the state.
 
-Where a new group begins, and what becomes of a record that has failed, follows from settings and is
-stored for good. Both wait until the image here has every setting that was acknowledged before.
+Two decisions depend on the group's settings and cannot be undone: where a new group starts, and
+what becomes of a record that has failed. Both wait until this broker's metadata has every change of
+settings that was acknowledged before.
 """
 
 from __future__ import annotations
@@ -44,18 +47,21 @@ from raftlog.seams import Reactor
 from raftlog.thresholds import threshold
 
 AGAIN_US = 200_000
-"""Pause before the coordinator is asked again."""
+"""A call to a coordinator or to the controller that was not ready is retried after this pause."""
 PAUSED_US = 500_000
-"""A deadline that is noticed later means that the process was paused: requests are read first."""
+"""A timer that fires this late indicates that the process was paused. Waiting requests are then
+read before locks expire."""
 RANGES_MAX = 2_000_000
-"""Limit of ranges with a state of their own, over all groups: 200 bytes each. Above it, members get
-no new records."""
+"""All share groups on a broker may track this many ranges of offsets, at about 200 bytes each.
+Above that, members get only records that are already in flight."""
 READS_MAX = 10
-"""Reads for one delivery, if they find nothing but markers and aborted transactions."""
+"""One fetch reads the log at most this many times if it finds only transaction markers and aborted
+records."""
 WHOLE_RANGES_MAX = threshold(32, tiny=(0, 2))
-"""A window with more ranges is written as updates, until these are as large as it is."""
+"""A share partition with more ranges than this writes incremental updates instead of snapshots,
+until the updates add up to its own size."""
 UPDATES_MAX = threshold(1000, tiny=(1, 3))
-"""The most updates that follow one snapshot."""
+"""After this many incremental updates, the next write is a full snapshot."""
 NOT_READY = (
     ErrorCode.COORDINATOR_NOT_AVAILABLE,
     ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -66,26 +72,30 @@ _EXCLUDED = (
     ErrorCode.FENCED_STATE_EPOCH,
     ErrorCode.INVALID_REQUEST,
 )
-"""There is another leader, or an administrator has set or deleted the state."""
+"""These errors mean that this leader is fenced: a newer leader has read the state, or an
+administrator has reset or deleted it."""
 
 
 class GroupRules(NamedTuple):
-    """The settings of a share group."""
+    """These are the settings of one share group that a partition's leader applies."""
 
     limits: ShareLimits = ShareLimits()
     first_age_ms: float = 0
-    """share.auto.offset.reset: a new group begins with the first record that is not older. 0: with
-    the next one."""
+    """share.auto.offset.reset: a new group starts at the first record that is at most this old. 0
+    means `latest`, and infinity `earliest`."""
     read_committed: bool = False
-    """share.isolation.level."""
+    """share.isolation.level: if true, members get no records of open or aborted transactions."""
     dead_letter_topic: str = ""
-    """errors.deadletterqueue.topic.name."""
+    """errors.deadletterqueue.topic.name: failed records go to this topic. If it is empty, they are
+    just archived."""
     copies_records: bool = False
-    """errors.deadletterqueue.copy.record.enable."""
+    """errors.deadletterqueue.copy.record.enable: dead letters include the failed record's key,
+    value and headers."""
 
 
 class Delivery(NamedTuple):
-    """Batches, and which of their records the member has acquired."""
+    """This is a partition's result for one ShareFetch: whole batches, and the offsets in them that
+    the member has acquired."""
 
     records: bytes
     acquired: list[Acquired]
@@ -95,42 +105,50 @@ NOTHING = Delivery(b"", [])
 
 
 class LedSharePartition:
-    """One group in one partition, during one leadership."""
+    """This serves one share group in one partition for one leader epoch, and keeps its state
+    durable at the share coordinator."""
 
     def __init__(self, key: ShareKey, replica: Replica, leader: ShareLeader) -> None:
         self.key = key
         self.epoch = replica.leader_epoch
         self.closed: ErrorCode | None = None
-        """Why it is not used any more."""
+        """This is the error with which the share partition was closed, or None while it is in
+        use."""
         self.partition: SharePartition | None = None
-        """None until the state is there."""
+        """This is the window of records in flight. It is None until the state has been read from
+        the share coordinator."""
         self.replica = replica
         self._leader = leader
         self._reactor = leader.reactor
         self._snapshot = ShareSnapshot(DurableState(NO_OFFSET))
         self._watchers = ReplicaWatchers()
         self._waiting: list[Done] = []
-        """Acknowledgements that no write has yet."""
+        """These callbacks wait for changes that no write includes yet. They move to `_sent` when
+        the next write begins."""
         self._sent: list[Done] = []
         self._changed = self._writing = False
         self._updates_left = self._updated_ranges = 0
         self.failed: list[FailedRecords] = []
-        """Records whose dead letters are missing, as of the last write."""
+        """These records are durably marked as ARCHIVING, and still need their dead letters."""
         self._failed_sent: list[FailedRecords] = []
         self.rests = False
-        """Are there no members?"""
+        """This is true if the group has no members here, so that the share partition closes once
+        everything is written."""
         self._reader = ShareReader(replica)
         self._is_reading = False
-        """Does it wait for the disk? There is one such read at a time."""
+        """This is true while a read from the disk is in flight. There is at most one at a time."""
         self._read_failed: ReadFailed | None = None
-        """For the next member that would have to wait."""
+        """The last read from the disk failed so. The next fetch that would have to wait for the
+        disk gets the error."""
         self._deciding: dict[object, Done | None] = {}
-        """Ends of deliveries that wait for current settings."""
+        """These acknowledgements and timeouts have failed some records, and wait for up-to-date
+        settings before their state is written."""
 
     # --- the durable state
 
     def load(self) -> None:
-        """Read the state if the group exists, until its coordinators have answered."""
+        """Check that the group exists, then read its state from the share coordinator. Retry while
+        either coordinator is not ready."""
 
         def exists(error: ErrorCode) -> None:
             if error is not ErrorCode.NONE:
@@ -148,6 +166,8 @@ class LedSharePartition:
             else:
                 self._snapshot = value
                 start, batches = value.state
+                # A new group's start and the fate of failed records cannot be undone, so these two
+                # cases must wait for up-to-date settings. Others go on without the controller.
                 has_failed = any(each.state is RecordState.ARCHIVING for each in batches)
                 insists = start == NO_OFFSET or has_failed
                 self._with_current_rules(lambda: self._begin(value.state), insists=insists)
@@ -156,8 +176,11 @@ class LedSharePartition:
             self._leader.exists(self.key.group_id, exists)
 
     def _with_current_rules(self, then: Callable[[], None], *, insists: bool = True) -> None:
-        """Call `then` when the rules have all changes until now, unless this is closed before.
-        Without `insists` also if the controller cannot be reached."""
+        """Call `then` when this broker's metadata has every change of settings made until now,
+        unless the share partition is closed first.
+
+        If the controller cannot be reached, retry with `insists`, and otherwise call `then` anyway.
+        """
 
         def caught_up(sure: bool) -> None:
             if insists and not sure:
@@ -172,8 +195,8 @@ class LedSharePartition:
         ask()
 
     def _begin(self, state: DurableState) -> None:
-        """The start of a new group is written first: the next leader must not choose a later
-        one."""
+        """Open the window of records for deliveries. A new group's start offset is made durable
+        first, so that the next leader cannot choose a later one and skip records."""
         limits = self._leader.rules(self.key.group_id).limits
 
         def begin(error: ErrorCode = ErrorCode.NONE) -> None:
@@ -200,7 +223,8 @@ class LedSharePartition:
             begin()
 
     def _window(self, state: DurableState, limits: ShareLimits) -> SharePartition:
-        """The window that the last member has left, with its pauses, or else a new one."""
+        """Reuse the window that was kept when the last member left, with its backoff pauses, or
+        else build one from `state`."""
         now_us = self._reactor.now_us()
         kept = self._leader.resting.take(self.key, self.epoch, state)
         if kept is not None:
@@ -212,7 +236,7 @@ class LedSharePartition:
         return SharePartition(state, limits, traffic, now_us=now_us, chance=chance)
 
     def _follow_rules(self, partition: SharePartition) -> GroupRules:
-        """Give the window the group's present settings, and return them."""
+        """Apply the group's current settings to its window of records, and return them."""
         rules = self._leader.rules(self.key.group_id)
         if partition.adopt(rules.limits, self._reactor.now_us()):
             self._leader.touched(self)
@@ -220,7 +244,8 @@ class LedSharePartition:
         return rules
 
     def _find_start(self, found: Callable[[int], None]) -> None:
-        """Where a new group begins. A read that fails is repeated."""
+        """Call `found` with the offset at which a new group starts, according to
+        share.auto.offset.reset. A read from the disk that fails is retried."""
         age_ms, replica = self._leader.rules(self.key.group_id).first_age_ms, self.replica
         if age_ms in (0, inf):
             found(replica.log_start_offset if age_ms else replica.high_watermark)
@@ -243,7 +268,8 @@ class LedSharePartition:
         look()
 
     def _save(self, done: Done | None, state: DurableState | None = None) -> None:
-        """Write the state at the end of the pass, or after the write under way."""
+        """Schedule a write of the state, after the one in flight if there is one. `done` is called
+        when the state is durable, or the share partition closes."""
         if done is not None:
             self._waiting.append(done)
         self._changed = True
@@ -263,6 +289,8 @@ class LedSharePartition:
         if partition is not None:
             state = partition.take_changes()
             self._updated_ranges += len(state.batches)
+            # An update is worthwhile only if the window is larger than a small snapshot, than all
+            # updates since the last snapshot, and than twice this update.
             cheap_ranges = max(WHOLE_RANGES_MAX, self._updated_ranges, 2 * len(state.batches))
             if self._updates_left and len(partition) > cheap_ranges:
                 self._updates_left -= 1
@@ -296,23 +324,30 @@ class LedSharePartition:
                 self.rest()
 
     def _note_failed(self) -> None:
-        """A dead letter must not be written before the state says that its record is not delivered
-        again."""
+        """Start the dead letters of the records that the last durable write marked as ARCHIVING.
+
+        Before that write, a failover could still deliver the record again although it has a dead
+        letter.
+        """
         if self.partition is not None:
             self.failed = self.partition.still_failed(self._failed_sent)
         if self.failed:
             self._leader.write_dead_letters(self)
 
     def archive(self, failed: list[FailedRecords], end: int) -> None:
-        """The dead letters of these records are durable, as far as they are before `end`."""
+        """Archive the `failed` records before offset `end`, whose dead letters are durable now."""
         if self.partition is not None:
             self.partition.archive(failed, end)
             self._save(None)
             self._after()
 
     def skip_deleted(self) -> None:
-        """Move the window past what the log has lost. The number of offsets that were not done is
-        stored with the window's new start, so they are counted once, and never as done."""
+        """Move the group's start offset up to the log's, after retention or a trim has deleted
+        records.
+
+        The number of skipped offsets that were not done is stored together with the new start, so
+        they are counted once, and never as done.
+        """
         if self.partition is None:
             return
         if deleted := self.partition.trim(self.replica.log_start_offset):
@@ -322,11 +357,13 @@ class LedSharePartition:
             self._leader.touched(self)
 
     def check(self) -> None:
-        """Write the state again: if an administrator has changed or deleted it, this is closed."""
+        """Write the state again, to find out whether an administrator has reset or deleted it. If
+        so, the share partition closes."""
         self._save(None)
 
     def rest(self) -> None:
-        """Close this when everything is written, unless it is used again before."""
+        """Close the share partition once its state and dead letters are written, unless a member
+        uses it again first."""
         self.rests = True
         if not self._writing and not self.failed and not self._deciding:
             if self.partition is not None and self.closed is None:
@@ -334,7 +371,8 @@ class LedSharePartition:
             self._leader.drop(self, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def close(self, error: ErrorCode) -> None:
-        """Answer everything that waits; the outcome of its writes is unknown."""
+        """Fail all pending acknowledgements with `error`, and wake waiting fetches. Writes in
+        flight may or may not take effect."""
         self.closed = error
         waiting = [*self._sent, *self._waiting, *filter(None, self._deciding.values())]
         self._sent, self._waiting, self._deciding = [], [], {}
@@ -345,12 +383,13 @@ class LedSharePartition:
     # --- members
 
     def watch(self, callback: Callable[[], None]) -> Callable[[], None]:
-        """Run `callback` once when records may have become available, or this is closed. Returns a
-        function that cancels it."""
+        """Call `callback` once when records may have become available, or the share partition
+        closes. Return a function that cancels the callback."""
         return self._watchers.add(callback)
 
     def deliver(self, member: str, wanted: ShareDemand) -> Delivery:
-        """Available records for the member, if there are any."""
+        """Acquire available records for the member, and return them. The result is empty if there
+        are none, or the state is still loading."""
         partition = self.partition
         if partition is None:
             return NOTHING
@@ -368,6 +407,8 @@ class LedSharePartition:
         self.skip_deleted()
         end = replica.last_stable_offset if rules.read_committed else replica.high_watermark
         if self._leader.is_full:
+            # Too many ranges are tracked. Deliver only records already in the window, since
+            # finishing them frees memory.
             end = min(end, partition.end)  # Only finishing these makes space.
         for attempt in range(READS_MAX):
             offset = partition.next_offset(wanted.if_isolated)
@@ -396,7 +437,8 @@ class LedSharePartition:
         return NOTHING
 
     def _wait(self, blocked: WouldBlock) -> None:
-        """Members ask again when the records are in memory. Raises KafkaError after a failure."""
+        """Start the read from the disk, which wakes waiting fetches when it ends. Raise KafkaError
+        if the previous read has failed."""
         failure, self._read_failed = self._read_failed, None
         if failure is not None:
             raise read_error(failure)
@@ -411,7 +453,8 @@ class LedSharePartition:
     def acknowledge(
         self, member: str, acknowledgements: Iterable[Acknowledgement], done: Done
     ) -> None:
-        """Call `done` when the new state is durable. Raises KafkaError if nothing was done."""
+        """Apply a member's acknowledgements, and call `done` when the new state is durable. If
+        KafkaError is raised, none was applied."""
         if self.partition is None:
             raise KafkaError(
                 ErrorCode.INVALID_RECORD_STATE, "the member has no locks: the leader is new"
@@ -425,7 +468,7 @@ class LedSharePartition:
         self._after()
 
     def release(self, member: str) -> None:
-        """The member has left: others get its records."""
+        """Release all records of a member that has left, so that other members can acquire them."""
         if self.partition is not None:
             self._follow_rules(self.partition)
             if self.partition.release(member, self._reactor.now_us()):
@@ -433,7 +476,7 @@ class LedSharePartition:
                 self._after()
 
     def expire(self, now_us: int) -> None:
-        """End the locks and pauses whose time is over."""
+        """End the acquisition locks and backoff pauses that have expired by `now_us`."""
         if self.partition is not None:
             self._follow_rules(self.partition)
             has_due = self.partition.end_pauses(now_us)
@@ -446,7 +489,11 @@ class LedSharePartition:
                 self._leader.touched(self)
 
     def _ended(self, partition: SharePartition, done: Done | None) -> None:
-        """Write the ends of deliveries. If records have failed, these wait; later ones need not."""
+        """Make the outcome of ended deliveries durable, then call `done`.
+
+        If records were rejected or have used up their deliveries, this write first waits for
+        up-to-date settings. Later acknowledgements do not wait behind it.
+        """
         undecided, ticket = partition.take_undecided(), object()
 
         def decide() -> None:
@@ -467,7 +514,8 @@ class LedSharePartition:
 
 
 class ShareLeader:
-    """The share groups of all partitions that this broker leads."""
+    """This keeps the share partitions of all share groups, for the partitions that this broker
+    leads."""
 
     def __init__(
         self,
@@ -478,7 +526,8 @@ class ShareLeader:
         catch_up: CatchUp,
         write_dead_letters: Callable[[LedSharePartition], None],
     ) -> None:
-        """`exists`: see `ShareGroupExistence.ask`; `rules` of a group, by its id."""
+        """`exists` is `ShareGroupExistence.ask`, and `rules` returns a group's settings by its
+        id."""
         self.reactor = reactor
         self.exists = exists
         self.states = states
@@ -488,12 +537,13 @@ class ShareLeader:
         self.traffic = GroupTraffic()
         self.resting = RestingWindows()
         self._doubted: set[str] = set()
-        """The groups for which `forget_deleted_groups` awaits an answer."""
+        """`forget_deleted_groups` is waiting for the coordinators to say whether these groups still
+        exist."""
         self.ranges = 0
         self._ranges_of: dict[LedSharePartition, int] = {}
         self._of_group: dict[str, dict[LedSharePartition, None]] = {}
         self._led: dict[tuple[bytes, int], dict[str, LedSharePartition]] = {}
-        """By topic id and partition, then by group."""
+        """This has the open share partitions by (topic id, partition), and then by group id."""
         self._timers = Deadlines[LedSharePartition](reactor, self._look, PAUSED_US)
 
     @only_reads
@@ -506,21 +556,23 @@ class ShareLeader:
 
     @property
     def is_full(self) -> bool:
-        """Do the windows of all groups take so much memory that none may grow?"""
+        """Return whether all groups together track so many ranges of offsets that no window of
+        records may grow."""
         return self.ranges > RANGES_MAX
 
     @property
     def failed(self) -> int:
-        """Records whose dead letters are missing."""
+        """Return the number of failed records on this broker that still need their dead letters."""
         return sum([each.last + 1 - each.first for led in self for each in led.failed])
 
     @only_reads
     def find(self, key: ShareKey) -> LedSharePartition | None:
-        """The group's state, if it has members here."""
+        """Return the open share partition for this group and partition, or None."""
         return self._led.get((key.topic_id, key.partition), {}).get(key.group_id)
 
     def obtain(self, group_id: str, replica: Replica) -> LedSharePartition:
-        """The group's state, which may have to be read first."""
+        """Return the group's share partition for the replica's current leader epoch. If there is
+        none, create it and start loading its state."""
         key = ShareKey(group_id, replica.topic_id, replica.partition)
         led = self.find(key)
         if led is None or led.epoch != replica.leader_epoch:
@@ -534,12 +586,17 @@ class ShareLeader:
         return led
 
     def resume(self, group_id: str, replica: Replica) -> None:
-        """Write the dead letters that a former leader has left, also if there are no members."""
+        """Open the share partition even without members, to write the dead letters that a previous
+        leader has left unwritten."""
         if self.find(ShareKey(group_id, replica.topic_id, replica.partition)) is None:
             self.obtain(group_id, replica).rests = True
 
     def drop(self, led: LedSharePartition, error: ErrorCode) -> None:
-        """Forget a state, and answer with `error`; the next request reads it again."""
+        """Close a share partition, and fail its pending requests with `error`. The next request
+        loads its state again.
+
+        Fencing errors reach clients as NOT_LEADER_OR_FOLLOWER, so that they retry.
+        """
         partition = led.key.topic_id, led.key.partition
         groups = self._led.get(partition, {})
         if groups.get(led.key.group_id) is led:
@@ -555,8 +612,8 @@ class ShareLeader:
         led.close(ErrorCode.NOT_LEADER_OR_FOLLOWER if error in _EXCLUDED else error)
 
     def rest(self, group_id: str) -> None:
-        """The group has no members here: forget its states when they are written. An administrator
-        may change them meanwhile."""
+        """Close the share partitions of a group that has no members here, once their state is
+        written. An administrator may then change that state."""
         for led in list(self._of_group.get(group_id, ())):
             led.rest()
 
@@ -573,7 +630,8 @@ class ShareLeader:
             self.traffic.forget(group_id)
 
     def leadership(self, replica: Replica) -> None:
-        """A replica's leadership was confirmed here, or lost."""
+        """Close the share partitions of earlier leader epochs, after this replica has gained or
+        lost the leadership."""
         self.resting.forget(replica.topic_id, replica.partition)
         groups = self._led.get((replica.topic_id, replica.partition), {})
         for led in list(groups.values()):
@@ -581,7 +639,8 @@ class ShareLeader:
                 self.drop(led, ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
     def touched(self, led: LedSharePartition) -> None:
-        """The locks or pauses have changed."""
+        """Update a share partition's timer and the broker's count of ranges, after its locks or
+        pauses have changed."""
         if led.partition is not None and led.closed is None:
             self._timers.set(led, led.partition.deadline)
             self.ranges += len(led.partition) - self._ranges_of.get(led, 0)

@@ -1,7 +1,7 @@
 """Reads a partition for a share group, and finds out which of the offsets have a record.
 
-A batch's header says so, unless compaction has removed some of its records: only such a batch is
-decoded. Members are never given an offset without a record: not all clients acknowledge those.
+A batch's header shows that, unless compaction has removed some of its records: only such a batch is
+decoded. Members are not given offsets without a record, because not all clients acknowledge those.
 """
 
 from __future__ import annotations
@@ -18,42 +18,47 @@ from partitions.records.record import invalid, read_varint
 from partitions.replicas.interface import Replica
 
 RECORDS_MAX = 100_000
-"""In a batch that is decoded, as in one that a compacted topic accepts. Members get all offsets of
-a larger one, and have to acknowledge its gaps."""
+"""A batch with more records is not decoded; compacted topics have the same limit. Members get all
+offsets of such a batch, and must acknowledge its gaps."""
 DECODED_BYTES = 1024 * 1024
-"""A read decodes no further batch after so much: it runs on the event loop."""
+"""One read stops decoding batches after this many bytes, because it runs on the event loop."""
 
 Batch = tuple[BatchHeader, memoryview, bool]
-"""See `with_visibility`."""
+"""This is a batch's header, its bytes, and whether consumers may see it (see `with_visibility`)."""
 
 
 class ShareDemand(NamedTuple):
-    """What a member asks for."""
+    """These are the limits of what a member's ShareFetch may acquire from one partition."""
 
     max_bytes: int
     records: int
     exactly: bool = False
-    """Never more than `records`, even if a batch is longer."""
+    """If true, the member gets no more than `records`, even if that splits a batch."""
     at_least_one: bool = True
     """The first batch may be larger than `max_bytes`."""
     if_isolated: IfIsolated = IfIsolated.STOP
 
 
 class ShareReader:
-    """Reads for one group in one partition."""
+    """This reads the log of one partition for one share group."""
 
     def __init__(self, replica: Replica) -> None:
         self._replica = replica
         self._record_bytes = 1000
-        """The size of a record, as of the last read."""
+        """This is the average size of a record in the last read, from which the size of the next
+        read is estimated."""
         self._decoded: BatchHeader | None = None
         self._offsets: Sequence[int] = ()
-        """Of the records in the batch that was decoded last: it may take many deliveries."""
+        """These are the offsets of the records in the last decoded batch. They are cached because
+        one batch may serve many fetches."""
         self._decoded_bytes = 0
 
     def read(self, offset: int, end: int, wanted: ShareDemand, committed: bool) -> list[Batch]:
-        """About as much as the member wants: clients that want 500 records allow 50 MiB. Raises
-        WouldBlock."""
+        """Read batches from `offset`, about enough for the records that the member wants. Raise
+        WouldBlock if they are not in memory.
+
+        `max_bytes` alone would be far too much: clients that want 500 records allow 50 MiB.
+        """
         size = min(wanted.max_bytes, 2 * wanted.records * self._record_bytes)
         with self._replica.nowait():
             data = self._replica.read(offset, size, end, at_least_one=wanted.at_least_one)
@@ -67,8 +72,11 @@ class ShareReader:
     def locate(
         self, offset: int, batches: Sequence[Batch], wanted: ShareDemand, locks: int
     ) -> ShareRead:
-        """Where the records are from `offset` on. The result ends before the batches do if there is
-        more to decode than the member can get; `locks` is the size of the window."""
+        """Find which offsets in `batches` have a record for members, from `offset` on.
+
+        The result ends early if going on would decode more than the member can acquire. `locks` is
+        the group's limit of records in flight.
+        """
         spans: list[tuple[int, int]] = []
         gaps: list[tuple[int, int]] = []
         left, self._decoded_bytes = min(wanted.records, locks), 0
@@ -106,7 +114,8 @@ class ShareReader:
 
 
 def _record_offsets(head: BatchHeader, data: bytes) -> Iterator[int]:
-    """Decodes nothing else of the records. Raises KafkaError or IndexError."""
+    """Yield the offset of each record in a decompressed batch, without decoding the rest. Raise
+    KafkaError or IndexError if it is malformed."""
     at, before = 0, -1
     for _ in range(head.records_count):
         size, start = read_varint(data, at)
@@ -118,7 +127,8 @@ def _record_offsets(head: BatchHeader, data: bytes) -> Iterator[int]:
 
 
 def _gaps(first: int, last: int, offsets: Sequence[int]) -> Iterator[tuple[int, int]]:
-    """What is missing in `offsets`, from `first` to `last`."""
+    """Yield the ranges between `first` and `last`, inclusive, that are missing from the sorted
+    `offsets`."""
     for offset in (*offsets, last + 1):
         if first < offset:
             yield first, offset - 1
@@ -126,7 +136,8 @@ def _gaps(first: int, last: int, offsets: Sequence[int]) -> Iterator[tuple[int, 
 
 
 def with_records(batches: Sequence[Batch], acquired: Sequence[Acquired]) -> bytes:
-    """The batches from the first acquired record to the last."""
+    """Return the bytes of the batches from the one with the first acquired record to the one with
+    the last."""
     first, last = acquired[0].first, acquired[-1].last
     return b"".join(
         [

@@ -1,5 +1,5 @@
-"""Records of share groups in `__consumer_offsets`, in Kafka's schemas: like those of consumer
-groups, with fewer fields."""
+"""Encodes share groups' membership in `__consumer_offsets`, in Kafka's schemas. The records are
+those of consumer groups with fewer fields."""
 
 from __future__ import annotations
 
@@ -48,7 +48,8 @@ def decode_subscription(data: bytes) -> Subscription:
 
 
 def encode_position(value: AssignmentPosition, since: Since) -> bytes:
-    """Members of share groups commit no offsets, so `since` does not matter."""
+    """Encode a member's current assignment. `since` is ignored, because members of share groups
+    commit no offsets."""
     epoch, previous, state, assigned, _ = value
     record = schema.SharePositionValue(
         epoch=epoch, previous_epoch=previous, state=state, assigned=topics_of(assigned)

@@ -1,8 +1,9 @@
-"""The windows of share groups with pauses or isolated records, while these have no members.
+"""Keeps a share group's backoff pauses and isolation marks in memory while it has no members.
 
-Pauses are not stored. If a leader forgot them with the last member, they would begin again with
-each new one, and workers that connect for less than a pause would never get the record. Nor
-would a record that kills a group's only worker ever get its isolated delivery.
+Neither is part of the durable state, so the leader keeps the whole *window* (`SharePartition`).
+Otherwise the pauses would restart with each new member, and workers that connect for less than a
+pause would never get the record. Nor would a record that crashes a group's only worker ever get its
+isolated delivery.
 """
 
 from __future__ import annotations
@@ -15,9 +16,11 @@ from partitions.coordinators.groups.share.state_records import ShareKey
 from raftlog.only_reads import only_reads
 
 RESTING_MAX = 1000
-"""Windows that are kept. The oldest one gives way, and its pauses begin again."""
+"""A broker keeps at most this many share partitions without members. The oldest one is evicted, and
+its pauses restart."""
 RESTING_RANGES_MAX = 200_000
-"""The same limit for the ranges of all of them."""
+"""The kept share partitions may have this many ranges of offsets in total, before the oldest one is
+evicted."""
 
 
 class _Resting(NamedTuple):
@@ -26,7 +29,8 @@ class _Resting(NamedTuple):
 
 
 class RestingWindows:
-    """Those of one broker."""
+    """This is one broker's bounded cache of share partitions whose group has no members at the
+    moment."""
 
     def __init__(self) -> None:
         self._kept: dict[ShareKey, _Resting] = {}
@@ -37,11 +41,12 @@ class RestingWindows:
 
     @only_reads
     def find(self, key: ShareKey) -> SharePartition | None:
-        """The kept window, which stays here."""
+        """Return the cached share partition without removing it, or None."""
         return self._kept[key].window if key in self._kept else None
 
     def keep(self, key: ShareKey, epoch: int, window: SharePartition) -> None:
-        """Keep a window whose state is written, if a new one would be different."""
+        """Cache a share partition whose state is written, if it has backoff pauses or isolation
+        marks that loading it again would lose."""
         if not (window.limits.backoff.first_us and window.redelivered) and not window.has_isolated:
             return
         self._kept[key] = _Resting(epoch, window)
@@ -50,13 +55,14 @@ class RestingWindows:
             ranges -= len(self._kept.pop(next(iter(self._kept))).window)
 
     def take(self, key: ShareKey, epoch: int, state: DurableState) -> SharePartition | None:
-        """The kept window, unless another leader or an administrator may have changed the state."""
+        """Remove and return the cached share partition. Return None if there is none, or if another
+        leader or an administrator may have changed its durable state."""
         kept = self._kept.pop(key, None)
         if kept is None or kept.epoch != epoch or kept.window.durable() != state:
             return None
         return kept.window
 
     def forget(self, topic_id: bytes, partition: int) -> None:
-        """The leadership of this partition has changed."""
+        """Drop all groups' cached state for a partition whose leadership has changed."""
         for key in [x for x in self._kept if x.partition == partition and x.topic_id == topic_id]:
             del self._kept[key]

@@ -1,29 +1,35 @@
-"""The records of one partition that a share group works on: a state machine.
+"""The state machine of the records that one share group has in flight in one partition.
 
-They are a window of the log: everything before `start` is done, everything from `end` on was never
-read for the group. A record in between is available, acquired by a member until its lock ends, or
-done, which is called archived. The window moves on when the records at its start are done.
+These records form a *window* of the log: everything before `start` is done, and everything from
+`end` on was never read for the group. A record in between is available, acquired by a member until
+its lock expires, or done, which is called archived. The window advances when the records at its
+start are done.
 
-    available -> acquired -------------------v
-        ^-----------'------> archiving -> archived
+    state      event                                     next state
+    available  a member fetches the record               acquired
+    acquired   accepted                                  archived
+    acquired   released or lost, with deliveries left    available
+    acquired   rejected, or the last delivery failed     undecided
+    undecided  the limit of deliveries has been raised   available (unless rejected)
+    undecided  the group has no dead-letter topic        archived
+    undecided  the group has a dead-letter topic         archiving
+    archiving  the dead letter is durable                archived
 
-What becomes of a record that was rejected, or has had its last delivery, depends on the group's
-settings, and cannot be undone. So it stays locked, by nobody, until `decide` is called with limits
-that are known to be current. Then it is archiving until its dead letter is written; without dead
-letters, it is archived at once.
+*Undecided* is represented as acquired by nobody. What becomes of such a record depends on the
+group's settings, and cannot be undone. So it waits until `decide` is called with limits that are
+known to be current.
 
 With a backoff, a record whose delivery has failed pauses before it is delivered again. A pause is
-not part of the durable state: the next leader begins it again for every record that has failed. Nor
-is the mark of a record whose last delivery needs `isolation`.
+not part of the durable state: the next leader restarts it for every record that has failed. The
+mark of a record whose last delivery needs `isolation` is not durable either. Nor is a lock: the
+next leader finds the record available, with the number of deliveries that have ended.
 
 Offsets without a record (compacted, markers, aborted transactions) are archived when they are read.
-What is archived takes no space in the window, so any number of records can pass a slow one.
-Archived neighbours are one range, so there are at most twice as many ranges as records that take
-space.
+Archived records do not count against the window's limit, so any number of records can overtake a
+slow one.
 
 Neighbours with the same state are one range, so the cost depends on the number of batches, not of
-records. A lock is not part of the durable state: the next leader finds the record available, with
-the number of deliveries that have ended.
+records. There are at most about twice as many ranges as records that count against the limit.
 """
 
 from __future__ import annotations
@@ -43,36 +49,39 @@ from raftlog.only_reads import only_reads
 
 
 class RecordState(IntEnum):
-    """Kafka's numbers."""
+    """These are the delivery states of a record in a share group, with the numbers that Kafka
+    stores."""
 
     AVAILABLE = 0
     ACQUIRED = 1
     ACKNOWLEDGED = 2
-    """Earlier releases have stored accepted records so. They are loaded as ARCHIVED."""
+    """Earlier releases stored accepted records in this state. They are loaded as ARCHIVED."""
     ARCHIVING = 3
     ARCHIVED = 4
 
     @property
     def is_done(self) -> bool:
-        """Is the record never delivered again?"""
+        """Return whether the group has finished with the record, including any dead letter."""
         return self in (RecordState.ACKNOWLEDGED, RecordState.ARCHIVED)
 
 
 class AcknowledgeType(IntEnum):
-    """Kafka's numbers."""
+    """These are the ways in which a member can acknowledge a record, with Kafka's numbers."""
 
     GAP = 0
-    """There is no such record: compaction has removed it."""
+    """The member found no record at this offset, because compaction has removed it."""
     ACCEPT = 1
     RELEASE = 2
     REJECT = 3
     RENEW = 4
     UNUSED = 113
-    """Not Kafka's: as RELEASE, but the delivery does not count. The member could not begin."""
+    """This is our extension for a record that the member never began to process. It acts like
+    RELEASE, but the delivery does not count."""
 
 
 class IfIsolated(Enum):
-    """What a delivery does when it comes to a record that has to be delivered alone."""
+    """This says what a fetch does at a record that must be delivered alone: take it, stop before
+    it, or skip it."""
 
     TAKE = auto()
     STOP = auto()
@@ -80,21 +89,24 @@ class IfIsolated(Enum):
 
 
 class ShareLimits(NamedTuple):
-    """The group's settings; names and defaults are Kafka's."""
+    """These are a share group's settings for deliveries. The defaults are Kafka's."""
 
     record_locks: int = 2000
-    """share.partition.max.record.locks: the most records in flight, which are not done."""
+    """share.partition.max.record.locks: at most this many records of a partition may be in flight,
+    which means read but not done."""
     deliveries: int = 5
-    """share.delivery.count.limit."""
+    """share.delivery.count.limit: a record has failed for good after this many deliveries."""
     lock_us: int = 30_000_000
-    """share.record.lock.duration.ms."""
+    """share.record.lock.duration.ms: a member must acknowledge or renew a record within this
+    time."""
     dead_letters: bool = False
-    """Has the group a topic for records that failed?"""
+    """This is true if the group has a dead-letter topic for records that fail."""
     backoff: RedeliveryBackoff = RedeliveryBackoff()
 
 
 class StateBatch(NamedTuple):
-    """Records with the same durable state."""
+    """This is a range of offsets, `last` included, with the same durable state and delivery
+    count."""
 
     first: int
     last: int
@@ -103,14 +115,18 @@ class StateBatch(NamedTuple):
 
 
 class DurableState(NamedTuple):
-    """What the next leader needs. Records from `start` on without a batch were never delivered."""
+    """This is the part of a share partition that survives a change of leader. Offsets before
+    `start` are done, and later ones in no batch have no counted delivery."""
 
     start: int
     batches: tuple[StateBatch, ...] = ()
 
     def updated(self, changes: DurableState) -> DurableState:
-        """Return the state after a result of `SharePartition.take_changes`."""
+        """Return this state with an incremental update from `SharePartition.take_changes` applied
+        to it."""
         batches = list(self.batches)
+        # Batches that are available and were never delivered are not stored. So overwriting all
+        # offsets before the new start with such a batch removes them.
         before_start = StateBatch(-1, changes.start - 1, RecordState.AVAILABLE, 0)
         for new in (before_start, *changes.batches):
             low = bisect_left(batches, new.first - 1, key=attrgetter("last"))
@@ -122,13 +138,14 @@ class DurableState(NamedTuple):
         return DurableState(changes.start, tuple(batches))
 
     def open_before(self, offset: int) -> int:
-        """Count the offsets before this one that are not done."""
+        """Count the offsets below `offset` that the group has not finished."""
         done = [each for each in self.batches if each.state.is_done and each.first < offset]
         return max(0, offset - self.start) - sum(min(x.last + 1, offset) - x.first for x in done)
 
 
 class Acknowledgement(NamedTuple):
-    """One type for all records, or one for each."""
+    """A member acknowledges the offsets from `first` to `last`, with either one type for all of
+    them or one type for each."""
 
     first: int
     last: int
@@ -136,20 +153,22 @@ class Acknowledgement(NamedTuple):
 
 
 class ShareRead(NamedTuple):
-    """What was read from the log."""
+    """This describes one read of the log, from `offset` up to but excluding `end`: which offsets
+    have records for members."""
 
     offset: int
     end: int
     batches: Sequence[tuple[int, int]]
-    """(first, last) of the batches with records for members, in order. The offsets between them
-    have none: control batches, aborted transactions, compacted records."""
+    """These are the (first, last) offsets of the batches with records for members, in order. The
+    offsets between them belong to control batches, aborted transactions or compacted records."""
     gaps: Sequence[tuple[int, int]] = ()
-    """(first, last) of the offsets in these batches that compaction has left without a record, in
+    """These are the (first, last) ranges inside `batches` whose records compaction has removed, in
     order."""
 
     @only_reads
     def missing(self) -> list[tuple[int, int]]:
-        """(first, last) of all offsets without a record for members, in order."""
+        """Return the (first, last) ranges of all offsets in this read that have no record for
+        members, in order."""
         starts = [self.offset, *[last + 1 for _, last in self.batches]]
         ends = [*[first for first, _ in self.batches], self.end]
         between = zip(starts, ends, strict=True)
@@ -157,22 +176,24 @@ class ShareRead(NamedTuple):
 
 
 class Acquired(NamedTuple):
-    """Records for a member."""
+    """This is a range of offsets, `last` included, that a member has acquired in a fetch."""
 
     first: int
     last: int
     deliveries: int
-    """The number of times that they were delivered, with this one."""
+    """This is the records' delivery count, including this delivery."""
 
 
 class FailedRecords(NamedTuple):
-    """Records whose dead letters are missing."""
+    """This is a range of failed records, `last` included, whose dead letters are not written
+    yet."""
 
     first: int
     last: int
     deliveries: int
     rejected: bool
-    """By a member. False: they failed too often, or the leader is new."""
+    """This is true if a member rejected the records. It is false if they used up their deliveries,
+    or if a new leader has loaded them and cannot know."""
 
 
 class _Range(NamedTuple):
@@ -181,24 +202,27 @@ class _Range(NamedTuple):
     state: RecordState
     deliveries: int = 0
     member: str = ""
-    """Empty if the records are acquired and wait for `decide`."""
+    """This member holds the records' lock. Acquired records without a member wait for `decide`."""
     until_us: int = 0
-    """The end of the lock; of available records, the end of their pause, or 0."""
+    """For acquired records, the lock expires at this time. For available records, the backoff pause
+    ends then; 0 means no pause."""
     rejected: bool = False
     isolated: bool = False
-    """This delivery or the next one is the only one of its member."""
+    """The records' current or next delivery must be the only one that its member holds."""
     renewed: bool = False
 
 
 _Part = tuple[int, int, Callable[[_Range], _Range]]
-"""(first, last) of some records, and what becomes of them."""
+"""This is a range of offsets (first, last), with the function that gives its records their new
+state."""
 _TYPES = frozenset(AcknowledgeType)
 _FIRST = attrgetter("first")
 _Records = TypeVar("_Records", _Range, StateBatch)
 
 
 class _Index:
-    """Finds the ranges of a window by their state, so that no request visits all of them."""
+    """This indexes a share partition's ranges by their state, so that no request visits all of
+    them."""
 
     def __init__(self) -> None:
         self.records = dict.fromkeys(RecordState, 0)
@@ -206,9 +230,10 @@ class _Index:
         self.locked: list[_Range] = []
         self.archiving: list[_Range] = []
         self.deadlines: list[tuple[int, _Range]] = []
-        """The ends of locks and pauses. All four lists are sorted."""
+        """This has the times at which locks and pauses expire, with their ranges. Like the three
+        lists above, it is sorted."""
         self.isolating: set[str] = set()
-        """The members with an isolated record. None has two."""
+        """These members hold a record that was delivered in isolation. No member holds two."""
 
     def add(self, each: _Range) -> None:
         self.records[each.state] += each.last + 1 - each.first
@@ -242,7 +267,8 @@ class _Index:
 
 
 class SharePartition:
-    """The window of one group in one partition."""
+    """This tracks the delivery state of the records that one share group has in flight in one
+    partition, which are called its window."""
 
     def __init__(
         self,
@@ -253,17 +279,17 @@ class SharePartition:
         now_us: int = 0,
         chance: Callable[[], float] = lambda: 0.0,
     ) -> None:
-        """`chance` gives a number from 0 to 1 for the jitter of each pause."""
+        """`chance` returns a random number from 0 to 1 for the jitter of each backoff pause."""
         self.limits = limits
         self._chance = chance
         self._traffic = traffic or ShareTraffic()
         self.start = self.end = durable.start
         self._log_start = 0
         self._ranges: list[_Range] = []
-        """Without gaps from `start` to `end`."""
+        """The sorted ranges cover all offsets from `start` up to `end`, without gaps."""
         self._index = _Index()
         self._unwritten: set[tuple[int, int]] = set()
-        """(first, last) of what has changed since `take_changes`."""
+        """These (first, last) ranges of offsets have changed since the last `take_changes`."""
         self._undecided: list[tuple[int, int]] = []
         if durable.batches:
             self._extend(durable.batches[-1].last + 1)
@@ -272,7 +298,8 @@ class SharePartition:
         self._advance()
 
     def _loaded(self, now_us: int, records: _Range) -> _Range:
-        """Nobody knows how much of a pause is over, so it begins again."""
+        """Convert a stored range to its state in memory. A backoff pause restarts, because its end
+        was not stored."""
         if records.state.is_done:
             return _archived(records)
         has_failed = records.state is RecordState.AVAILABLE and records.deliveries > 0
@@ -280,11 +307,13 @@ class SharePartition:
 
     @only_reads
     def __len__(self) -> int:
-        """The number of ranges: what its memory depends on."""
+        """Return the number of ranges, which determines how much memory the share partition
+        takes."""
         return len(self._ranges)
 
     def durable(self) -> DurableState:
-        """The state to write. A delivery under way does not count."""
+        """Return the whole state for a snapshot. Acquired records appear as available, without
+        their current delivery."""
         batches = filter(_is_stored, map(_durable, self._ranges))
         return DurableState(self.start, tuple(_merged(batches)))
 
@@ -301,28 +330,30 @@ class SharePartition:
 
     @property
     def done(self) -> int:
-        """Offsets in the window that are done, while an earlier one is not."""
+        """Return the number of offsets that are done, but behind an earlier offset that is not."""
         return self._index.records[RecordState.ARCHIVED]
 
     @property
     @only_reads
     def size(self) -> int:
-        """Records that take space in the window."""
+        """Return the number of records in flight, which count against
+        share.partition.max.record.locks."""
         return self.end - self.start - self._index.records[RecordState.ARCHIVED]
 
     @property
     def locked(self) -> int:
-        """Records that members have."""
+        """Return the number of records that are currently acquired."""
         return self._index.records[RecordState.ACQUIRED]
 
     @property
     def archiving(self) -> int:
-        """Records that wait for their dead letters."""
+        """Return the number of failed records that wait for their dead letters to be written."""
         return self._index.records[RecordState.ARCHIVING]
 
     @property
     def redelivered(self) -> int:
-        """Records that are not done after a delivery: locked again, or waiting for that."""
+        """Return the number of unfinished records that have had a failed delivery, whether or not
+        they are acquired again."""
         return self._count(
             lambda each: (
                 not each.state.is_done and each.deliveries > (each.state is RecordState.ACQUIRED)
@@ -330,15 +361,15 @@ class SharePartition:
         )
 
     def in_backoff(self, now_us: int) -> int:
-        """Records that pause after a failed delivery."""
+        """Return the number of records that are waiting out the backoff after a failed delivery."""
         return self._count(lambda each: _pauses(each) and each.until_us > now_us)
 
     def _count(self, chosen: Callable[[_Range], bool]) -> int:
         return sum(each.last + 1 - each.first for each in self._ranges if chosen(each))
 
     def next_offset(self, if_isolated: IfIsolated = IfIsolated.TAKE) -> int | None:
-        """Where to read for the next member; None if there is nothing for it, however long the log
-        is."""
+        """Return the offset from which to read the log for the next fetch, or None if no record
+        could be acquired, however long the log is."""
         for each in self._index.ready:
             if not each.isolated or if_isolated is IfIsolated.TAKE:
                 return each.first
@@ -348,7 +379,8 @@ class SharePartition:
 
     @only_reads
     def is_full(self, now_us: int, record_locks: int) -> bool:
-        """Would a member get no record with this limit, since too many are in flight?"""
+        """Return whether a fetch would get no record because `record_locks` records are in flight,
+        and none is available or about to be."""
         is_due = self.deadline is not None and self.deadline <= now_us
         return self.size >= record_locks and not self._index.ready and not is_due
 
@@ -356,20 +388,24 @@ class SharePartition:
 
     @property
     def next_is_isolated(self) -> bool:
-        """Does the first available record have to be delivered alone?"""
+        """Return whether the first available record must be delivered alone, to a member that holds
+        no other."""
         return bool(self._index.ready) and self._index.ready[0].isolated
 
     @property
     def has_isolated(self) -> bool:
-        """Is there any such record, which a new window would not know?"""
+        """Return whether any record is marked to be delivered alone. That mark is not part of the
+        durable state."""
         return any(each.isolated for each in self._ranges)
 
     def isolates(self, member: str) -> bool:
-        """Does the member hold such a record?"""
+        """Return whether the member holds a record that was delivered in isolation, so that it may
+        get no other."""
         return member in self._index.isolating
 
     def renewals_of(self, member: str) -> list[bool]:
-        """Tell for each of the member's locks whether it was renewed."""
+        """Return, for each range of records that the member holds, whether it has renewed the
+        lock."""
         return [each.renewed for each in self._index.locked if each.member == member]
 
     # --- deliveries
@@ -384,8 +420,11 @@ class SharePartition:
         exactly: bool = False,
         if_isolated: IfIsolated = IfIsolated.TAKE,
     ) -> list[Acquired]:
-        """Lock available records of `read` for the member: `records_max`, and the rest of their
-        batch unless `exactly`."""
+        """Lock available records of `read` for the member, and return their ranges.
+
+        The member gets up to `records_max` records, and also the rest of the last batch unless
+        `exactly` is set.
+        """
         missing = read.missing()
         self._extend(min(read.end, self._end_of_space(missing)))
         self._archive_missing(missing)
@@ -403,7 +442,8 @@ class SharePartition:
         return chosen
 
     def _end_of_space(self, missing: Iterable[tuple[int, int]]) -> int:
-        """Where the window is full, if it grows over these offsets without records."""
+        """Return the offset up to which the window may grow before it reaches the limit of records
+        in flight. The `missing` ranges have no records, and do not count."""
         end = self.end + max(0, self.limits.record_locks - self.size)
         for first, last in missing:
             if first > end:
@@ -441,8 +481,14 @@ class SharePartition:
             left -= last + 1 - each.first
 
     def _few(self, records: _Range) -> int:
-        """How many of these to deliver at once; 0: all. One bad record may be the reason that all
-        of them failed: so they are delivered in smaller parts, and the last time one by one."""
+        """Return how many of these often-failed records to deliver at once, or 0 for no limit.
+
+        One bad record may be why all of them failed. So they are delivered in ever smaller parts,
+        and the last time one by one. For a range of 100 records and a limit of 5 deliveries:
+
+            failed deliveries   0 to 2   3    4
+            delivered at once   100      50   1
+        """
         limit, deliveries = self.limits.deliveries, records.deliveries
         careful = max(2, (limit + 1) // 2)
         if deliveries < careful:
@@ -455,9 +501,12 @@ class SharePartition:
     def acknowledge(
         self, member: str, now_us: int, acknowledgements: Iterable[Acknowledgement]
     ) -> bool:
-        """End deliveries, or renew their locks: all or none. Returns whether the durable state has
-        changed. Raises KafkaError INVALID_RECORD_STATE if the member has no lock on one of the
-        records. Deleted records are ignored."""
+        """Apply all of a member's acknowledgements, or none, and return whether the durable state
+        has changed.
+
+        Raise KafkaError with INVALID_RECORD_STATE if the member has no lock on one of the records.
+        Records that the log has deleted are ignored.
+        """
         acknowledgements = list(acknowledgements)
         parts = [part for each in acknowledgements for part in _by_type(each)]
         for first, last, _ in acknowledgements:
@@ -495,13 +544,24 @@ class SharePartition:
             )
 
     def _returned(self, now_us: int, records: _Range) -> _Range:
-        """Available again, unless this was the last delivery."""
+        """Make released records available again, or leave them for `decide` if this was their last
+        delivery."""
         if records.deliveries >= self.limits.deliveries:
             return self._leave_undecided(records)
         return self._pausing(now_us, records._replace(isolated=False))
 
     def _lost(self, now_us: int, records: _Range) -> _Range:
-        """The member has left or hangs, perhaps because of another record."""
+        """Return the new state of records whose member has left or let their lock expire.
+
+        Any of the member's records may be the cause. So with a dead-letter topic, a record fails
+        for good this way only after it was delivered alone:
+
+            deliveries left  was isolated  result
+            2 or more        either        available again
+            1                either        available, and its last delivery is isolated
+            0                no            not counted, and repeated in isolation
+            0                yes           left for `decide`
+        """
         left = self.limits.deliveries - records.deliveries
         if not self.limits.dead_letters or left > 1 or (left < 1 and records.isolated):
             return self._returned(now_us, records)
@@ -509,7 +569,7 @@ class SharePartition:
         return self._pausing(now_us, records._replace(deliveries=counted, isolated=True))
 
     def _pausing(self, now_us: int, records: _Range) -> _Range:
-        """Available, after the group's backoff if it has one."""
+        """Make the records available again, after the group's backoff pause if it has one."""
         backoff = self.limits.backoff
         if not backoff.first_us:
             return _ready(records)
@@ -521,12 +581,17 @@ class SharePartition:
         return _Range(*records[:4], rejected=rejected)
 
     def take_undecided(self) -> list[tuple[int, int]]:
-        """(first, last) of the records that have begun to wait for `decide` since the last call."""
+        """Return the (first, last) ranges that were rejected or used up their deliveries since the
+        last call. The caller must pass them to `decide`."""
         found, self._undecided = self._undecided, []
         return sorted(found)
 
     def decide(self, undecided: Iterable[tuple[int, int]], now_us: int) -> None:
-        """`limits` are at least as new as the result of `take_undecided`."""
+        """Settle the ranges from `take_undecided`: archive them, queue their dead letters, or make
+        them available if the delivery limit was raised.
+
+        `limits` must include every change of settings made before `take_undecided` was called.
+        """
         self._change([(first, last, partial(self._decided, now_us)) for first, last in undecided])
         self._advance()
 
@@ -542,17 +607,18 @@ class SharePartition:
 
     @property
     def failed(self) -> list[FailedRecords]:
-        """The records whose dead letters are missing, in order."""
+        """Return the ranges of failed records that still need their dead letters, in order."""
         return _failed_of(self._index.archiving)
 
     def still_failed(self, before: Iterable[FailedRecords]) -> list[FailedRecords]:
-        """The part of an earlier `failed` whose dead letters are still missing."""
+        """Return those records in `before`, an earlier value of `failed`, that still need their
+        dead letters."""
         return [
             found for each in before for found in _failed_of(self._between(each.first, each.last))
         ]
 
     def archive(self, failed: Iterable[FailedRecords], end: int) -> None:
-        """The dead letters of these records are durable, as far as they are before `end`."""
+        """Archive the `failed` records before offset `end`, whose dead letters are durable now."""
         self._change(
             [
                 (each.first, min(each.last, end - 1), _archived)
@@ -563,12 +629,16 @@ class SharePartition:
         self._advance()
 
     def release(self, member: str, now_us: int) -> bool:
-        """The member has left. Its deliveries count, because a record may be why workers crash.
-        Returns whether there were any."""
+        """Release the records of a member that has left, and return whether it held any.
+
+        These deliveries count toward the limit, because a record may be the reason why workers
+        crash.
+        """
         return self._change_locked(lambda each: each.member == member, partial(self._lost, now_us))
 
     def expire(self, now_us: int) -> bool:
-        """End the locks whose time is over. Returns whether there were any."""
+        """Release the records whose acquisition lock has expired, and return whether there were
+        any."""
         timed_out = partial(self._timed_out, now_us)
         return self._change_locked(lambda each: each.until_us <= now_us, timed_out)
 
@@ -585,14 +655,18 @@ class SharePartition:
         return bool(found)
 
     def end_pauses(self, now_us: int) -> bool:
-        """End the pauses whose time is over. Returns whether there were any."""
+        """Make the records whose backoff pause is over ready for delivery, and return whether there
+        were any."""
         over = [each for each in self._index.due(now_us) if _pauses(each)]
         self._change([(each.first, each.last, _ready) for each in over])
         return bool(over)
 
     def adopt(self, limits: ShareLimits, now_us: int) -> bool:
-        """Go by these settings. If the backoff has changed, no record pauses longer than one that
-        fails now. Returns whether a pause may have become shorter."""
+        """Switch to new settings, and return whether a backoff pause may have become shorter.
+
+        If the backoff has changed, no record keeps pausing for longer than it would if it failed
+        now.
+        """
         before, self.limits = self.limits, limits
         if limits.backoff == before.backoff:
             return False
@@ -606,11 +680,13 @@ class SharePartition:
 
     @property
     def deadline(self) -> int | None:
-        """When the next lock or pause ends."""
+        """Return when the next acquisition lock or backoff pause expires, or None if there is
+        none."""
         return self._index.deadlines[0][0] if self._index.deadlines else None
 
     def trim(self, log_start: int) -> int:
-        """The log begins at `log_start`. Returns how many offsets before it were not done yet."""
+        """Archive everything before `log_start`, which the log has deleted. Return how many of
+        those offsets were not done yet."""
         self._log_start = log_start
         if log_start <= self.start:
             return 0
@@ -631,7 +707,7 @@ class SharePartition:
             self._index.add(self._ranges[-1])
 
     def _advance(self) -> None:
-        """Forget the records at the start that are done."""
+        """Move `start` past the leading records that are done, and drop their ranges."""
         ranges = self._ranges
         count = next((i for i, each in enumerate(ranges) if not each.state.is_done), len(ranges))
         for each in ranges[:count]:
@@ -640,12 +716,13 @@ class SharePartition:
         self.start = ranges[0].first if ranges else self.end
 
     def _span(self, first: int, last: int) -> tuple[int, int]:
-        """The indexes of the ranges with records from `first` to `last`."""
+        """Return the slice bounds of the ranges that overlap the offsets from `first` to `last`."""
         low = max(0, bisect_right(self._ranges, first, key=_FIRST) - 1)
         return low, bisect_right(self._ranges, last, key=_FIRST)
 
     def _between(self, first: int, last: int) -> list[_Range]:
-        """The ranges from `first` to `last`, the outer ones cut."""
+        """Return the ranges for the offsets from `first` to `last`, with the outer ones clipped to
+        these bounds."""
         low, high = self._span(first, last)
         cut = [
             each._replace(first=max(each.first, first), last=min(each.last, last))
@@ -654,7 +731,8 @@ class SharePartition:
         return [each for each in cut if each.first <= each.last]
 
     def _change(self, parts: Sequence[_Part]) -> None:
-        """Change some records, in order, as far as they are in the window."""
+        """Apply each part's function to its offsets, and merge equal neighbours. The parts must be
+        sorted; offsets outside the window are ignored."""
         if not parts:
             return
         low, high = self._span(parts[0][0], parts[-1][1])
@@ -684,7 +762,8 @@ def _is_stored(batch: StateBatch) -> bool:
 
 
 def _changed(ranges: Iterable[_Range], parts: Iterable[_Part]) -> Iterator[_Range]:
-    """The ranges, cut where parts begin and end, and these changed."""
+    """Yield the ranges, split where a part begins or ends, with each part's function applied to its
+    offsets."""
     following = iter(parts)
     part = next(following, None)
     for each in ranges:
@@ -745,13 +824,15 @@ def _archived(records: _Range) -> _Range:
 
 
 def _end_of_batch(batches: Sequence[tuple[int, int]], offset: int) -> int:
-    """The last offset of the batch that contains `offset`; `offset` if there is none."""
+    """Return the last offset of the batch that contains `offset`, or `offset` itself if no batch
+    does."""
     at = bisect_left(batches, offset, key=lambda batch: batch[1])
     return batches[at][1] if at < len(batches) and batches[at][0] <= offset else offset
 
 
 def _by_type(each: Acknowledgement) -> Iterator[tuple[int, int, AcknowledgeType]]:
-    """Parts of the same type. Raises KafkaError INVALID_REQUEST."""
+    """Split an acknowledgement into runs of offsets with the same type. Raise KafkaError with
+    INVALID_REQUEST if it is malformed."""
     first, last, types = each
     if not _TYPES.issuperset(types):
         raise KafkaError(ErrorCode.INVALID_REQUEST, f"unknown types of acknowledgement: {types}")

@@ -1,8 +1,12 @@
-"""Keeps the state of share groups for the leaders of their partitions.
+"""The share coordinator, which stores the state of share groups for the leaders of their
+partitions.
 
-A new leader reads the state, and its epoch is recorded with it: from then on, earlier leaders
-cannot write. Likewise the state epoch excludes a leader that has not seen that an administrator has
-set the offset.
+Three epochs keep a stale write from overwriting a newer state:
+
+    epoch           rises when                        fences
+    leader epoch    a new leader reads the state      earlier leaders of the partition
+    state epoch     an administrator sets the offset  a leader that still has the old offset
+    snapshot epoch  anything is written               a write that was delayed on its way
 """
 
 from __future__ import annotations
@@ -28,7 +32,8 @@ from raftlog.seams import Reactor
 from raftlog.time_slices import slices
 
 LIVE_BYTES_MAX = 64 * 1024 * 1024
-"""Limit of the records in one partition; above it, further partitions of groups are refused."""
+"""Above this size of live records in one partition of `__share_group_state`, new share partitions
+are refused."""
 SLICE_KEYS = 500
 SLICE_UPDATES = 50
 
@@ -36,7 +41,8 @@ OnSnapshot = Callable[[ErrorCode, ShareSnapshot | None], None]
 
 
 class ShareStateCoordinator(PartitionCoordinator):
-    """The states in one partition of `__share_group_state`."""
+    """This stores the share partitions' states that belong to one partition of
+    `__share_group_state`."""
 
     def __init__(
         self,
@@ -47,17 +53,19 @@ class ShareStateCoordinator(PartitionCoordinator):
         remind: Callable[[ShareKey], None],
         present_epoch: Callable[[ShareKey], int],
     ) -> None:
-        """`know_topics` calls back with the ids of all topics, if they are known for sure. `remind`
-        tells a partition's leader that dead letters are missing. `present_epoch`: see `Rewinds`."""
+        """`know_topics` calls back with the ids of all topics, but only if the metadata is known to
+        be current. `remind` tells a partition's leader that it has dead letters to write.
+        `present_epoch` is `Rewinds.present_epoch` for a key's partition."""
         self.committed: dict[ShareKey, ShareSnapshot] = {}
-        """The states, for readers."""
+        """This has the committed state of each share partition, with its updates merged in."""
         self._of_group: dict[str, dict[ShareKey, ShareSnapshot]] = {}
-        """The same by group."""
+        """This has the entries of `committed` by group id."""
         self._pending: dict[ShareKey, ShareSnapshot | None] = {}
-        """The last values that are not committed yet. Decisions use them: what they exclude is
-        excluded even if they are lost, since a newer leader exists."""
+        """This has each key's latest uncommitted value. Fencing uses these values too: even if such
+        a write is lost, the newer leader that caused it exists."""
         self._updates: dict[ShareKey, dict[int, ShareSnapshot]] = {}
-        """The committed updates that are not deleted yet, by their slots."""
+        """This has the committed incremental updates that no snapshot has deleted yet, by key and
+        slot."""
         self._live_bytes = 0
         self._know_topics = know_topics
         self._remind = remind
@@ -98,7 +106,8 @@ class ShareStateCoordinator(PartitionCoordinator):
             self._apply(StateChange(key, known.updated(update)))
 
     def _restore(self) -> Iterator[None]:
-        """Records are loaded in any order, so updates are merged afterwards."""
+        """Merge the loaded updates into their snapshots in epoch order, because the loader supplies
+        records in any order."""
         for key, slots in self._updates.items():
             ordered = sorted(slots.values(), key=lambda update: update.snapshot_epoch)
             for some in slices(ordered, SLICE_UPDATES):
@@ -111,8 +120,14 @@ class ShareStateCoordinator(PartitionCoordinator):
         return UpdateKey(*key, next(slot for slot in count(len(slots)) if slot not in slots))
 
     def _replacement(self, key: ShareKey, value: ShareSnapshot | None) -> list[StateChange]:
-        """Return a snapshot with the deletion of all updates. Only the first records may be
-        committed: then no state lacks its updates, and none gets those of a deleted one."""
+        """Return the records that write a full snapshot (or a tombstone), and delete the key's
+        updates.
+
+        A failover may keep only the first of these records, so their order matters. If a state
+        exists, the snapshot comes first, so that the old state never lacks its updates. If none
+        exists, the deletions come first, so that a new state never inherits the updates of a
+        deleted one.
+        """
         outdated = [UpdateKey(*key, slot) for slot in self._updates.get(key, ())]
         if self._appender.is_pending(newest := self._free_slot(key)):
             outdated.append(newest)
@@ -124,11 +139,13 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     @only_reads
     def get(self, key: ShareKey) -> ShareSnapshot | None:
-        """The last state, if there is one."""
+        """Return the share partition's latest state, including an uncommitted write, or None if it
+        has none."""
         return self._pending[key] if key in self._pending else self.committed.get(key)
 
     def of_group(self, group_id: str) -> dict[ShareKey, ShareSnapshot]:
-        """The committed states of a group."""
+        """Return a copy of a group's committed states in this partition of
+        `__share_group_state`."""
         return dict(self._of_group.get(group_id, {}))
 
     def _write(
@@ -138,7 +155,8 @@ class ShareStateCoordinator(PartitionCoordinator):
         done: Done,
         update: ShareSnapshot | None = None,
     ) -> None:
-        """With an `update` that leads to the value, only that is appended."""
+        """Write `value` as the key's state, or delete the state with None. If `update` is given and
+        no write of the key is pending, only that increment is appended."""
         if state_records.size_of(StateChange(key, value)) > self._replica.max_message_bytes:
             self._reactor.call_soon(lambda: done(ErrorCode.MESSAGE_TOO_LARGE))
             return
@@ -168,13 +186,15 @@ class ShareStateCoordinator(PartitionCoordinator):
 
     @property
     def is_full(self) -> bool:
-        """Are further partitions of groups refused?"""
+        """Return whether this coordinator holds so much state that it refuses new share
+        partitions."""
         return self._live_bytes > LIVE_BYTES_MAX
 
     # --- requests
 
     def look(self, key: ShareKey, done: OnSnapshot) -> None:
-        """The committed state, if there is one, or the error that its leader would get."""
+        """Call `done` with the committed state, or None, without fencing anybody. If a leader's
+        read would be refused for lack of space, report that error."""
 
         def confirmed(error: ErrorCode) -> None:
             known = None if error else self.committed.get(key)
@@ -190,8 +210,13 @@ class ShareStateCoordinator(PartitionCoordinator):
         done: OnSnapshot,
         histories: Sequence[LogHistory] = (),
     ) -> None:
-        """The state for the leader in `leader_epoch`, which excludes earlier ones. It is corrected
-        in the same write, since the former epoch tells its place in the partition's `histories`."""
+        """Call `done` with the state for the partition's leader, after `leader_epoch` is committed
+        with it, which fences earlier leaders.
+
+        The same write removes offsets that a rewind of the partition (`histories`) has discarded.
+        That cannot wait, because only the stored epoch, which is overwritten here, shows whether
+        the state is from before the rewind.
+        """
         known = self.get(key)
         if known is None and self.is_full:
             done(ErrorCode.POLICY_VIOLATION, None)
@@ -206,8 +231,11 @@ class ShareStateCoordinator(PartitionCoordinator):
     def write(
         self, key: ShareKey, value: ShareSnapshot, done: Done, *, is_update: bool = False
     ) -> None:
-        """A leader's new state. Its snapshot epoch is higher than before: an earlier write that was
-        delayed on its way does nothing. An update must follow the last write directly."""
+        """Store a partition leader's new state, unless that leader is fenced.
+
+        The snapshot epoch must be higher than the stored one, so that a delayed earlier write is
+        refused. An incremental update must have exactly the next snapshot epoch.
+        """
         known = self.get(key)
         if known is None:
             done(ErrorCode.INVALID_REQUEST)  # it was deleted, or the leader has not read it
@@ -226,11 +254,14 @@ class ShareStateCoordinator(PartitionCoordinator):
             done(ErrorCode.INVALID_REQUEST)
 
     def begin_at(self, key: ShareKey, start: int, done: Done) -> None:
-        """The group continues at `start`, in a new state epoch."""
+        """Reset the group's start offset in this partition, as an administrator does. The new state
+        epoch fences a leader that has the old state."""
         known = self.get(key)
         state_epoch, leader_epoch = 0, state_records.NO_EPOCH
         if known is not None:
             state_epoch, leader_epoch = known.state_epoch + 1, known.leader_epoch
+        # Store an epoch from after the partition's last rewind. With an older one, the next read
+        # would take `start` for an offset from before the rewind, and lower it.
         if is_later_history(present := self._present_epoch(key), than=max(leader_epoch, 0)):
             leader_epoch = present
         deleted = 0 if known is None else min(known.deleted, start)
@@ -238,7 +269,8 @@ class ShareStateCoordinator(PartitionCoordinator):
         self._write(key, self._next(known, value), done)
 
     def delete(self, key: ShareKey, done: Done) -> None:
-        """Forget the state."""
+        """Delete a share partition's state, and call `done` when that is committed. A missing state
+        is no error."""
         if self.get(key) is None:
             self.confirm(done)
         else:
@@ -247,7 +279,8 @@ class ShareStateCoordinator(PartitionCoordinator):
     # --- expiry
 
     def expire(self) -> None:
-        """Delete the states of deleted topics, and remind leaders of missing dead letters."""
+        """Delete the states of deleted topics and any orphaned updates, and remind partition
+        leaders of dead letters that they still have to write."""
         for key in [each for each in self._updates if self.get(each) is None]:
             self._write(key, None, lambda error: None)
         keys = list(self.committed)  # later ones may be of topics that are not in the answer

@@ -1,4 +1,4 @@
-"""The coordinators of share groups' states on one broker, and access to those on others.
+"""Manages the share coordinators of one broker, and calls those of other brokers.
 
     read_share_state    [group, topic id, partition, leader epoch]
     read_rewound_state  [group, topic id, partition, leader epoch, the partition's histories]
@@ -8,16 +8,17 @@
     begin_share_group   [group, topic id, partition, offset]
     delete_share_state  [group, topic id, partition]
 
-These answer [error, state]; only the first three have a state, in the form of the log's records.
+These calls return [error, state]. Only the first three have a state, encoded like the log's
+records.
 
     list_share_states   [group]  ->  [error, [[topic id, partition, progress], ...]]
 
-Every broker answers for the states that it keeps.
+Every broker lists the states that its own coordinators keep.
 
     write_missing_dead_letters  [group, topic id, partition]
 
-The coordinator sends this to the partition's leader. A new one may not know the group, if it has no
-members.
+The coordinator sends this reminder to the partition's leader, because a new leader does not load a
+group that has no members.
 """
 
 from __future__ import annotations
@@ -67,15 +68,15 @@ from raftlog.seams import Reactor
 from raftlog.types import ReplicaId
 
 EXPIRE_US = 600_000_000
-"""Interval of the search for deleted topics."""
+"""Share coordinators look for the states of deleted topics at this interval."""
 STATE_BYTES_MAX = 1024 * 1024
 REMIND = "write_missing_dead_letters"
 LISTED_MAX = 100_000
-"""Partitions of one group."""
+"""One broker lists at most this many partitions of a share group."""
 
 
 class _State:
-    """The schema of a state."""
+    """This CBOR schema carries a share partition's state between brokers, encoded as in the log."""
 
     def pack(self, value: ShareSnapshot) -> object:
         return encode_value(value)
@@ -96,11 +97,12 @@ _ANSWER = tuple_of(error=OneOf(ErrorCode), state=Maybe(_State()))
 
 
 class ShareProgress(NamedTuple):
-    """How far a group is in a partition."""
+    """This shows how far a share group has got in one partition: all offsets before `start` are
+    done."""
 
     start: int
     done: int
-    """Records after `start` that are done."""
+    """This counts the offsets after `start` that are already done."""
     leader_epoch: int
 
 
@@ -114,13 +116,15 @@ OnList = Callable[[ErrorCode, dict[ShareKey, ShareProgress]], None]
 
 
 def name_of(key: ShareKey) -> str:
-    """Kafka's name of a group's partition, which selects its coordinator."""
+    """Return the string `group:topic id:partition` whose hash selects the share coordinator, as in
+    Kafka."""
     topic_id = urlsafe_b64encode(key.topic_id).decode().rstrip("=")
     return f"{key.group_id}:{topic_id}:{key.partition}"
 
 
 class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
-    """One per broker."""
+    """This keeps a share coordinator for each partition of `__share_group_state` that the broker
+    leads."""
 
     invalid_id = ErrorCode.INVALID_GROUP_ID
 
@@ -135,7 +139,8 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
         self._catch_up = catch_up
         self._rewinds = rewinds
         self.remind: Callable[[ShareKey], None] = lambda key: None
-        """See `ShareStateCoordinator`."""
+        """This callback tells a partition's leader that it has dead letters to write. `ShareStates`
+        sets it."""
 
     def _make(self, replica: Replica) -> ShareStateCoordinator:
         return ShareStateCoordinator(
@@ -152,11 +157,12 @@ class ShareStateCoordinators(Coordinators[ShareStateCoordinator]):
 
     @property
     def takes_updates(self) -> bool:
-        """Can all brokers read updates, besides whole states?"""
+        """Return whether the cluster's feature level allows incremental updates of share state, and
+        not only snapshots."""
         return self._image().feature_level >= SHARE_UPDATES
 
     def leader_of(self, key: ShareKey, leaders: Leaders) -> int | None:
-        """The node that leads the group's partition, as far as known."""
+        """Return the broker that leads the key's topic partition, or None if that is unknown."""
         topic = self._image().topics.get(key.topic_id)
         if topic is None or key.partition >= len(topic.partitions):
             return None
@@ -182,7 +188,8 @@ def _read_rewound(
 
 
 class ShareStates:
-    """One per broker: asks coordinators, and answers for those here."""
+    """This is a broker's client for the share coordinators of the whole cluster. It also serves
+    their calls on this broker."""
 
     def __init__(self, rpc: Rpc, leaders: Leaders, coordinators: ShareStateCoordinators) -> None:
         self._rpc = rpc
@@ -203,7 +210,8 @@ class ShareStates:
     def read(
         self, key: ShareKey, leader_epoch: int, histories: Sequence[LogHistory], done: OnSnapshot
     ) -> None:
-        """See `ShareStateCoordinator.read`; so for the others. Earlier releases correct nothing."""
+        """Call `ShareStateCoordinator.read` on the key's coordinator. A coordinator of an earlier
+        release does not correct the state for rewinds."""
         plain = partial(self._ask, "read_share_state", key, [leader_epoch], done)
         if is_later_history(leader_epoch, than=0):
             arguments = [leader_epoch, [list(each) for each in histories]]
@@ -220,7 +228,7 @@ class ShareStates:
 
     @property
     def takes_updates(self) -> bool:
-        """Does the cluster's feature level allow `update`?"""
+        """Return whether the cluster's feature level allows incremental writes with `update`."""
         return self._coordinators.takes_updates
 
     def update(self, key: ShareKey, value: ShareSnapshot, done: Done) -> None:
@@ -233,7 +241,8 @@ class ShareStates:
         self._ask("delete_share_state", key, [], lambda error, _: done(error))
 
     def of_group(self, group_id: str, done: OnList) -> None:
-        """The partitions in which the group has a state."""
+        """Ask every broker with a share coordinator for the group's states, and call `done` with
+        the progress in each partition."""
         nodes = self._coordinators.nodes(self._leaders)
         if nodes is None:
             done(ErrorCode.COORDINATOR_NOT_AVAILABLE, {})
@@ -290,7 +299,8 @@ class ShareStates:
         self.of_group(group_id, listed)
 
     def delete_each(self, keys: Sequence[ShareKey], done: Done) -> None:
-        """Delete these states; `done` gets one of the errors, if there are any."""
+        """Delete the states of these share partitions. `done` gets one of the errors if any
+        deletion fails."""
         errors = []
 
         def deleted(error: ErrorCode) -> None:
@@ -309,7 +319,8 @@ class ShareStates:
             self._rpc.call(node, REMIND, list(key), lambda answer: None, TIMEOUT_US)
 
     def serve_reminders(self, resume: Callable[[ShareKey], None]) -> None:
-        """`resume` continues with a partition's dead letters, if it is led here."""
+        """Call `resume` whenever a share coordinator reminds this broker that a partition has dead
+        letters to write."""
 
         def serve(sender: ReplicaId, values: Any, on_answer: OnAnswer) -> None:
             resume(ShareKey(*values))

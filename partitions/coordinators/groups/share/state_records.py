@@ -1,9 +1,10 @@
-"""Records of `__share_group_state` as bytes: Kafka's own schemas, so that Kafka's tools read them.
-
-A ShareSnapshot has the whole state. A small change of a large state is an update: a value of the
-same form, with only the batches that have changed. Kafka's ShareUpdates share one key, so their log
-cannot be compacted. Ours have a type and numbered keys of their own, and the next snapshot deletes
+"""Encodes the records of `__share_group_state`, in Kafka's schemas so that Kafka's tools can read
 them.
+
+A ShareSnapshot has a share partition's whole state. A small change of a large state is written as
+an update: a value of the same form, with only the batches that have changed. Kafka's ShareUpdates
+share one key, so their log cannot be compacted. Ours have a record type and numbered keys of their
+own, and the next snapshot deletes them.
 """
 
 from __future__ import annotations
@@ -25,17 +26,18 @@ from partitions.wire import share_state_records as schema
 NO_EPOCH = -1
 NO_OFFSET = -1
 _SNAPSHOT = bytes(2)
-"""The type of a key. 1 would be a ShareUpdate."""
+"""A snapshot's key begins with type 0. Type 1, Kafka's ShareUpdate, is never written here."""
 _UPDATE = (21000).to_bytes(2)
 _SLOT_BYTES = 4
 _BATCH_BYTES = 20
 _DONE_MAX = 2**31 - 1
-"""The field has 32 bits, and a gap in the window may be wider."""
+"""The stored count of done offsets is capped, because its field has 32 bits and a compacted gap can
+be wider."""
 _OVERHEAD_BYTES = 106 + _SLOT_BYTES
 
 
 class ShareKey(NamedTuple):
-    """A partition of a share group."""
+    """This identifies a share partition: one share group's view of one topic partition."""
 
     group_id: str
     topic_id: bytes
@@ -43,7 +45,8 @@ class ShareKey(NamedTuple):
 
 
 class UpdateKey(NamedTuple):
-    """One of the updates that follow a partition's snapshot."""
+    """This is the key of an incremental update to a share partition's snapshot. `slot` keeps the
+    updates apart, so that compaction retains them all."""
 
     group_id: str
     topic_id: bytes
@@ -52,29 +55,35 @@ class UpdateKey(NamedTuple):
 
 
 class ShareSnapshot(NamedTuple):
-    """The state of a partition of a share group."""
+    """This is the stored state of one share group in one partition, with the epochs that fence
+    stale writes."""
 
     state: DurableState
-    """`start` is NO_OFFSET until the partition's leader has chosen where the group begins."""
+    """This has the start offset and the records' states. The start is NO_OFFSET until the
+    partition's leader has chosen where the group begins."""
     done: int = 0
-    """Offsets in the window that are done (KIP-1226)."""
+    """This counts the offsets after the start that are already done, for computing the lag
+    (KIP-1226)."""
     state_epoch: int = 0
-    """Changes when an administrator sets the offset."""
+    """The state epoch rises when an administrator sets the group's offset."""
     leader_epoch: int = NO_EPOCH
-    """The last leader epoch that has read the state: earlier leaders cannot write."""
+    """The newest partition leader that has read the state has this epoch. Earlier leaders cannot
+    write."""
     snapshot_epoch: int = 0
-    """Rises with every write."""
+    """The snapshot epoch rises with every write, so that a delayed write can be recognized."""
     created_ms: int = 0
     written_ms: int = 0
     deleted: int = 0
-    """Offsets before the start that the log lost before they were done. Kafka has no such field."""
+    """This counts the offsets that the log deleted before the group had finished them. Kafka has no
+    such field."""
 
     def updated(self, update: ShareSnapshot) -> ShareSnapshot:
         """Return the whole state after an update."""
         return update._replace(state=self.state.updated(update.state))
 
     def surviving(self, histories: Sequence[LogHistory]) -> ShareSnapshot:
-        """Return the state without the offsets that a rewind of the partition has given up."""
+        """Return the state without the offsets that the partition lost when a forced recovery or a
+        restore rewound it."""
         start, batches = self.state
         end = max([start, *[each.last + 1 for each in batches[-1:]]])
         cut = surviving_offset(histories, max(self.leader_epoch, 0), end)
@@ -86,13 +95,13 @@ class ShareSnapshot(NamedTuple):
 
 
 def size_of(change: StateChange) -> int:
-    """Upper limit of a record's size in a batch."""
+    """Return an upper bound of the bytes that the record takes in a batch."""
     batches = 0 if change.value is None else len(change.value.state.batches)
     return _OVERHEAD_BYTES + 4 * len(change.key.group_id) + _BATCH_BYTES * batches
 
 
 def encode_key(key: ShareKey | UpdateKey) -> bytes:
-    """The record's key."""
+    """Serialize the key of a snapshot or of an incremental update."""
     if isinstance(key, UpdateKey):
         return _UPDATE + encode_key(ShareKey(*key[:3]))[2:] + key.slot.to_bytes(_SLOT_BYTES)
     group, topic_id, partition = key
@@ -100,7 +109,7 @@ def encode_key(key: ShareKey | UpdateKey) -> bytes:
 
 
 def encode_value(value: ShareSnapshot | None) -> bytes | None:
-    """The record's value; None: a tombstone."""
+    """Serialize a share partition's state. None stays None, which is a tombstone."""
     if value is None:
         return None
     record = schema.SnapshotValue(
@@ -121,7 +130,8 @@ def encode_value(value: ShareSnapshot | None) -> bytes | None:
 
 
 def decode(key: bytes | None, value: bytes | None) -> StateChange | None:
-    """Decode a record; None if the type of its key is unknown. Raises BadRecord."""
+    """Decode a record, or return None if the type of its key is unknown. Raise BadRecord if it is
+    malformed."""
     if key is None:
         raise BadRecord("a record has no key")
     found: ShareKey | UpdateKey
@@ -140,13 +150,14 @@ def _place(key: bytes) -> ShareKey:
 
 
 def is_as_written(key: bytes) -> bool:
-    """Is the key in the form of `encode_key`?"""
+    """Return whether the key has the canonical form that `encode_key` writes."""
     rest = len(key) - 24 - int.from_bytes(key[2:4])
     return (key[:2], rest) in ((_SNAPSHOT, 0), (_UPDATE, _SLOT_BYTES))
 
 
 def decode_value(data: bytes) -> ShareSnapshot:
-    """The reverse of `encode_value`; raises BadRecord."""
+    """Deserialize a share partition's state. Raise BadRecord if it is malformed or from a newer
+    release."""
     value = read_value(schema.SnapshotValue, data)
     return ShareSnapshot(
         DurableState(value.start, tuple(map(_batch, value.batches))),

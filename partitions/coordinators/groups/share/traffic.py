@@ -1,46 +1,52 @@
-"""Counters of what happens to the records of share groups."""
+"""Counts what happens to the records of share groups, for the broker's metrics."""
 
 from __future__ import annotations
 
 from collections import Counter
 
 GROUPS_MAX = 1000
-"""Groups with counters of their own."""
+"""At most this many share groups get counters of their own. Further groups share one set."""
 
 
 class ShareTraffic:
-    """Records of one group on this broker: a few additions for each request."""
+    """This counts one share group's records on this broker. It costs a few additions per
+    request."""
 
     __slots__ = ("acknowledged", "deleted", "delivered", "given_up", "timed_out")
 
     def __init__(self) -> None:
         self.delivered = 0
-        """Each time that a member got them."""
+        """This counts deliveries to members, so a redelivered record counts again."""
         self.acknowledged: Counter[int] = Counter()
-        """By type."""
+        """This counts the acknowledged records by `AcknowledgeType`."""
         self.timed_out = 0
-        """Their locks ended."""
+        """This counts the records whose acquisition lock expired."""
         self.given_up = 0
-        """They are not delivered again, since the last delivery failed."""
+        """This counts the records that are not delivered again because their last allowed delivery
+        failed."""
         self.deleted = 0
-        """Retention or a trim has removed these offsets before they were done."""
+        """This counts the offsets that retention or a trim removed before the group had finished
+        them."""
 
 
 class GroupTraffic:
-    """The counters of all groups."""
+    """This holds the record counters of all share groups on one broker."""
 
     def __init__(self) -> None:
         self.groups: dict[str, ShareTraffic] = {}
         self.others = ShareTraffic()
-        """Of the groups that came when there were GROUPS_MAX, and of deleted ones."""
+        """Groups beyond GROUPS_MAX share these counters, which also keep the acknowledgements of
+        deleted groups."""
 
     def of(self, group_id: str) -> ShareTraffic:
-        """The counters of a group."""
+        """Return a group's counters, creating them if necessary. Beyond GROUPS_MAX groups, return
+        the shared ones."""
         if group_id not in self.groups and len(self.groups) >= GROUPS_MAX:
             return self.others
         return self.groups.setdefault(group_id, ShareTraffic())
 
     def forget(self, group_id: str) -> None:
-        """The group was deleted. Its acknowledgements stay in the sum of all groups."""
+        """Drop a deleted group's counters. Its acknowledgements move to `others`, so that the
+        broker's total does not decrease."""
         if (gone := self.groups.pop(group_id, None)) is not None:
             self.others.acknowledged.update(gone.acknowledged)

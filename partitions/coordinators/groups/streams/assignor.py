@@ -1,8 +1,9 @@
-"""Kafka's assignor `sticky`: tasks stay where their state is, and are spread evenly.
+"""Kafka's streams assignor `sticky`, which keeps tasks where their state is, and spreads them
+evenly.
 
-First come the active tasks, then the standby tasks. Each goes to a member that had it before, as
-long as this one has not got its fair share; what is left goes to the processes with the fewest
-tasks for their number of members.
+Active tasks are assigned first, then standby tasks. Each goes to a member that had it before, as
+long as that member is below its fair share. The remaining tasks go to the processes with the fewest
+tasks per member.
 """
 
 from __future__ import annotations
@@ -15,16 +16,16 @@ from typing import NamedTuple, TypeAlias
 from partitions.coordinators.groups.streams.tasks import SubtopologyRole, Task, TaskRole, Tasks
 
 TaskId: TypeAlias = tuple[str, int]
-"""Subtopology and partition."""
+"""A task is identified by the name of its subtopology and its partition number."""
 
 
 class StreamsWorker(NamedTuple):
-    """A member as seen by the assignor."""
+    """This is what the sticky assignor knows about one member of a streams group."""
 
     member_id: str
     process_id: str
     tasks: Tasks = frozenset()
-    """Its last target assignment."""
+    """This is the member's previous target assignment, which the assignor tries to keep."""
 
 
 def assign_sticky(
@@ -33,8 +34,11 @@ def assign_sticky(
     stateful: Collection[str],
     standbys: int,
 ) -> dict[str, Tasks]:
-    """Tasks by member id. `sizes`: the number of tasks by subtopology; `standbys`: copies of each
-    task of a `stateful` one."""
+    """Assign active and standby tasks, and return them by member id.
+
+    `sizes` has each subtopology's number of tasks. Each task of a `stateful` subtopology gets up to
+    `standbys` standby copies.
+    """
     sharing = _Sharing(workers)
     sharing.assign_active(sizes)
     if standbys:
@@ -44,7 +48,8 @@ def assign_sticky(
 
 
 class _Fair:
-    """The most that a member should have, so that all have nearly the same."""
+    """This computes a member's fair share: the most tasks that it should get, so that all members
+    end up with nearly the same number."""
 
     __slots__ = ("_members", "_tasks", "most")
 
@@ -54,7 +59,8 @@ class _Fair:
         self.most = -(-tasks // members) if members else 0
 
     def got(self, number: int) -> None:
-        """A member has so many now. If it is full, the others share the rest."""
+        """Record that a member now has `number` tasks. If that is its full share, divide the
+        remaining tasks among the other members."""
         if number == self.most and self._members > 1:
             self._tasks -= number
             self._members -= 1
@@ -66,9 +72,10 @@ class _Sharing:
         self.tasks: dict[str, set[Task]] = {worker.member_id: set() for worker in workers}
         self._process_of = {worker.member_id: worker.process_id for worker in workers}
         self._members: dict[str, list[tuple[int, str]]] = defaultdict(list)
-        """The members of each process as a heap, by a number of tasks that they had."""
+        """Each process has a heap of its members by task count. A count may be outdated until
+        `_least` refreshes it."""
         self._task_ids: dict[str, set[TaskId]] = {worker.process_id: set() for worker in workers}
-        """What each process has."""
+        """This has the tasks assigned to each process so far, in any role."""
         self._before: dict[TaskRole, dict[TaskId, list[str]]] = {
             role: defaultdict(list) for role in TaskRole
         }
@@ -84,7 +91,8 @@ class _Sharing:
         fair.got(len(tasks))
 
     def assign_active(self, sizes: Mapping[str, int]) -> None:
-        """The former owner is better than any member with a copy: it has all of the state."""
+        """Assign the active tasks. A task's previous owner is preferred to a member with a standby
+        copy, because it has all of the state."""
         fair = _Fair(sum(sizes.values()), len(self.tasks))
         left = {name: list(range(size)) for name, size in sorted(sizes.items())}
         for role in TaskRole:
@@ -102,7 +110,8 @@ class _Sharing:
         before: Mapping[TaskId, Iterable[str]],
         fair: _Fair,
     ) -> bool:
-        """Give it to a member that had it before, if one can take it."""
+        """Give the task to the least loaded member that had it before and is below its fair share.
+        Return whether there was one."""
         if task_id not in before:
             return False
         found = [
@@ -116,7 +125,8 @@ class _Sharing:
         return bool(found)
 
     def assign_standby(self, sizes: Mapping[str, int], copies: int) -> None:
-        """A process has one copy at most, so there may be fewer."""
+        """Assign up to `copies` standbys for each task. A process holds a task at most once, so
+        there may be fewer."""
         total = sum(map(len, self.tasks.values())) + copies * sum(sizes.values())
         fair = _Fair(total, len(self.tasks))
         for name, size in sorted(sizes.items()):
@@ -131,7 +141,7 @@ class _Sharing:
                 self._spread(work, numbers, needed, fair)
 
     def _least(self, process_id: str) -> str:
-        """The member of the process with the fewest tasks."""
+        """Return the id of the process's member with the fewest tasks."""
         heap = self._members[process_id]
         while heap[0][0] < len(self.tasks[heap[0][1]]):
             member_id = heap[0][1]
@@ -141,7 +151,8 @@ class _Sharing:
     def _spread(
         self, work: SubtopologyRole, numbers: Iterable[int], copies: int, fair: _Fair
     ) -> None:
-        """Give copies of each to the processes with the least load."""
+        """Give `copies` copies of each task to the least loaded processes that do not have that
+        task yet."""
         if not copies:
             return
         task_ids, members = self._task_ids, self._members

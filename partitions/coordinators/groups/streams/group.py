@@ -1,7 +1,7 @@
-"""One streams group as a state machine: its members share tasks.
+"""The state machine of one streams group, whose members divide an application's tasks among them.
 
-A new epoch also begins when the topics of the application are there at last, or have another number
-of partitions, and when a setting of the assignor has changed.
+Besides changes of the members, a new group epoch begins when the application's topics have all been
+created or change their partition counts, and when a setting of the assignor changes.
 """
 
 from __future__ import annotations
@@ -43,11 +43,13 @@ from partitions.errors import ErrorCode, KafkaError
 from raftlog.only_reads import only_reads
 
 FIRST_EPOCH = 1
-"""The epoch of members that wait for the first assignment: 0 would mean that they join."""
+"""Members that wait for a new group's first assignment get this epoch, because epoch 0 in a
+heartbeat means joining."""
 
 
 class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
-    """One group."""
+    """This is one streams group (KIP-1071): its members, its topology, and the assignment of its
+    tasks."""
 
     layout = records.LAYOUT
     blank = Instance()
@@ -59,14 +61,17 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         self.topology = Topology()
         self._plan = InternalTopicsPlan()
         self._planned: tuple[Topology, int] | None = None
-        """The topology and the topics that the plan is for."""
+        """`_plan` was computed for this topology and this hash of the topics."""
         self._assessed = Assessed()
         self._said: dict[str, Assignment] = {}
-        """What each member last said that it has, of what it may have."""
+        """This has the tasks that each member last reported to own, limited to those that it is
+        allowed to hold."""
         self._delay_end_us: int | None = None
-        """More members may join until then, before tasks are assigned."""
+        """Tasks are not assigned before this time, so that more members can join. None means that
+        no initial delay is running."""
         self._stopped_by = ""
-        """The member that has asked all others to stop."""
+        """This is the id of the member that has requested the whole application to shut down, or
+        empty."""
         self._endpoints = Endpoints()
 
     # --- heartbeats
@@ -94,9 +99,13 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
     def _check_said(
         self, member: AssignedMember[Instance] | None, request: StreamsHeartbeat
     ) -> None:
-        """Clients only say what has changed. One that was told to give up a task before it had it
-        says nothing, and others would have to wait until it is removed. So it has to join again:
-        then it says that it has no tasks. The same goes for what only a former coordinator knew."""
+        """Fence a member that is expected to revoke tasks, but will never report doing so.
+
+        Clients report their tasks only when these change. One that is told to revoke a task it
+        never started reports nothing, and the others would wait until it is removed. So it must
+        rejoin, and then reports no tasks. That also applies if only a previous coordinator got the
+        member's last report.
+        """
         if request.owned is not None or member is None:
             return
         said, position = self._said.get(member.member_id, NOTHING), member.position
@@ -112,8 +121,9 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         request: StreamsHeartbeat,
         before: Assignment,
     ) -> StreamsAnswer:
-        """It has the member's tasks if they were others `before`, or if the member says what it
-        has: it may not have got the last answer."""
+        """Build the response to a heartbeat. It includes the member's tasks if they differ from
+        `before`, or if the member has reported its tasks, since it may have missed the last
+        response."""
         position, endpoints = member.position, self._endpoints
         tells = request.owned is not None or position.assigned != before
         located = None
@@ -132,7 +142,11 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         )
 
     def _take_topology(self, member: AssignedMember[Instance] | None, new: Topology | None) -> None:
-        """The first member says what the application is. KafkaError if this one knows another."""
+        """Adopt the topology that a member sends, if the group has no other members.
+
+        Otherwise raise KafkaError for a different topology, unless its epoch is older than the
+        group's.
+        """
         if new is None or new == self.topology:
             return
         if len(self.members) == (member is not None):
@@ -149,7 +163,8 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         self.topology = new
 
     def _delay(self, now_us: int) -> None:
-        """An empty group waits for more members."""
+        """Start the initial rebalance delay when an empty group gets a member, and clear it once it
+        has passed."""
         if not self.members:
             self._delay_end_us = now_us + 1000 * self._sharing.initial_rebalance_delay_ms
         if self._delay_end_us is not None and now_us >= self._delay_end_us:
@@ -159,8 +174,11 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
             self._change(self.layout.target_epoch)
 
     def _interval_ms(self, now_us: int, position: AssignmentPosition) -> int:
-        """Members come back soon if they wait for tasks. Clients wait for missing source topics for
-        two intervals, so this one stays as it is."""
+        """Return the heartbeat interval for a member, which is shortened while it waits for tasks.
+
+        It is not shortened while source topics are missing, because clients give up on those after
+        two intervals.
+        """
         interval_ms = self.settings.times(self.group_id).heartbeat_interval_ms
         if self._plan.missing or position.state is MemberState.UNRELEASED_PARTITIONS:
             interval_ms = min(interval_ms, WAITING_MS)
@@ -293,23 +311,24 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
 
 
 class Endpoints:
-    """Which instance has which partitions, for interactive queries. Members are told when the
-    epoch has changed."""
+    """This tracks which instance of the application serves which partitions, for interactive
+    queries. Members get the table again when its epoch has changed."""
 
     def __init__(self) -> None:
         self.epoch = 0
         self._located: tuple[Located, ...] | None = None
 
     def changed(self) -> None:
-        """An endpoint has come or gone, or has other tasks now."""
+        """Invalidate the table and raise its epoch, because an endpoint was added, removed or given
+        other tasks."""
         self.epoch += 1
         self._located = None
 
     def located(
         self, members: Iterable[AssignedMember[Instance]], topology: Topology, sizes: dict[str, int]
     ) -> tuple[Located, ...]:
-        """Each endpoint once, also if several members are there. `sizes`: the number of partitions
-        of each topic."""
+        """Return the active and standby partitions of each endpoint, merging members that share
+        one. `sizes` has each topic's number of partitions."""
         if self._located is None:
             found: dict[Endpoint, Located] = {}
             sources = {

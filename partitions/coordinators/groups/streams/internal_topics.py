@@ -1,8 +1,9 @@
-"""Decides how many partitions the internal topics of an application need, and so its tasks.
+"""Decides how many partitions a streams application's internal topics need, and how many tasks it
+has.
 
-- A repartition topic has as many as the largest source of the subtopologies that write to it,
-  unless the application gives a number, or it is copartitioned with other topics.
-- A changelog has one for each task.
+- A repartition topic has as many partitions as the largest source of the subtopologies that write
+  to it, unless the application gives a number, or it is copartitioned with other topics.
+- A changelog topic has one partition for each task.
 """
 
 from __future__ import annotations
@@ -16,25 +17,26 @@ from partitions.coordinators.groups.streams.topology import InternalTopic, Subto
 from partitions.errors import ErrorCode, KafkaError
 
 PARTITIONS_MAX: Final = 20_000
-"""Limit of partitions that one group reads, and so of its tasks: they are assigned in the event
-loop, and a record names all tasks of a member."""
+"""One streams group may read at most this many partitions. That bounds its tasks, which are
+assigned on the event loop and stored in one record per member."""
 SHOWN: Final = 5
-"""Topics that a status names."""
+"""A status message names at most this many topics."""
 
 
 class InternalTopicsPlan(NamedTuple):
-    """What a topology needs, as long as its topics do not change."""
+    """This has a topology's tasks, or the reason why it has none yet. It stays valid until the
+    topology or its topics change."""
 
     tasks: Mapping[str, int] = {}
-    """Number of tasks by subtopology."""
+    """This has the number of tasks of each subtopology."""
     missing: tuple[InternalTopic, ...] = ()
-    """Topics to create."""
+    """These internal topics must be created before tasks can be assigned."""
     problem: StreamsStatus | None = None
-    """Why there can be no tasks."""
+    """This status tells members why no tasks can be assigned. It is None if they can."""
 
 
 class _Unusable(Exception):
-    """There can be no tasks before an operator has changed topics."""
+    """No tasks can be assigned until an operator creates or repartitions topics."""
 
     def __init__(self, code: StatusCode, detail: str) -> None:
         super().__init__(detail)
@@ -42,8 +44,11 @@ class _Unusable(Exception):
 
 
 def plan(topology: Topology, sizes: Mapping[str, int]) -> InternalTopicsPlan:
-    """`sizes`: the number of partitions of each existing topic. Raises KafkaError if the topology
-    makes no sense with whatever topics."""
+    """Work out the topology's tasks and missing internal topics, given each existing topic's
+    partition count in `sizes`.
+
+    Raise KafkaError if the topology is invalid whatever topics exist.
+    """
     try:
         return _plan(topology, sizes)
     except _Unusable as found:
@@ -51,7 +56,8 @@ def plan(topology: Topology, sizes: Mapping[str, int]) -> InternalTopicsPlan:
 
 
 def check(topology: Topology) -> None:
-    """Raises KafkaError if the topology makes no sense."""
+    """Validate a topology independently of the cluster's topics, and raise STREAMS_INVALID_TOPOLOGY
+    if it is invalid."""
     names = [part.name for part in topology.subtopologies]
     if len(names) > len(set(names)):
         raise invalid("two subtopologies have the same id")
@@ -118,7 +124,7 @@ def _some(names: Iterable[str]) -> str:
 def _repartition_topics(
     parts: Iterable[Subtopology], existing: Mapping[str, int]
 ) -> dict[str, int]:
-    """Numbers of partitions by topic."""
+    """Return the partition count of each repartition topic, before copartitioning is enforced."""
     decided = {
         topic.name: topic.partitions
         for part in parts
@@ -136,8 +142,12 @@ def _repartition_topics(
 def _follow(
     parts: Iterable[Subtopology], existing: Mapping[str, int], decided: dict[str, int]
 ) -> None:
-    """Decide from the sources to what is written. A subtopology is looked at when all its sources
-    are known; if subtopologies read from each other, one known source is enough."""
+    """Propagate partition counts from source topics to the repartition topics downstream, into
+    `decided`.
+
+    A subtopology is visited when the counts of all its sources are known. If subtopologies form a
+    cycle, one known source is enough.
+    """
     readers: dict[str, list[Subtopology]] = defaultdict(list)
     unknown = {}
     for part in parts:

@@ -1,6 +1,7 @@
-"""Records of streams groups in `__consumer_offsets`, in Kafka's schemas.
+"""Encodes the records of streams groups in `__consumer_offsets`, in Kafka's schemas.
 
-They are those of consumer groups with tasks in place of partitions, and one more with the topology.
+The records are those of consumer groups with tasks in place of partitions, and one more for the
+topology.
 """
 
 from __future__ import annotations
@@ -31,16 +32,19 @@ from partitions.wire import streams_records as schema
 
 Pair = tuple[str, str]
 _STATE_BASE = 1
-"""Kafka numbers the states of members as in consumer groups, but from 1."""
+"""Kafka stores the states of streams members in the same order as those of consumers, but numbers
+them from 1."""
 
 
 class Assessed(NamedTuple):
-    """What the group's present epoch was begun for."""
+    """These are the topology and assignor settings for which a streams group's current epoch began.
+    A change of either begins a new epoch."""
 
     topology_epoch: int = -1
-    """The epoch of the topology, if all of its topics existed."""
+    """This is the epoch of the topology, or -1 if its topics were missing or wrongly
+    partitioned."""
     configs: tuple[Pair, ...] = ()
-    """Settings of the assignor."""
+    """These are the assignor's settings as (name, value) pairs, such as num.standby.replicas."""
 
 
 def _stored_pairs(pairs: Iterable[Pair]) -> list[schema.Pair]:
@@ -52,7 +56,7 @@ def _pairs(stored: Iterable[schema.Pair]) -> tuple[Pair, ...]:
 
 
 def encode_group(value: GroupEpoch, assessed: Assessed) -> bytes:
-    """The group's own record."""
+    """Encode the record with a streams group's epoch."""
     record = schema.GroupValue(
         epoch=value.epoch,
         topics_hash=value.topics_hash,
@@ -100,7 +104,7 @@ def decode_instance(data: bytes) -> Instance:
 
 
 def encode_tasks(value: Tasks) -> bytes:
-    """A target assignment."""
+    """Encode a member's target assignment of active, standby and warm-up tasks."""
     active, standby, warmup = _by_role(value, {})
     return encode_data(schema.TargetValue(active=active, standby=standby, warmup=warmup), 0)
 
@@ -128,7 +132,8 @@ def decode_position(data: bytes) -> tuple[AssignmentPosition, Since]:
 
 
 def _by_role(value: Tasks, since: Since) -> list[list[schema.TaskIds]]:
-    """For each role, subtopologies with their partitions. Only active tasks have epochs."""
+    """Convert tasks to the three stored lists: active, standby and warm-up. Only active tasks are
+    stored with their epochs from `since`."""
     works: dict[SubtopologyRole, list[int]] = defaultdict(list)
     for work, partition in sorted(value):
         works[work].append(partition)
@@ -143,7 +148,8 @@ def _by_role(value: Tasks, since: Since) -> list[list[schema.TaskIds]]:
 
 
 def _tasks(since: dict[Task, int], *by_role: Sequence[schema.TaskIds]) -> Tasks:
-    """The reverse. `since` gets the epochs of those tasks that have one."""
+    """Convert the stored lists of active, standby and warm-up tasks to one set, and add their
+    stored epochs to `since`."""
     found: list[Task] = []
     for role, subtopologies in zip(TaskRole, by_role, strict=True):
         for ids in subtopologies:

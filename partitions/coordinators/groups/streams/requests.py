@@ -1,4 +1,4 @@
-"""The heartbeats of members of streams groups, and their answers."""
+"""The StreamsGroupHeartbeat request and its response, independent of protocol versions."""
 
 from __future__ import annotations
 
@@ -13,7 +13,8 @@ from raftlog.only_reads import only_reads
 
 
 class StatusCode(IntEnum):
-    """What members are told about their group."""
+    """These are Kafka's codes for the conditions that a heartbeat response reports about a streams
+    group."""
 
     STALE_TOPOLOGY = 0
     MISSING_SOURCE_TOPICS = 1
@@ -29,24 +30,25 @@ class StreamsStatus(NamedTuple):
 
 
 Endpoint = tuple[str, int]
-"""Host and port at which an instance answers queries about its state."""
+"""An instance of a streams application serves interactive queries at this host and port."""
 
 
 @dataclass(frozen=True, slots=True)
 class Instance(Subscription):
-    """What a member says about itself, and about the instance of the application it is in."""
+    """This is what a streams group's member has reported about itself, and about the application
+    instance in which it runs."""
 
     process_id: str = ""
-    """The members of one process share its directory for states."""
+    """Members with the same process id run in one process, and share its state directory."""
     topology_epoch: int = -1
     endpoint: Endpoint | None = None
     tags: tuple[tuple[str, str], ...] = ()
-    """client.tag.*, sorted."""
+    """These are the member's `client.tag.*` settings, as sorted (name, value) pairs."""
 
     @property
     @only_reads
     def size(self) -> int:
-        """Approximate memory of its texts."""
+        """Estimate how many bytes of memory the member's strings take."""
         host = self.endpoint[0] if self.endpoint else ""
         tags = sum([len(key) + len(value) for key, value in self.tags])
         return len(self.client_id) + len(self.process_id) + len(host) + tags
@@ -54,28 +56,31 @@ class Instance(Subscription):
 
 @dataclass(frozen=True, slots=True)
 class StreamsHeartbeat(MemberHeartbeat):
-    """A StreamsGroupHeartbeat. `owned` are tasks. None: not changed since the last one."""
+    """This is a StreamsGroupHeartbeat request, in which `owned` has tasks. A field is None if it
+    has not changed since the member's last heartbeat."""
 
     topology: Topology | None = None
-    """Only of members that join."""
+    """A member sends the application's topology only when it joins."""
     process_id: str | None = None
     endpoint: Endpoint | None = None
     endpoints_epoch: int = 0
-    """The last one that the member was told."""
+    """This is the epoch of the last table of endpoints that the member has received."""
     tags: tuple[tuple[str, str], ...] | None = None
     shuts_down: bool = False
-    """The member asks all others to stop."""
+    """The member requests that all instances of the application shut down."""
 
     @property
     @only_reads
     def size(self) -> int:
-        """Size of what it adds to the records, besides the usual."""
+        """Estimate the bytes that the heartbeat's topology, tags and endpoint add to the group's
+        records."""
         tags = sum([len(key) + len(value) for key, value in self.tags or ()])
         topology = self.topology.size if self.topology else 0
         return topology + tags + len(self.endpoint[0] if self.endpoint else "")
 
     def instance_after(self, known: Instance) -> Instance:
-        """What is known of the member after this heartbeat."""
+        """Return the member's description after this heartbeat, with omitted fields taken from
+        `known`."""
         timeout_ms = self.rebalance_timeout_ms
         return Instance(
             instance_id=self.instance_id or known.instance_id,
@@ -91,7 +96,8 @@ class StreamsHeartbeat(MemberHeartbeat):
 
 
 class Located(NamedTuple):
-    """The partitions whose state a member has, by topic."""
+    """This lists, by topic, the partitions whose state can be queried at one endpoint of a streams
+    application."""
 
     endpoint: Endpoint
     active: dict[str, list[int]]
@@ -100,11 +106,12 @@ class Located(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class StreamsAnswer(HeartbeatAnswer):
-    """The answer to a StreamsGroupHeartbeat."""
+    """This is the coordinator's response to a StreamsGroupHeartbeat."""
 
     statuses: tuple[StreamsStatus, ...] = ()
     endpoints_epoch: int = 0
     endpoints: tuple[Located, ...] | None = None
-    """Who has which state; None if it has not changed."""
+    """This lists which endpoint serves which partitions, or is None if the member's copy is
+    current."""
     missing: tuple[InternalTopic, ...] = ()
-    """Topics to create."""
+    """The caller should create these internal topics, which the topology needs."""

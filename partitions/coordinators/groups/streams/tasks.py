@@ -1,8 +1,8 @@
-"""Tasks of streams groups, and which of them exclude each other.
+"""The tasks of streams groups, and the rules for which members may hold one at the same time.
 
-A task processes one partition of a subtopology. Only one member may have it as active task. Others
-may keep copies of its state, as standby or warm-up task, but a process has only one directory for
-this state: so only one member in a process may have the task, in whatever role.
+A task processes one partition of a subtopology. Only one member may run it as the active task.
+Others may keep copies of its state, as standby or warm-up tasks. A process has only one directory
+for that state, so only one member in a process may hold the task, in whatever role.
 """
 
 from __future__ import annotations
@@ -13,29 +13,30 @@ from typing import NamedTuple, TypeAlias
 
 
 class TaskRole(IntEnum):
-    """What a member does with a task."""
+    """A member holds a task in one of these roles. Only the active task processes records."""
 
     ACTIVE = 0
     STANDBY = 1
-    """It keeps a copy of the state."""
+    """The member keeps a copy of the task's state, for a fast failover."""
     WARMUP = 2
-    """It gets a copy of the state, in order to become active later."""
+    """The member builds a copy of the task's state, in order to become active later."""
 
 
 class SubtopologyRole(NamedTuple):
-    """A role in a subtopology."""
+    """This pairs a role with a subtopology. In an assignment of tasks it takes the place that the
+    topic id has for consumers."""
 
     role: TaskRole
     subtopology: str
 
 
 Task: TypeAlias = tuple[SubtopologyRole, int]
-"""With the number of the partition."""
+"""An assigned task is a role in a subtopology, together with a partition number."""
 Tasks: TypeAlias = frozenset[Task]
 
 
 def by_subtopology(tasks: Tasks, role: TaskRole) -> dict[str, list[int]]:
-    """The sorted partitions of the tasks in this role."""
+    """Return the sorted partition numbers of the tasks in this role, by subtopology."""
     found: dict[str, list[int]] = {}
     for work, number in sorted(tasks):
         if work.role is role:
@@ -44,7 +45,8 @@ def by_subtopology(tasks: Tasks, role: TaskRole) -> dict[str, list[int]]:
 
 
 def claims(process_id: str, tasks: Iterable[Task]) -> frozenset[object]:
-    """What nobody else may have while a member in this process has the tasks."""
+    """Return the exclusive resources that a member holds with these tasks: each task's state
+    directory in its process, and each active task in the whole group."""
     found: set[object] = set()
     for (role, subtopology), partition in tasks:
         found.add((process_id, subtopology, partition))

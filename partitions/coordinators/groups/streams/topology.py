@@ -1,4 +1,5 @@
-"""The topology of a streams application: what its parts read, write and store."""
+"""The topology of a streams application: the topics that its subtopologies read, write and keep
+their state in."""
 
 from __future__ import annotations
 
@@ -8,23 +9,25 @@ from typing import NamedTuple
 from raftlog.only_reads import only_reads
 
 TEXT_BYTES, NUMBER_BYTES = 100, 8
-"""Memory of a text, with the structures around it, and of a number in a list."""
+"""For estimates of memory, a string costs TEXT_BYTES beyond its characters, and a number in a list
+NUMBER_BYTES."""
 
 
 class InternalTopic(NamedTuple):
-    """A topic that the broker creates for the application."""
+    """This is a repartition or changelog topic, which the broker creates for a streams
+    application."""
 
     name: str
     partitions: int = 0
-    """0: as many as the application needs."""
+    """With 0, the broker derives the partition count from the topology."""
     replication_factor: int = 0
-    """0: the broker's default."""
+    """With 0, the topic gets the broker's default replication factor."""
     configs: tuple[tuple[str, str], ...] = ()
 
 
 class Copartitioned(NamedTuple):
-    """Topics that need the same number of partitions, as positions in the lists of their
-    subtopology."""
+    """These topics must have equal partition counts. Each is given as an index into the
+    subtopology's list of the same name."""
 
     source_topics: tuple[int, ...] = ()
     source_patterns: tuple[int, ...] = ()
@@ -32,23 +35,26 @@ class Copartitioned(NamedTuple):
 
 
 class Subtopology(NamedTuple):
-    """A part of the application. Partition n of all its sources is processed by its task n."""
+    """A subtopology is a connected part of a streams application. Its task n processes partition n
+    of all its sources."""
 
     name: str
     source_topics: tuple[str, ...] = ()
     source_patterns: tuple[str, ...] = ()
-    """Regular expressions. They are only in records: no release of Kafka accepts them."""
+    """These regular expressions exist only in the record format: no release of Kafka accepts
+    them."""
     changelogs: tuple[InternalTopic, ...] = ()
-    """Topics with the content of its stores."""
+    """These topics back up the subtopology's state stores."""
     repartition_sinks: tuple[str, ...] = ()
-    """Internal topics that it writes for other subtopologies."""
+    """The subtopology writes these internal topics for other subtopologies to read."""
     repartition_sources: tuple[InternalTopic, ...] = ()
-    """Those that it reads."""
+    """The subtopology reads these internal topics, which other subtopologies write."""
     copartitioned: tuple[Copartitioned, ...] = ()
 
     @property
     def sources(self) -> Iterator[str]:
-        """Names of all topics that it reads."""
+        """Yield the names of all topics that the subtopology reads, including repartition
+        topics."""
         yield from self.source_topics
         yield from [topic.name for topic in self.repartition_sources]
 
@@ -60,18 +66,18 @@ class Subtopology(NamedTuple):
     @property
     @only_reads
     def topics(self) -> Iterator[str]:
-        """Names of all topics that it uses."""
+        """Yield the names of the subtopology's sources, changelogs and repartition sinks."""
         yield from self.sources
         yield from [topic.name for topic in self.changelogs]
         yield from self.repartition_sinks
 
 
 class Topology(NamedTuple):
-    """All of an application."""
+    """This describes a whole streams application, as its members send it when they join."""
 
     epoch: int = -1
     subtopologies: tuple[Subtopology, ...] = ()
-    """Sorted by name."""
+    """The subtopologies are sorted by name, so that equal topologies compare equal."""
 
     @property
     @only_reads
@@ -81,7 +87,8 @@ class Topology(NamedTuple):
     @property
     @only_reads
     def size(self) -> int:
-        """Approximate memory, which is more than its record has."""
+        """Estimate the bytes that the topology takes in memory, which is more than in its
+        record."""
         size = 0
         for part in self.subtopologies:
             internal = list(part.internal_topics)
