@@ -268,7 +268,10 @@ class GroupCoordinator(PartitionCoordinator):
         if former is not None:
             group.succeed(former, topics)
         elif self._has_too_many_groups():
-            raise KafkaError(ErrorCode.POLICY_VIOLATION, "there are too many groups")
+            raise KafkaError(
+                ErrorCode.POLICY_VIOLATION,
+                "there are too many groups on this coordinator: delete unused ones",
+            )
         return group
 
     def join(

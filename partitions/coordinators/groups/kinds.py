@@ -373,9 +373,7 @@ class Assigned(CoordinatedGroup, Generic[R, A]):
     def take_members(self, former: ClassicGroup, topics: Topics) -> None:
         """Take over the members of a classic group, or raise KafkaError. Only consumer groups can
         take them over."""
-        text = (
-            f"{former.group_id} is a classic group: first, the sessions of its members have to end"
-        )
+        text = f"{former.group_id} is a classic group: its members must leave or time out first"
         again = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS  # the last one has just left
         raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND if former.size else again, text)
 
@@ -504,7 +502,9 @@ class ConsumerGroupKind(Assigned[MemberHeartbeat, HeartbeatAnswer]):
         group_id, settings, generation = former.group_id, self.machine.settings, former.snapshot()
         fits = former.protocol_type == CONSUMER and former.size <= settings.max_size
         if not (settings.may_upgrade and fits):
-            text = f"{group_id} is a classic group, and cannot become one of the other kind"
+            text = f"{group_id} is a classic group, and cannot become a consumer group: "
+            text += "check its protocol type, group.consumer.migration.policy "
+            text += "and group.consumer.max.size"
             raise KafkaError(ErrorCode.GROUP_ID_NOT_FOUND, text)
         if former.state is not ClassicGroupState.STABLE or generation is None:
             text = f"{group_id} is a classic group that is rebalancing"

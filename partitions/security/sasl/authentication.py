@@ -105,7 +105,9 @@ class Authentication:
         if self._exchange is not None:
             raise SaslFailed("an authentication was started within another one, or after a failure")
         if self.user is not None and mechanism != self.mechanism:
-            raise SaslFailed(f"the mechanism was {self.mechanism} before", self.user)
+            raise SaslFailed(
+                f"the mechanism was {self.mechanism} before, and must stay the same", self.user
+            )
         self.mechanism = mechanism
         self._exchange = found.start()
         return True
@@ -128,7 +130,9 @@ class Authentication:
             self._exchange = self._current
             return SaslStep(result)
         if self.user not in (None, result.user):
-            raise SaslFailed(f"the user was {self.user} before", result.user)
+            raise SaslFailed(
+                f"the user was {self.user} before, and must stay the same", result.user
+            )
         if not result.is_valid():
             raise SaslFailed("the user's credentials have just changed", result.user)
         self._exchange = None

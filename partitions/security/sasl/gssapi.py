@@ -79,5 +79,5 @@ class GssapiExchange:
             reason = "a pattern in sasl.kerberos.principal.to.local.rules takes too long"
             raise SaslFailed(reason, principal) from None
         if user is None:
-            raise SaslFailed("no rule of sasl.kerberos.principal.to.local.rules fits", principal)
+            raise SaslFailed("no rule of sasl.kerberos.principal.to.local.rules matches", principal)
         return Authenticated(user, answer=None)

@@ -161,7 +161,7 @@ def check_token(token: bytes, keys: IssuerKeys, rules: TokenRules, wall_ms: int)
     """Validate a token, and return its user and expiry. Raise SaslFailed if it is invalid, and
     NotReady if no keys are fetched yet."""
     if len(token) > TOKEN_BYTES_MAX:
-        raise SaslFailed(f"a token of {len(token)} bytes")
+        raise SaslFailed(f"a token of {len(token)} bytes exceeds the limit of {TOKEN_BYTES_MAX}")
     try:
         claims = _signed_claims(token, keys)
         # The time of issue does not limit a token, but the library would compare it with ours.

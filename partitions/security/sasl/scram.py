@@ -100,7 +100,7 @@ class ScramExchange:
             raise SaslFailed("the last message is malformed")
         # librdkafka before 2.6.1 puts its own nonce before the common one; Kafka 4.4 refuses that.
         if not hmac.compare_digest(found["nonce"][-len(self._nonce) :], self._nonce):
-            raise SaslFailed("the nonce is of another authentication", keys.user)
+            raise SaslFailed("the nonce belongs to another authentication", keys.user)
         if _decoded(found["header"]) != self._header.encode():
             raise SaslFailed("the messages contradict each other", keys.user)
         signed = f"{self._signed},{found['bare']}".encode()
@@ -127,7 +127,9 @@ class ScramExchange:
 
 def _text(message: bytes) -> str:
     if len(message) > MESSAGE_BYTES_MAX:
-        raise SaslFailed(f"a message of {len(message)} bytes")
+        raise SaslFailed(
+            f"a message of {len(message)} bytes exceeds the limit of {MESSAGE_BYTES_MAX}"
+        )
     try:
         return message.decode()
     except UnicodeDecodeError:

@@ -310,13 +310,13 @@ class AssignedGroup(ABC, Generic[S, R, A]):
         owned = request.owned
         is_known = owned is not None and owned <= position.assigned
         if request.epoch != position.previous_epoch or not is_known:
-            text = f"its epoch is {position.epoch}, not {request.epoch}: it has to join again"
+            text = f"the member's epoch is {position.epoch}, not {request.epoch}: it must rejoin"
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, text)
 
     def check_capacity(self) -> None:
         """Raise GROUP_MAX_SIZE_REACHED if the group has no space for another member."""
         if len(self.members) >= self.settings.max_size:
-            text = f"the group has its {self.settings.max_size} members already"
+            text = f"the group already has the maximum of {self.settings.max_size} members"
             raise KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, text)
 
     def static_member(self, instance_id: str | None) -> AssignedMember[S] | None:

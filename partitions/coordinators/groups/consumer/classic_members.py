@@ -54,9 +54,7 @@ def join(
     committed. Raise KafkaError to refuse it."""
     member = _joining(group, request)
     if not _is_supported(group, request):
-        text = (
-            "the group's other members of the classic protocol have no protocol in common with it"
-        )
+        text = "the member has no assignor in common with the group's other classic members"
         raise KafkaError(ErrorCode.INCONSISTENT_GROUP_PROTOCOL, text)
     subscription, owned = _decode(request, topics)
     is_static = request.group_instance_id is not None

@@ -457,7 +457,9 @@ class LedSharePartition:
         KafkaError is raised, none was applied."""
         if self.partition is None:
             raise KafkaError(
-                ErrorCode.INVALID_RECORD_STATE, "the member has no locks: the leader is new"
+                ErrorCode.INVALID_RECORD_STATE,
+                "the member has no locks: the partition's leader is new, and delivers the records "
+                "again",
             )
         now_us = self._reactor.now_us()
         self._follow_rules(self.partition)

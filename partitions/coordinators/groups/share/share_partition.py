@@ -840,7 +840,8 @@ def _by_type(each: Acknowledgement) -> Iterator[tuple[int, int, AcknowledgeType]
         yield first, last, AcknowledgeType(types[0])
         return
     if len(types) != last + 1 - first:
-        text = f"{len(types)} types for the records from {first} to {last}"
+        text = f"offsets {first} to {last} need one acknowledgement type, or one each, "
+        text += f"but have {len(types)}"
         raise KafkaError(ErrorCode.INVALID_REQUEST, text)
     for kind, same in groupby(types):
         size = len(list(same))

@@ -82,7 +82,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         subscription = request.instance_after(self.blank if member is None else member.subscription)
         moves = member is not None and member.subscription.process_id != subscription.process_id
         if moves and request.epoch != JOINS:
-            raise KafkaError(ErrorCode.INVALID_REQUEST, "process_id: only changes when it joins")
+            raise KafkaError(ErrorCode.INVALID_REQUEST, "process_id: may change only on joining")
         self._take_topology(member, request.topology)
         if moves and member is not None:  # its state is elsewhere
             self.remove(member, RebalanceCause.RESTARTED)
@@ -111,7 +111,7 @@ class StreamsGroup(AssignedGroup[Instance, StreamsHeartbeat, StreamsAnswer]):
         said, position = self._said.get(member.member_id, NOTHING), member.position
         is_told = position.state is MemberState.UNREVOKED_PARTITIONS
         if is_told and said.isdisjoint(position.revoked):
-            text = "it does not say that it has given up its tasks: it has to join again"
+            text = "the member has not reported that it revoked its tasks: it must rejoin"
             raise KafkaError(ErrorCode.FENCED_MEMBER_EPOCH, text)
 
     def _answer(

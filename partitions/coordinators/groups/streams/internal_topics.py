@@ -73,7 +73,7 @@ def check(topology: Topology) -> None:
                 (group.repartition_sources, part.repartition_sources),
             )
             if any(not 0 <= n < len(known) for numbers, known in lists for n in numbers):
-                raise invalid(f"subtopology {part.name} has no topic with this index")
+                raise invalid(f"subtopology {part.name} copartitions a topic that it does not list")
     external = {name for part in topology.subtopologies for name in part.source_topics}
     plan(topology, dict.fromkeys(external, 1))
 
@@ -135,7 +135,7 @@ def _repartition_topics(
     for part in parts:
         for name in (*part.repartition_sinks, *part.sources):
             if name not in decided and name not in part.source_topics:
-                raise invalid(f"nothing writes to {name} that has a known number of partitions")
+                raise invalid(f"no subtopology with a known number of partitions writes to {name}")
     return decided
 
 
