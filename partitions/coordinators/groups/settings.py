@@ -52,7 +52,7 @@ class ConsumerGroupSettings:
     members remain."""
     own_times: Callable[[str], GroupTimeouts | None] = _no_own_times
     """This returns a group's own consumer.session.timeout.ms and consumer.heartbeat.interval.ms, or
-    None if it sets neither."""
+    None if it overrides no setting."""
 
     def times(self, group_id: str) -> GroupTimeouts:
         """Return the session timeout and heartbeat interval for a group: its own, or else the
@@ -73,7 +73,7 @@ class StreamsGroupSettings(ConsumerGroupSettings):
     after the first."""
     own_sharing: Callable[[str], Sharing | None] = _no_own_sharing
     """This returns a group's own streams.num.standby.replicas and
-    streams.initial.rebalance.delay.ms, or None if it sets neither."""
+    streams.initial.rebalance.delay.ms, or None if it overrides no setting."""
 
     def sharing(self, group_id: str) -> Sharing:
         """Return the standby replicas and initial rebalance delay for a group: its own, or else the
