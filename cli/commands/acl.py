@@ -1,4 +1,4 @@
-"""`quorate acl`: who may do what."""
+"""`quorate acl` creates, lists and deletes ACLs, which say who may do what in a cluster."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ COLUMNS: Final = {
 
 
 class AclGrant(NamedTuple):
-    """An operation on a resource."""
+    """An ACL allows or denies this operation on the resource of this type (`kind`) and name."""
 
     kind: str
     name: str
@@ -66,16 +66,18 @@ class AclGrant(NamedTuple):
 
 @click.group()
 def acl() -> None:
-    """Who may do what: access control lists (ACLs).
+    """Create, list and delete access control lists (ACLs), which say who may do what.
 
-    They apply when the brokers' `authorizer.class.name` is set. Then only `super.users` may do what
-    no ACL allows. An ACL that denies wins over those that allow.
+    ACLs are enforced when the brokers' `authorizer.class.name` is set. Then anything that no ACL
+    allows is refused, except to `super.users`. An ACL that denies overrides any that allows.
     """
 
 
 def acl_options(command: Command) -> Command:
-    """Add the options that select permissions, passed on as `permissions`, and those of all
-    ACLs."""
+    """Add the options that `acl create` and `acl delete` share.
+
+    The command gets the chosen operations and resources as `permissions`, a list of AclGrant.
+    """
 
     def permissions(given: dict[str, Any]) -> list[AclGrant]:
         produce, consume, operations = map(given.pop, ("produce", "consume", "operations"))
@@ -99,7 +101,10 @@ def acl_options(command: Command) -> Command:
 
 
 def _usual(resources: Sequence[tuple[str, str]]) -> list[AclGrant]:
-    """What consumers do with groups, and producers with transactional ids."""
+    """Choose the operation when --operation is absent: read a group, write a transactional id.
+
+    Raises Invalid for topics and the cluster, which have no default operation.
+    """
     usual = {"GROUP": "read", "TRANSACTIONAL_ID": "write"}
     for kind, name in resources:
         if kind not in usual:
@@ -194,7 +199,11 @@ def create(principal: str, output: str, target: Target, **options: Any) -> None:
 @output_option
 @target_options
 def delete(principal: str, dry_run: bool, output: str, target: Target, **options: Any) -> None:
-    """Delete the ACLs that `create` makes with the same options, or else all of PRINCIPAL."""
+    """Delete some or all ACLs of PRINCIPAL.
+
+    With options that name permissions, it deletes the ACLs that `quorate acl create` makes from the
+    same options. Without them, it deletes every ACL of PRINCIPAL.
+    """
     from partitions.tools.admin.connecting import run
     from partitions.tools.security import acls
 

@@ -1,4 +1,4 @@
-"""`quorate apply`: topics, queues, delay topics and schemas from a file."""
+"""`quorate apply` creates the topics, queues, delay topics and schemas that a file declares."""
 
 from __future__ import annotations
 
@@ -63,6 +63,7 @@ def apply(
     try:
         apply_declarations(target, declared, changes.append, dry_run=dry_run, wait_s=wait_s)
     except BaseException:
+        # Changes that were made before the failure stay in effect, so the user must see them.
         if changes:
             show_changes(output, changes)
         raise
@@ -70,7 +71,7 @@ def apply(
 
 
 def show_changes(output: str, changes: list[Difference]) -> None:
-    """Print one row for each."""
+    """Print one row for each change that `apply` made or would make, or "nothing to change"."""
     if changes or output == "json":
         rows = [each._asdict() for each in changes]
         emit_rows(output, rows, {key: key.upper() for row in rows[:1] for key in row})

@@ -1,4 +1,4 @@
-"""`quorate bench`: throughput and latency of any Kafka cluster, or of two."""
+"""`quorate bench` measures the throughput and latency of any Kafka cluster, or compares two."""
 
 from __future__ import annotations
 
@@ -42,9 +42,11 @@ _OF_CONNECTIONS: Final = (
     *("security.", "ssl.", "sasl.", "https.", "enable.ssl.", "enable.sasl."),
     *("client.", "broker.address."),
 )
-"""The beginnings of settings that belong to one cluster, and may be secret."""
+"""Client settings with these prefixes configure the connection to one cluster and may be secret, so
+they are neither printed nor passed to the second cluster."""
 _UNSUITABLE: Final = ("allow.auto.create.topics", "delivery.report.only.error")
-"""These would bring a deleted topic back, and leave acknowledgements uncounted."""
+"""The benchmark drops these client settings. The first would recreate a deleted topic, and the
+second would leave acknowledgements uncounted."""
 _ALWAYS_SHOWN: Final = ("acks", "linger.ms", "enable.idempotence")
 _ALIASES: Final = {"request.required.acks": "acks", "queue.buffering.max.ms": "linger.ms"}
 
@@ -181,13 +183,14 @@ def bench(
     target: Target,
     **load: Any,
 ) -> None:
-    """Measure how fast a Kafka cluster takes and delivers records, and its latency at a fixed rate.
+    """Measure a Kafka cluster's throughput, and its latency at a fixed rate.
 
-    Without --throughput, this loads the cluster as hard as it can. Each trial has a new topic,
-    which is deleted afterwards. -X changes the producer, as in -X acks=1 -X linger.ms=0.
+    Without --throughput, this loads the cluster as hard as it can. Each trial uses a new topic,
+    which is deleted afterwards. -X sets options of the producer, as in -X acks=1 -X linger.ms=0.
 
-    A latency begins when its record was due, so a stall counts for all records that it holds up.
-    Exits with 1 if records failed, or if the fixed rate was not kept.
+    Latency is measured from the time at which a record was due to be sent, so a stall counts for
+    every record that it delays. Exits with 1 if records failed, or if the fixed rate could not be
+    sustained.
     """
     from cli.bench.report import Side
     from cli.bench.rounds import run_round
@@ -245,7 +248,10 @@ def _check_options(load: dict[str, Any]) -> None:
 
 
 def _span(load: dict[str, Any], seconds: str, records: str) -> MeasurementLength:
-    """A number of records replaces the default time."""
+    """Return the length of a warm-up or measurement, given the names of its two options.
+
+    A number of records replaces the default duration. A duration that the user gave still applies.
+    """
     if load[records] is None:
         return MeasurementLength(load[seconds])
     return MeasurementLength(load[seconds] if is_given(seconds) else inf, load[records])
@@ -287,7 +293,7 @@ def _connects(name: str) -> bool:
 
 
 def _like(first: Target, other: destination.CommandDestination) -> Target:
-    """The second cluster, with its own way to connect, and the producer of the first."""
+    """Combine the second cluster's connection settings with the first cluster's producer tuning."""
     tuning = _tuning(first)
     own = {name: text for name, text in other.settings.items() if _connects(name)}
     for warning in other.warnings:
@@ -302,7 +308,7 @@ def _like(first: Target, other: destination.CommandDestination) -> Target:
 def _show(
     plan: BenchPlan, target: Target, sides: Sequence[Side], output: str, html: Path | None
 ) -> bool:
-    """Print the result, and write the page. Returns whether all went as planned."""
+    """Print the results and write the HTML page. Return whether the load ran as planned."""
     from cli.bench import page, report
     from cli.bench.producing import SETTINGS
 

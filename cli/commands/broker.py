@@ -1,4 +1,7 @@
-"""`quorate broker`: list brokers, run one in this process, or drain one."""
+"""`quorate broker` lists brokers, runs one in this process, or drains one.
+
+Its other subcommands are defined in `cli.commands.can_stop` and `cli.commands.reassign`.
+"""
 
 from __future__ import annotations
 
@@ -61,10 +64,10 @@ broker.add_command(replace)
 @output_option
 @target_options
 def list_brokers(output: str, target: Target) -> None:
-    """List the registered brokers, also those that are down.
+    """List the registered brokers, including those that are down.
 
-    The state is what the controller has recorded; `quorate cluster status` asks each broker. The
-    role is `-` without a controller, and without the permission DESCRIBE on the cluster.
+    STATE is what the controller has recorded; `quorate cluster status` asks each broker directly.
+    ROLE is `-` if there is no controller, or if you lack the permission DESCRIBE on the cluster.
     """
     from partitions.tools.admin.brokers import listed
     from partitions.tools.admin.connecting import run
@@ -105,10 +108,13 @@ def start(
     workers: int | None,
     stop_with_stdin: bool,
 ) -> None:
-    """Run a broker until SIGTERM or Ctrl-C. Its directory must be formatted first.
+    """Run a broker until SIGTERM or Ctrl-C.
 
-    A broker uses one core. With --workers, or the setting broker.workers, several run on this
-    machine, each with its own id, ports and directory. They are restarted when they end or hang.
+    Format its data directory first, with `quorate storage format`.
+
+    A broker uses one core. With --workers, or the setting broker.workers, several brokers run on
+    this machine, each with its own id, ports and directory. They are restarted when they exit or
+    hang.
     """
     gc.disable()  # it would scan modules again and again, which are never freed
     try:
@@ -154,14 +160,14 @@ def drain(
 ) -> None:
     """Move all leaderships away from a running broker, until --undo.
 
-    The broker remains a follower. New partitions are placed on other brokers while there are
-    enough. The state is a setting of the broker (broker.drain.enable), so it survives restarts.
-    Stopping a broker with SIGTERM moves its leaderships too: use this for maintenance that takes
-    longer than a restart.
+    The broker remains a follower. New partitions are placed on other brokers as long as there are
+    enough of those. Draining is stored as the broker's setting broker.drain.enable, so it survives
+    restarts. Stopping a broker with SIGTERM moves its leaderships too, so you need this command
+    only for maintenance that takes longer than a restart.
 
-    Exits with 0 when the broker leads nothing, and with 1 when it still leads partitions after
-    --wait because no other replica can lead them now. The broker keeps trying. Partitions without
-    another replica are not waited for, but also make it exit with 1.
+    Exits with 0 when the broker leads nothing. Exits with 1 if it still leads partitions after
+    --wait because no other replica can take over yet; the broker keeps trying. Partitions that have
+    no other replica are not waited for, but also cause exit code 1.
     """
     from partitions.tools.admin import draining
     from partitions.tools.admin.connecting import run

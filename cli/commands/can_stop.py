@@ -1,4 +1,4 @@
-"""`quorate broker can-stop`: whether the cluster can do without a broker now."""
+"""`quorate broker can-stop` checks whether the cluster can do without a broker right now."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ from partitions.tools.errors import Failed
 def can_stop(
     broker: int, ignore_unreplicated: bool, wait_s: float, output: str, target: Target
 ) -> None:
-    """Check that writes go on if this broker is stopped now.
+    """Check that writes would continue if this broker were stopped now.
 
-    Names the partitions that would lose their majority, or their min.insync.replicas, with a line
-    for each reason; --output json lists them all. The metadata quorum is called __cluster_metadata,
-    and the brokers' store __store. A replica counts only if it has caught up. Exits with 0 if
-    nothing needs the broker, and else with 1.
+    It names the partitions that would lose their majority or fall below min.insync.replicas, with
+    one line for each reason; --output json lists them all. The metadata quorum appears as
+    __cluster_metadata, and the brokers' key-value store as __store. A replica counts only if it has
+    caught up. Exits with 0 if nothing needs the broker, and otherwise with 1.
 
-    The answer holds for one broker at a time: it reserves nothing.
+    The check reserves nothing, so stop only one broker at a time.
     """
     from partitions.stop_risks import by_reason
     from partitions.tools.admin.connecting import run

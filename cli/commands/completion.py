@@ -1,4 +1,4 @@
-"""`quorate completion`: the scripts for shells that complete `quorate`."""
+"""`quorate completion` prints the scripts with which shells complete `quorate` commands."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ import click
 def completion(ctx: click.Context, shell: str) -> None:
     """Print the completion script for a shell.
 
-    It completes commands, options, their values and settings; topics, groups and broker ids too, if
-    the cluster of --bootstrap or QUORATE_BOOTSTRAP responds within a second.
+    The script completes commands, options, their values and settings. It also completes topics,
+    groups and broker ids, if the cluster of --bootstrap or QUORATE_BOOTSTRAP responds within a
+    second.
     """
     from cli.input.shells import Bash, Fish, Zsh
     from cli.main import VARIABLE

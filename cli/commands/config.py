@@ -1,4 +1,4 @@
-"""`quorate config`: settings of topics, brokers and the cluster; checks of settings files."""
+"""`quorate config` shows and changes the settings of a running cluster, and checks files."""
 
 from __future__ import annotations
 
@@ -42,10 +42,10 @@ COLUMNS = {"name": "SETTING", "value": "VALUE", "source": "FROM"}
 def config() -> None:
     """Show and change settings while brokers run; check settings files.
 
-    The value in force is the first of these: the topic's, the broker's (--broker), that of all
-    brokers (--cluster), the broker's file, the default. Settings that need a restart can only be in
-    the broker's file. Groups have a few settings of their own (--group).
-    docs/reference/configuration.md describes them all.
+    The effective value is the first of these that is set: the topic's value, the broker's
+    (--broker), the value for all brokers (--cluster), the broker's settings file, the default.
+    Settings that need a restart can only be set in the broker's file. Groups have a few settings of
+    their own (--group). docs/reference/configuration.md describes them all.
     """
 
 
@@ -72,7 +72,10 @@ def owner_options(command: Command) -> Command:
 
 
 def owner_of(given: dict[str, Any]) -> ConfigOwner:
-    """The owner that the options name; Invalid unless exactly one is given."""
+    """Return the topic, group, broker or cluster whose settings the options select.
+
+    The four options are removed from `given`. Raises Invalid unless exactly one was given.
+    """
     from partitions.tools.admin.configs import ALL_BROKERS, BROKER, GROUP, TOPIC, ConfigOwner
 
     topic, group, broker = given.pop("topic"), given.pop("group"), given.pop("broker")
@@ -102,9 +105,9 @@ def list_configs(
     output: str,
     target: Target,
 ) -> None:
-    """Show the settings in force, and where each value comes from.
+    """Show the effective settings, and where each value comes from.
 
-    With --cluster: only the values set for all brokers.
+    With --cluster, it shows only the values that are set for all brokers.
     """
     from metadata.settings.groups import OF_ONE_GROUP
     from metadata.settings.table import BROKER_CONFIGS, TOPIC_CONFIGS
@@ -135,7 +138,7 @@ def describe_settings(
     output: str,
     target: Target,
 ) -> None:
-    """Show single settings in detail."""
+    """Show the named settings in detail, with the value from each source."""
     from partitions.tools.admin.configs import ALL_BROKERS, describe
     from partitions.tools.admin.connecting import run
 
@@ -196,7 +199,10 @@ def set_configs(
     output: str,
     target: Target,
 ) -> None:
-    """Change settings, all of them or none. They take effect within moments, without a restart."""
+    """Change settings without a restart. Either all changes are applied, or none.
+
+    They take effect within moments.
+    """
     from partitions.tools.admin.configs import SettingChange
 
     changes = [
@@ -288,7 +294,7 @@ def lint(files: tuple[Path, ...], environment: bool, output: str) -> None:
 
 
 def _lint(file: Path, environment: bool) -> dict[str, Any]:
-    """The number of settings in the file, and one sentence for each problem and warning."""
+    """Check one settings file, and return its number of settings, its problems and its warnings."""
     from socket import getfqdn
 
     from cli.broker_settings import may_stay_open

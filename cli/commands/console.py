@@ -1,4 +1,4 @@
-"""`quorate console`: pages about a cluster, for a browser."""
+"""`quorate console` serves the web console, which shows and manages a cluster in a browser."""
 
 from __future__ import annotations
 
@@ -56,11 +56,11 @@ def console(
     output: str,
     target: Target,
 ) -> None:
-    """Serve the console for a cluster of quorate or Apache Kafka, until Ctrl-C.
+    """Serve the web console for a quorate or Apache Kafka cluster, until Ctrl-C.
 
-    One broker has to respond at the start. If security.protocol is SASL_SSL or SASL_PLAINTEXT,
-    users log in with their own names and passwords; those among the client's settings are not used.
-    It needs the extra `console`.
+    At least one broker must respond at the start. If security.protocol is SASL_SSL or
+    SASL_PLAINTEXT, users log in with their own names and passwords, and the credentials in the
+    client settings are not used. The Python package's extra `console` must be installed.
     """
     base = f"/{base_path.strip('/')}".rstrip("/")
     if not re.fullmatch(r"(/[A-Za-z0-9_~-][A-Za-z0-9._~-]*)*", base):
@@ -103,7 +103,8 @@ def console(
 
 
 async def _greet(logins: Logins) -> None:
-    """A wrong address or setting of TLS is told here, and not only in the browser."""
+    """Contact a broker once, so that a wrong address or TLS setting fails in the terminal and not
+    only in the browser."""
     from partitions import wire
     from partitions.client import ANY, ClientError
     from partitions.tools.admin.connecting import failure

@@ -73,12 +73,13 @@ if TYPE_CHECKING:
 
 RECORDS_PER_POLL = 1000
 FETCHING = {"fetch.queue.backoff.ms": 10}
-"""librdkafka's default is to pause for a second whenever its queue is full."""
+"""These consumer settings shorten librdkafka's pause when its fetch queue is full, which is a whole
+second by default."""
 _STARTS = {"earliest": "earliest", "beginning": "earliest", "latest": "latest", "end": "latest"}
 
 
 class StartOffset(ParamType[str | int]):
-    """`earliest`, `latest`, an offset, or a negative distance from the end."""
+    """Parses --offset: `earliest`, `latest`, an offset, or a negative distance from the end."""
 
     name = "earliest|latest|N|-N"
 
@@ -150,7 +151,7 @@ def selection_options(command: Command) -> Command:
 
 
 def _selection(given: dict[str, Any]) -> RecordSelection:
-    """Fails for options that contradict each other."""
+    """Build the RecordSelection from the options. Raises Invalid if they contradict each other."""
     wanted = RecordSelection(*[given.pop(name) for name in RecordSelection._fields])
     from_beginning = given.pop("from_beginning")
     starts = [from_beginning, wanted.offset != "earliest"]
@@ -250,21 +251,22 @@ def consume(
     output: str,
     target: Target,
 ) -> None:
-    """Print the records of topics. Without --group nothing is committed.
+    r"""Print the records of topics. Without --group, no offsets are committed.
 
-    A pipe or file gets keys and values byte for byte. A terminal gets escapes such as \\x1b.
+    Keys and values are written to a pipe or file byte for byte. On a terminal, unprintable bytes
+    are escaped, as in \x1b.
 
-    With --group the partitions are shared with its other members, and records are committed after
-    they were printed: at least once delivery. --until-end then stops at the end of all partitions
-    that are assigned to this member.
+    With --group, the partitions are shared with the group's other members, and offsets are
+    committed after their records were printed (at-least-once delivery). --until-end then stops at
+    the end of all partitions that are assigned to this member.
 
-    --contains and --field search JSON without its escapes, and with --decode also what has a
-    schema. --count counts the matches. --last does not: it chooses the records that are searched. A
-    group also commits the records that do not match.
+    --contains and --field unescape JSON before they search it. With --decode they also search data
+    that was serialized with a schema. --count counts matching records, whereas --last chooses the
+    records to search. With --group, the offsets of records that do not match are committed too.
 
-    --timeout limits the wait for the end offsets of partitions. With --until-end, --until or
-    --last, and without --group, it also limits the wait for records. Otherwise only --timeout-ms
-    does.
+    --timeout limits the wait for the partitions' end offsets. With --until-end, --until or --last,
+    and without --group, it also limits the wait for records. Otherwise only --timeout-ms limits
+    that wait.
     """
     encodings = (key_encoding, value_encoding)
     headers = exact_headers(target)
@@ -297,7 +299,7 @@ def consume(
 
 
 def refuse_partitions(wanted: RecordSelection) -> None:
-    """With --group, partitions and offsets come from the group."""
+    """Raise Invalid for options that choose partitions or offsets, which --group decides itself."""
     of_group = RecordSelection(wanted.topics, offset=wanted.offset, until_end=wanted.until_end)
     if wanted != of_group or isinstance(wanted.offset, int):
         raise Invalid(
@@ -378,7 +380,10 @@ def selected(
     checked: Callable[[Iterator[list[Message]]], Iterator[list[Message]]],
     target: Target,
 ) -> Iterator[list[Message]]:
-    """Batches of the wanted offsets. All that is read passes through `checked`."""
+    """Assign the partitions, and return batches of the records at the selected offsets.
+
+    Every read passes through `checked`, including the reads that find the records for --last.
+    """
     from confluent_kafka import TopicPartition
 
     def records(ranges: Ranges) -> Iterator[Message]:
@@ -414,7 +419,11 @@ def _start(offset: str | int) -> int:
 def read_ranges(
     client: Consumer, ranges: Ranges, target: Target, *, from_log_start: bool = False
 ) -> Iterator[list[Message]]:
-    """Batches of the records in `ranges`. `from_log_start`: retention may move their starts."""
+    """Assign the offset ranges to the consumer, and return batches of their records.
+
+    With `from_log_start`, reading begins at each log's current start, which retention may have
+    moved since the ranges were computed.
+    """
     from confluent_kafka import OFFSET_BEGINNING, TopicPartition
 
     ends = {partition: offsets.stop for partition, offsets in ranges.items() if offsets}
@@ -436,7 +445,7 @@ def within_times(
 
 
 def matching(source: Iterator[list[Message]], wants: Wants | None) -> Iterator[list[Message]]:
-    """Only the records that the filter wants."""
+    """Keep only the records that the filter `wants` accepts, or all records if it is None."""
     return source if wants is None else (list(filter(wants, batch)) for batch in source)
 
 
@@ -445,7 +454,10 @@ def until_idle(
     idle_ms: int | None,
     has_begun: Callable[[], bool] = lambda: True,
 ) -> Iterator[list[Message]]:
-    """End when no record has come for `idle_ms`, counted from when `has_begun`."""
+    """Yield batches until no record has arrived for `idle_ms`, or without a limit if that is None.
+
+    The idle time counts only once `has_begun()` is true, for example after a group was joined.
+    """
     heard = time.monotonic()
     for batch in source:
         yield batch
@@ -456,7 +468,8 @@ def until_idle(
 
 
 def on_error(error: KafkaError, there: ReachabilityReporter) -> None:
-    """Called by librdkafka for errors that belong to no message."""
+    """Handle librdkafka's error callback: if all brokers are down, suspect an unreachable
+    cluster."""
     from confluent_kafka import KafkaError as Codes
 
     if error.code() == Codes._ALL_BROKERS_DOWN:
@@ -484,7 +497,7 @@ def watched(
 def partitions_in(
     cluster: ClusterMetadata, wanted: RecordSelection, target: Target
 ) -> list[TopicAndPartition]:
-    """The partitions to read; fails when a topic or one of them does not exist."""
+    """Return the partitions to read. Raises Failed if a topic or a partition does not exist."""
     clients.require_topics(cluster, wanted.topics, target)
     counts = {name: len(topic.partitions) for name, topic in cluster.topics.items()}
     return [*existing_in(counts, [PartitionSelection(t, wanted.partitions) for t in wanted.topics])]
@@ -493,7 +506,12 @@ def partitions_in(
 def batches(
     client: Consumer, ends: dict[TopicAndPartition, int] | None, target: Target
 ) -> Iterator[list[Message]]:
-    """Batches of records as they arrive; stops when all `ends` are reached, if there are any."""
+    """Poll the consumer, and yield batches of records, which may be empty.
+
+    `ends` maps each partition to the offset at which to stop, and loses its entries as they are
+    reached. If it is None, polling never stops. Otherwise TimedOut is raised when nothing arrives
+    for the target's timeout.
+    """
     from confluent_kafka import TopicPartition
 
     heard, told = time.monotonic(), False
@@ -525,7 +543,10 @@ def is_record(
     *,
     in_group: bool = False,
 ) -> bool:
-    """True for a record to print; removes partitions whose end is reached from `ends`."""
+    """Return whether a polled event is a record to print, and raise for errors that will not pass.
+
+    A partition is removed from `ends` when the event reaches its end offset.
+    """
     error = event.error()
     if error is not None and error.code() == error._AUTO_OFFSET_RESET:
         raise Failed(
@@ -557,9 +578,9 @@ def copy(
     *,
     told: bool = False,
 ) -> int:
-    """Print until `source` ends or `count` is reached; returns how many were printed.
+    """Write records to `sink` until `source` ends or `count` is reached, and return their number.
 
-    `told`: report the count from time to time, unless the records go to the terminal.
+    With `told`, progress is reported from time to time, unless the records go to a terminal.
     """
     shown = 0
     progress = ProgressReporter("records") if told and not sys.stdout.isatty() else None

@@ -1,5 +1,8 @@
-"""`quorate container`: the entry point of the image, bootstrapping a cluster, and the health
-check."""
+"""`quorate container` has the commands that run inside the container image.
+
+They include the image's entry point, the bootstrap of a cluster, the health check and the pre-stop
+hook.
+"""
 
 from __future__ import annotations
 
@@ -34,8 +37,8 @@ config_option = click.option(
 def container() -> None:
     """Run a broker in a container, and bootstrap a cluster of them.
 
-    These commands run inside of the container. They read KAFKA_* variables as Kafka's images do,
-    and QUORATE_* variables, which win.
+    These commands run inside the container. They read KAFKA_* variables as Kafka's images do, and
+    QUORATE_* variables, which take precedence.
     """
 
 
@@ -43,10 +46,11 @@ def container() -> None:
 @config_option
 @log_format_option
 def start(config: Path | None, log_format: str) -> None:
-    """Run a broker; the entry point of the image.
+    """Run a broker. This is the entry point of the image.
 
-    With an empty volume it waits until the cluster has a controller, and joins it under a new
-    directory id. It bootstraps no cluster, unless it is alone and QUORATE_FOUND_IF_EMPTY is true.
+    With an empty volume, it waits until the cluster has a controller, and then joins it with a new
+    directory id. It does not bootstrap a cluster, unless it is the only broker and
+    QUORATE_FOUND_IF_EMPTY is true.
     """
     configure(log_format)
     from cli.container import volume
@@ -90,7 +94,8 @@ def bootstrap(config: Path | None, wait_s: float, output: str) -> None:
     """Bootstrap a new, empty cluster. Run it once, in the container of a voter.
 
     All voters must be waiting with empty volumes. Exits with 5 if a broker of an existing cluster
-    responds, and with 4 if a voter has not responded, or knows no controller, after --wait.
+    responds. Exits with 4 if, after --wait, a voter has not responded or does not know a
+    controller.
     """
     import trio
 
@@ -108,7 +113,10 @@ def bootstrap(config: Path | None, wait_s: float, output: str) -> None:
 @config_option
 @output_option
 def ready(config: Path | None, output: str) -> None:
-    """Exit with 0 if this container's broker is ready for clients, else with 1; a health check."""
+    """Check whether this container's broker is ready for clients.
+
+    Exits with 0 if it is ready, and otherwise with 1. Use it as the container's health check.
+    """
     import json
 
     import trio
@@ -169,12 +177,14 @@ def apply(
 def can_stop(
     ctx: click.Context, config: Path | None, wait_s: float, reserve: bool | None, output: str
 ) -> None:
-    """Exit with 0 once the cluster can do without this container, else with 1; a hook before stops.
+    """Check whether the cluster can do without this container, for a pre-stop hook.
 
-    It asks the admin port what `quorate broker can-stop --ignore-unreplicated` asks, and needs no
-    authentication. Without options, it changes nothing. A hook, which has --wait, also reserves the
-    stop: no other container may stop until this one has restarted, or for two minutes. A broker
-    that has not joined a cluster, or does not respond, can be stopped.
+    Exits with 0 if it can, and otherwise with 1. This is the check of `quorate broker can-stop
+    --ignore-unreplicated`, but it uses the admin port and needs no authentication. A broker that
+    has not joined a cluster, or does not respond, can always be stopped.
+
+    Without options, it changes nothing. With --wait, as in a hook, it also reserves the stop: no
+    other container may stop until this one has restarted, or two minutes have passed.
     """
     import trio
 
@@ -216,9 +226,9 @@ def can_stop(
 )
 @output_option
 def rack(node: str, label: str, account: Path, output: str) -> None:
-    """Print the setting broker.rack for a node of Kubernetes, as a line of a settings file.
+    """Print the broker.rack of a Kubernetes node, as a line for a settings file.
 
-    It runs in a pod whose service account may get nodes. Exits with 5 if the node lacks the label.
+    Run it in a pod whose service account may get nodes. Exits with 5 if the node lacks the label.
     """
     from cli.container.kubernetes import node_label
 

@@ -25,7 +25,7 @@ MISSING_SHOWN = 20
 
 
 class AdminUrl(ParamType[Address]):
-    """`http://host:port`, or `host:port`."""
+    """Parses the address of an admin port, given as `http://host:port` or `host:port`."""
 
     name = "url"
 
@@ -109,16 +109,18 @@ def bundle(
 ) -> None:
     """Collect diagnostics of a cluster and of this machine in one .tar.gz.
 
-    From every broker, for at most --timeout: brokers, the metadata quorum, topics, settings that
-    are not defaults, log directories; and all consumer groups. From the given directories:
-    settings, files with their sizes, damage, the end of the log. Directories of a `quorate dev` on
-    this machine are found automatically.
+    Every broker is asked, for at most --timeout, for the brokers, the metadata quorum, the topics,
+    the settings that are not defaults, and its log directories. All consumer groups are described
+    too. From the given data directories, it collects the settings, the files' names and sizes, any
+    damage, and the end of the broker's log. The directories of a `quorate dev` on this machine are
+    found automatically.
 
-    Messages are never included, nor the values of settings named password, secret, token or key.
-    Names of topics, groups, clients and hosts are: review the archive before you share it.
+    Records are never included, nor the values of settings named password, secret, token or key. The
+    names of topics, groups, clients and hosts are included, so review the archive before you share
+    it.
 
     If something cannot be collected, manifest.json lists it, and the exit code is 1. If no broker
-    responds at all it is 3 or 4.
+    responds at all, the exit code is 3 or 4.
     """
     from cli.debug_bundle.collector import BundleRequest, collect
     from cli.debug_bundle.contents import BundleContents
@@ -178,7 +180,7 @@ def _write(
 
 
 def cluster_of(found: Found) -> str | None:
-    """The cluster id, from the first broker that answered."""
+    """Return the cluster id from the first broker that reported one, or None."""
     from partitions.tools.admin.broker_views import BrokerView
 
     views = (answer for answer in found.values() if isinstance(answer, BrokerView))

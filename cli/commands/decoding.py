@@ -1,4 +1,4 @@
-"""`--decode` of the commands that print records."""
+"""Commands that print records share the option `--decode`, which uses the schema registry."""
 
 from __future__ import annotations
 
@@ -23,7 +23,11 @@ decode_option = click.option(
 def decoding_if(
     is_wanted: bool, target: Target, headers: HeaderReader = headers_of
 ) -> Decoding | None:
-    """The libraries for schemas are only imported if they are needed."""
+    """Return a decoder for records if --decode was given, and otherwise None.
+
+    The schema libraries are imported only when they are needed. Raises Invalid if --schema-registry
+    was given without --decode.
+    """
     if is_wanted:
         from cli.records.decoding import Decoding
 

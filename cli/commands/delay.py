@@ -1,4 +1,4 @@
-"""`quorate delay`: delay topics, and the records in them."""
+"""`quorate delay` manages delay topics, whose records are delivered to a target topic later."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from cli.records.decoding import Decoding
 
 SHOWN_BYTES = 60
-"""Of a key or a value in a table."""
+"""A table shows at most this many bytes of a key or a value."""
 CANCELLED, TOO_LATE, WOULD_BE = "cancelled", "does not wait", "would be cancelled"
 _PLACE = {"room": "DELAY TOPIC", "partition": "PARTITION"}
 _COUNTS = {"waiting": "WAITING", "overdue": "OVERDUE", "refused": "REFUSED", "next": "NEXT DUE"}
@@ -61,11 +61,11 @@ _all_option = click.option("--all", "takes_all", is_flag=True, help="All refused
 
 @click.group()
 def delay() -> None:
-    """Delay topics: records that reach a topic later.
+    """Manage delay topics, which hold records and deliver them to a topic later.
 
-    `quorate produce --delay 90s` and `--at` send such records, and so does any Kafka client with a
-    header `deliver-after` or `deliver-at`. NAME is a delay topic, or the topic that it delivers
-    to.
+    Send such records with `quorate produce --delay 90s` or `--at`, or from any Kafka client with
+    the header `deliver-after` or `deliver-at`. In these commands, NAME is a delay topic, or its
+    target: the topic that it delivers to.
     """
 
 
@@ -103,10 +103,10 @@ def create(
     output: str,
     target: Target,
 ) -> None:
-    """Create a delay topic that delivers to TOPIC, with as many partitions and replicas.
+    """Create a delay topic that delivers to TOPIC.
 
-    As with any topic, `quorate config set` changes it, and `quorate topic delete` deletes it
-    with the records that wait.
+    It gets as many partitions and replicas as TOPIC. As with any topic, `quorate config set`
+    changes it, and `quorate topic delete` deletes it, together with the records that are waiting.
     """
     given = {DELAY_DEFAULT: default_ms, DELAY_MAX: max_ms}
     settings = {name: str(value) for name, value in given.items() if value is not None}
@@ -127,10 +127,10 @@ def create(
 @output_option
 @target_options
 def describe(name: str, output: str, target: Target) -> None:
-    """Show for each partition of a delay topic what waits, and why records do not arrive.
+    """Show how many records wait in each partition, and why some are not delivered.
 
-    Overdue records wait although their time has passed. Records that the target has refused are
-    kept, and the last 100 are named with the reasons.
+    OVERDUE counts the records that are still waiting although they are due. Records that the target
+    topic has refused are kept, and the last 100 are listed with the reasons.
     """
     rows: list[dict[str, Any]] = [
         {**row, "target": delay_topic.target}
@@ -152,7 +152,10 @@ def describe(name: str, output: str, target: Target) -> None:
 async def _states(
     client: Client, name: str | None
 ) -> list[tuple[DelayTopic, list[delays.DelayStateRow]]]:
-    """Of the delay topics of `name`, or of all."""
+    """Fetch the state of each partition of the delay topics that `name` stands for.
+
+    `name` is a delay topic or its target. None stands for all delay topics.
+    """
     delay_topics = await (
         delays.all_delay_topics(client)
         if name is None
@@ -202,9 +205,9 @@ def list_delays(
     output: str,
     target: Target,
 ) -> None:
-    """List the delay topics, or with NAME the records that wait, the next one first.
+    """List the delay topics, or with NAME the waiting records in order of due time.
 
-    The table cuts long keys and values; --output json has them whole, with the headers.
+    The table truncates long keys and values. --output json shows them in full, with the headers.
     """
     if name is None:
         if partition is not None or key is not None or refused:
@@ -294,7 +297,10 @@ def _as_text(record: DelayedRecord) -> dict[str, Any]:
 
 
 def _decoded(waiting: DelayedRecord, decoding: Decoding | None, output: str) -> dict[str, Any]:
-    """Return the fields that have a schema, as `quorate consume --decode` shows them."""
+    """Decode a waiting record's key and value as `quorate consume --decode` does.
+
+    The result has only those of the two that were serialized with a schema.
+    """
     headers = tuple((name.decode(errors="replace"), value) for name, value in waiting.headers)
     record = Record(waiting.offset, key=waiting.key, value=waiting.value, headers=headers)
     fields: dict[str, Any] = {}
@@ -338,9 +344,9 @@ def cancel(
     output: str,
     target: Target,
 ) -> None:
-    """Cancel records that wait, so that they never arrive.
+    """Cancel waiting records, so that they are never delivered.
 
-    Exits with 1 if one of them does not wait any more, or if no waiting record has the key.
+    Exits with 1 if one of the records is no longer waiting, or if no waiting record has the key.
     """
     if bool(offsets) == (key is not None):
         raise Invalid("choose the records with either --offset or --key")
@@ -368,7 +374,7 @@ async def _cancel(
     dry_run: bool,
     rows: list[dict[str, Any]],
 ) -> None:
-    """Adds the outcome of each record to `rows`."""
+    """Cancel the chosen records, and append each outcome to `rows`, which survives a failure."""
     for delay_topic, number in await _topic_partitions(
         client, name, partition, for_offsets=bool(offsets)
     ):
@@ -418,10 +424,10 @@ def retry(
     output: str,
     target: Target,
 ) -> None:
-    """Deliver records that the target has refused, after the cause is fixed.
+    """Deliver records that the target topic has refused, after you have fixed the cause.
 
-    `quorate delay list NAME --refused` shows them. A repetition delivers none twice. Exits with 1
-    if one of them is refused again, or is not kept.
+    `quorate delay list NAME --refused` shows them. Repeating this command delivers no record twice.
+    Exits with 1 if a record is refused again, or is not among the refused records.
     """
     _decide(refused_records.retry, name, partition, _chosen(offsets, takes_all), output, target)
 
@@ -443,9 +449,9 @@ def drop(
     output: str,
     target: Target,
 ) -> None:
-    """Give up records that the target has refused, so that they never arrive.
+    """Discard records that the target topic has refused, so that they are never delivered.
 
-    Exits with 1 if one of them is not kept.
+    Exits with 1 if an offset is not among the refused records.
     """
     action = _would_drop if dry_run else refused_records.drop
     _decide(action, name, partition, _chosen(offsets, takes_all), output, target)
@@ -476,7 +482,10 @@ def _decide(
     output: str,
     target: Target,
 ) -> None:
-    """Apply an action to the refused records at these offsets, or to all if there are none."""
+    """Retry or drop the refused records at `offsets`, or all of them if `offsets` is empty.
+
+    The outcomes are printed. Raises Failed if a record stays refused, or an offset is unknown.
+    """
     rows: list[refused_records.RefusedOutcome] = []
 
     async def work(client: Client) -> None:

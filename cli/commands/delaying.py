@@ -1,4 +1,8 @@
-"""`--delay` and `--at` of the commands that send: a header, and the delay topic that obeys it."""
+"""Commands that send records share the options `--delay` and `--at`.
+
+Each option adds a header with the due time, and redirects the records to the delay topic of their
+topic.
+"""
 
 from __future__ import annotations
 
@@ -20,14 +24,15 @@ HEADERS = ("deliver-at", "deliver-after")
 
 
 class DelayOptions(NamedTuple):
-    """When the records of a command are due."""
+    """The option --delay or --at becomes this header, which tells a delay topic when to deliver."""
 
     header: tuple[str, bytes]
     length_ms: int
-    """From now, by this machine's clock."""
+    """The records are due this many milliseconds from now, by this machine's clock. It is negative
+    if --at is in the past."""
 
     def applied(self, lines: Iterable[Outgoing]) -> Iterator[Outgoing]:
-        """The records with this time, in place of one that they have."""
+        """Yield the records with this delay header, which replaces any that they already have."""
         for line in lines:
             kept = [each for each in line.headers or () if each[0] not in HEADERS]
             yield line._replace(headers=[*kept, self.header])
@@ -81,7 +86,11 @@ def _delay(given: dict[str, Any]) -> DelayOptions | None:
 def delay_topic_for(
     topic: str, delay: DelayOptions, target: Target, *, creates: bool = False
 ) -> str:
-    """The topic to which delayed records for `topic` are sent. `creates`: also if it is missing."""
+    """Return the name of the delay topic to which delayed records for `topic` must be sent.
+
+    With `creates`, a missing delay topic is created. Raises Invalid if the delay exceeds the delay
+    topic's delay.max.ms.
+    """
     from partitions.tools.admin import delays
     from partitions.tools.admin.connecting import run
 
@@ -118,7 +127,7 @@ def delay_topic_for(
 
 
 def warn_of_idle_headers(topic: str, headers: Iterable[tuple[str, str]], target: Target) -> None:
-    """Only delay topics obey a header with a time."""
+    """Warn if a delay header is sent to an ordinary topic, which would ignore it."""
     names = [name for name, _ in headers if name in HEADERS]
     if not names:
         return

@@ -1,4 +1,4 @@
-"""`quorate dev`: a whole cluster on this machine."""
+"""`quorate dev` runs a whole cluster on this machine, for development and tests."""
 
 from __future__ import annotations
 
@@ -155,11 +155,12 @@ def dev(
     stop_with_stdin: bool,
     output: str,
 ) -> None:
-    """Run a cluster on loopback until Ctrl-C. Every broker is a separate process.
+    """Run a cluster on this machine until Ctrl-C.
 
-    The processes of the console and the schema registry start when they are first used.
+    Every broker is a separate process, and listens on a loopback address. The console and the
+    schema registry start when they are first used.
 
-    With --output json, the content of the ready file is printed when the cluster is ready.
+    With --output json, the JSON of --ready-file is printed when the cluster is ready.
     """
     from cli.dev import plan as plans
     from cli.dev import temporary
@@ -201,7 +202,7 @@ def dev(
 
 
 def _check_ports(plan: DevPlan, options: DevOptions) -> None:
-    """Refuse ports that cannot be had, before any directory is formatted for them."""
+    """Fail if a port is taken or wanted twice, before any directory is formatted with that port."""
     from cli.dev import ports, services
     from cli.dev.plan import HOST
 
@@ -220,7 +221,11 @@ def _check_ports(plan: DevPlan, options: DevOptions) -> None:
 
 @contextmanager
 def data_directory(data: Path | None) -> Iterator[Path]:
-    """The directory to use: the given one, or a new one that is removed unless something failed."""
+    """Yield the cluster's directory: `data`, or a temporary one if that is None.
+
+    A temporary directory is removed afterwards, unless the cluster failed and left brokers' logs in
+    it.
+    """
     from tempfile import gettempdir
 
     from cli.dev import temporary
@@ -260,14 +265,15 @@ def run(
     refused: Mapping[int, str],
     declared: Declarations | None = None,
 ) -> None:
-    """Supervise the brokers until a signal arrives or none is left.
+    """Supervise the brokers until a signal arrives or no broker is left.
 
-    `refused`: brokers that must not be started, and why.
+    `refused` maps the ids of brokers that must not be started to the reasons.
     """
     from cli.dev.options import broker_command
     from cli.supervision import processes
 
-    # At once, while the rest is imported here. With a broker missing they may not be enough.
+    # Start the brokers now, so that they boot while this process imports the rest. If a broker is
+    # refused, none is started here, because the others may be too few.
     started = {
         each.id: processes.start(each.log, broker_command(each))
         for each in ([] if refused else plan.brokers)
@@ -312,7 +318,8 @@ def _apply(
 
 @contextmanager
 def _services(plan: DevPlan, options: DevOptions) -> Iterator[tuple[list[Service], socket.socket]]:
-    """What is served beside the brokers, and the socket for the console's commands."""
+    """Set up the registry and the console, and yield them with the socket on which the console
+    sends its commands."""
     from cli.dev import services
 
     ours, theirs = socket.socketpair(type=socket.SOCK_DGRAM)
@@ -338,7 +345,10 @@ def _services(plan: DevPlan, options: DevOptions) -> Iterator[tuple[list[Service
 
 
 def _lead_commands_to(plan: DevPlan, url: str, stack: ExitStack) -> None:
-    """Commands for the default cluster must not take another registry for this one."""
+    """Publish the default cluster's registry URL, if that is not the default URL.
+
+    Otherwise, commands without --schema-registry could reach another registry at the default URL.
+    """
     from partitions.tools.client_settings import dev_registry
     from partitions.tools.client_settings.registries import DEFAULT_URL
 
@@ -377,7 +387,7 @@ def _registry_lines(plan: DevPlan, supervisor: Supervisor) -> list[str]:
 
 
 def _registry_option(plan: DevPlan, url: str | None) -> str:
-    """What leads a command to the registry at `url`, unless it goes there anyway."""
+    """Return the --schema-registry option for a suggested command, or "" if it needs none."""
     from partitions.tools.client_settings.registries import DEFAULT_URL, VARIABLE
 
     is_preset = os.environ.get(VARIABLE) or destination.is_preset() or destination.has_profile()
@@ -394,7 +404,8 @@ def _store_lines(plan: DevPlan) -> list[str]:
 
 
 def _store_options(plan: DevPlan) -> str:
-    """What leads `quorate meta` to the brokers' store."""
+    """Return the options with which a suggested `quorate meta` command reaches the brokers'
+    store."""
     from cli.dev.security import directory
 
     tls = f" --cacert {shell_word(directory(plan) / 'ca.pem')}" if plan.secure else ""
@@ -435,12 +446,13 @@ async def _until_signal(
 
 
 def _tell(text: str) -> None:
-    """The supervisor's messages may end with lines of a log."""
+    """Print a message of the supervisor line by line, because it may end with lines of a log."""
     note(*text.split("\n"))
 
 
 def welcome(plan: DevPlan, supervisor: Supervisor) -> str:
-    """The text that a started cluster prints: addresses, and commands to try."""
+    """Build the text that is printed when the cluster is ready, with addresses and commands to
+    try."""
     from cli.dev.security import ADMIN, client_config, examples
 
     up = [broker for broker in plan.brokers if broker.id not in supervisor.down]
@@ -486,14 +498,16 @@ def welcome(plan: DevPlan, supervisor: Supervisor) -> str:
 
 
 def count_of(some: int, total: int) -> str:
-    """`3 brokers`, `2 of 3 brokers`, `1 broker`."""
+    """Describe a number of brokers, as in `3 brokers`, `2 of 3 brokers` or `1 broker`."""
     of_all = "" if some == total else f" of {total}"
     return f"{some}{of_all} {'broker' if total == 1 else 'brokers'}"
 
 
 def copies(plan: DevPlan, up: int) -> str:
-    """The option that a new topic needs while fewer brokers run than the default replication
-    factor."""
+    """Return the --replication-factor option for the suggested `topic create`.
+
+    It is empty unless fewer brokers are up than the default replication factor needs.
+    """
     from cli.dev.plan import REPLICATION_FACTOR_MAX
 
     usual = min(len(plan.brokers), REPLICATION_FACTOR_MAX)
@@ -501,13 +515,16 @@ def copies(plan: DevPlan, up: int) -> str:
 
 
 def expendable(plan: DevPlan, up: list[BrokerPlan]) -> list[BrokerPlan]:
-    """One broker without which the others are still a majority of the voters, if there is one."""
+    """Choose a broker that the user can kill without costing the voters their majority.
+
+    The list has that one broker, or is empty if no broker can be spared.
+    """
     left = [broker for broker in up[:-1] if broker.id in {voter.id for voter in plan.voters}]
     return up[-1:] if len(left) >= plan.majority else []
 
 
 def own_name() -> str:
-    """The command that runs this program here: not every environment is on the PATH."""
+    """Return the shell command that runs quorate here, which may not be on the PATH."""
     if shutil.which("quorate"):
         return "quorate"
     beside = Path(sys.executable).with_name("quorate")

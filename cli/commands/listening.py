@@ -1,4 +1,4 @@
-"""The options of a command that serves HTTP."""
+"""Commands that serve HTTP share these options for the listen address and TLS."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ LOOPBACK: Final = "127.0.0.1"
 
 
 class _ListenAddress(ParamType[Address]):
-    """`host:port`, or one of the two."""
+    """Parses --listen, which is `host:port`, a host alone, or a port alone on loopback."""
 
     name = "host:port"
 
@@ -30,7 +30,7 @@ class _ListenAddress(ParamType[Address]):
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> Address:
-        """Parse, or fail with what is wrong."""
+        """Parse the address, or fail with a usage error that says what is wrong with it."""
         text = f"{LOOPBACK}:{value}" if str(value).isdecimal() else str(value)
         try:
             if not text.rpartition(":")[2].isdecimal():

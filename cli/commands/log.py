@@ -1,4 +1,4 @@
-"""`quorate log`: replicas on the brokers' disks, and their files' content with its checksums."""
+"""`quorate log` shows the replicas on the brokers' disks, and dumps and verifies their files."""
 
 from __future__ import annotations
 
@@ -126,11 +126,12 @@ def dump(
 ) -> None:
     """Dump a broker's data directory, or a single file, read-only and without the broker.
 
-    Shows every batch, transaction marker, sidecar record, group commit and metadata entry with its
-    position, and verifies its checksum. `aborted` is a transaction whose records consumers with
-    read_committed skip. `unsettled` is not damage: it is after the last checkpoint, and recovery
-    replaces it from the write-ahead log. Exits with 5 if anything is damaged. JSON is one object
-    per line.
+    It shows every batch, transaction marker, record of a sidecar (a segment's .raft file), group
+    commit of the write-ahead log and metadata entry with its position, and verifies its checksum.
+
+    `aborted` marks a transaction whose records read_committed consumers skip. `unsettled` marks
+    data after the last checkpoint. That is not damage, because recovery rewrites it from the
+    write-ahead log. Exits with 5 if anything is damaged. JSON output has one object per line.
     """
     from cli.offline.dump.directory import DumpSelection
     from cli.offline.dump.directory import dump as lines
@@ -188,7 +189,7 @@ def _show(
 
 
 def _told_if_none(lines: Iterable[DumpLine], *, of_topics: bool) -> Iterator[DumpLine]:
-    """Pass the lines on, with a note on stderr if there is none of the given topics."""
+    """Pass the dump's lines on, and print a note if --topic was given but matched no file."""
     none = True
     for line in lines:
         none = False

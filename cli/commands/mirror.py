@@ -37,12 +37,12 @@ COLUMNS = {
     "state": "STATE",
 }
 SHOWN_MAX = 20
-"""Sentences about partitions and groups. The JSON has all."""
+"""At most this many notices or differences are printed at once. With --output json, all are."""
 
 
 @click.group()
 def mirror() -> None:
-    """Keep this cluster a copy of a Kafka or quorate, with its offsets; take over from it."""
+    """Mirror a Kafka or quorate cluster into this one, with its offsets; switch over to it."""
 
 
 def pair_options(command: Command) -> Command:
@@ -131,14 +131,14 @@ def run(
     output: str,
     pair: Pair,
 ) -> None:
-    """Copy a running Kafka or quorate into this cluster, and keep following it.
+    """Copy a running Kafka or quorate cluster into this one, and keep following it.
 
-    Records keep their offsets. Topics with their settings, schemas, offsets of groups, ACLs
-    and quotas are copied too. The copies refuse producers until `quorate mirror promote`. The
-    source is only read, and a topic that this cluster has already is never written to.
+    Records keep their offsets. Topics with their settings, schemas, groups' offsets, ACLs and
+    quotas are copied too. The mirrored topics refuse producers until `quorate mirror promote`. The
+    source is only read, and a topic that this cluster already had is never written to.
 
-    It runs until Ctrl-C or until all topics are promoted, and goes on where it was after any
-    interruption. With --output json it prints a line for each cycle.
+    It runs until Ctrl-C, or until all topics are promoted. After any interruption, it resumes where
+    it stopped. With --output json, it prints one line for each cycle.
     """
     from cli.copying import mirrors, running
 
@@ -172,9 +172,10 @@ def _show_changes(shown: list[str], done: Document) -> None:
 def status(output: str, pair: Pair) -> None:
     """Show how far each mirrored partition is behind its source, and what else differs.
 
-    SOURCE and COPY are the next offsets. Without --from, only this cluster is asked. Exits with 1
-    if a topic is stopped, and with 7 if a topic, group, ACL, quota or user is missing or differs.
-    Lag alone is no failure: `quorate mirror promote --dry-run` asks for equality.
+    SOURCE and COPY are the partition's end offsets in the two clusters. Without --from, only this
+    cluster is queried. Exits with 1 if the mirroring of a topic has stopped, and with 7 if a topic,
+    group, ACL, quota or user is missing or differs. Lag alone is not a failure; use
+    `quorate mirror promote --dry-run` to check that the clusters are equal.
     """
     from cli.copying import mirrors, running
 
@@ -214,15 +215,18 @@ def _tell(sentences: Sequence[str], output: str) -> None:
 def promote(
     force: bool, redeliver: bool, dry_run: bool, wait_s: float, output: str, pair: Pair
 ) -> None:
-    """Copy the rest, compare, and open the mirrored topics for producers. This is final.
+    """Finish mirroring, and open the mirrored topics for producers. This cannot be undone.
 
-    Stop the source's producers and consumers first. It waits until the source stands still, without
-    open transactions and members of groups. Then it compares the ends and last records of all
-    partitions, and all topics, groups, ACLs, quotas and users of the source.
+    Stop the source's producers and consumers first. The command copies the remaining records, and
+    waits until the source is idle, with no open transactions and no members in groups. Then it
+    compares the end offsets and last records of all partitions, and all topics, groups, ACLs,
+    quotas and users of the source.
 
-    Exits with 0 if they are equal and open. Exits with 1 if a topic is stopped or a dry run finds a
-    difference, and with 4 if the source is still in use or differs after --wait; nothing is opened
-    then. It exits with 7 if they are open, but something may be missing or arrive twice.
+    Exits with 0 if the clusters are equal and the topics are open. Exits with 7 if the topics are
+    open, but something may be missing or be delivered twice.
+
+    Exits with 1 if the mirroring of a topic has stopped, or a dry run finds a difference, and with
+    4 if the source is still in use or differs after --wait. In these cases nothing is opened.
     """
     from cli.copying import mirrors, running
 

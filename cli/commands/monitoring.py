@@ -1,4 +1,4 @@
-"""`quorate monitoring`: alerting rules for Prometheus, and dashboards for Grafana."""
+"""`quorate monitoring` prints alerting rules for Prometheus, and dashboards for Grafana."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from cli.terminal.output import emit_bytes, emit_json
 def monitoring() -> None:
     """Print alerting rules for Prometheus, and dashboards for Grafana.
 
-    They take one job of Prometheus for one cluster. These commands need no broker.
+    Rules and dashboards assume one Prometheus job for each cluster. These commands need no broker.
     """
 
 
@@ -54,7 +54,7 @@ def rules(job: str, runbook_url: str, output: str) -> None:
     help="Grafana reads only JSON.",
 )
 def dashboard(name: str) -> None:
-    """Print a dashboard, to import into Grafana or to provision it with.
+    """Print a Grafana dashboard, which you can import or provision.
 
     `cluster` shows the brokers, `topics` the topics and groups, and `store` a key-value store.
     """

@@ -53,14 +53,17 @@ if TYPE_CHECKING:
 
 DISTINCT_ERRORS_MAX = 20
 BUFFER_KIB = RECORDS.bytes_max // 1024 + 2048
-"""Of records that wait to be sent: the longest line fits. librdkafka's default is 1 GiB."""
+"""librdkafka may buffer this many KiB of unsent records, which is enough for the longest line. Its
+default is 1 GiB."""
 FLUSH_S = 0.2
-"""Interval of checks for Ctrl-C."""
+"""While waiting for delivery reports, the producer checks for Ctrl-C at this interval in
+seconds."""
 _ACKS = ("acks", "request.required.acks")
 _RETRIES = ("retries", "message.send.max.retries")
 _IN_FLIGHT = ("max.in.flight.requests.per.connection", "max.in.flight")
 GUARANTEES = ("enable.idempotence", *_ACKS, *_RETRIES, *_IN_FLIGHT)
-"""The client settings that decide whether each record is stored, and only once."""
+"""These client settings decide whether each record is stored, and whether it is stored only
+once."""
 _SETTINGS_OF_OPTIONS = {
     "acks": _ACKS,
     "idempotent": ("enable.idempotence",),
@@ -73,7 +76,7 @@ _SETTINGS_OF_OPTIONS = {
 
 @dataclass(slots=True)
 class Tally:
-    """Counts of sent and failed records."""
+    """Counts the records that one command has sent, and those that failed, with their reasons."""
 
     sent: int = 0
     sent_bytes: int = 0
@@ -83,12 +86,14 @@ class Tally:
     advice: str = ""
 
     def delivered(self, error: KafkaError | None, message: Message) -> None:
-        """librdkafka's delivery report; only failures are reported (delivery.report.only.error)."""
+        """Handle a delivery report of librdkafka, which only reports failures
+        (delivery.report.only.error)."""
         if error is not None:
             self.count_failure(error)
 
     def count_failure(self, error: KafkaError) -> None:
-        """One record was not acknowledged."""
+        """Count a record that was not acknowledged, and remember the reason and advice for the
+        summary."""
         self.failed += 1
         reason = clients.told(error)
         self.kinds.add(TimedOut if "TIMED_OUT" in error.name() else type_of(error.code()))
@@ -107,7 +112,10 @@ class Tally:
 
 
 def schema_options(command: Command) -> Command:
-    """Add the options that choose schemas, passed on as `chosen`: by field, schema and message."""
+    """Add the options that choose key and value schemas, passed on as `chosen`.
+
+    `chosen` maps "key" or "value" to the schema and the name of its Protobuf message, or None.
+    """
 
     def chosen(given: dict[str, Any]) -> dict[str, tuple[str, str | None]]:
         found = {}
@@ -279,8 +287,9 @@ def produce(
     """Send each line of standard input, or of a file, as one record. The topic must exist.
 
     Exits with 0 only if every record was acknowledged as required by --acks. Counts and throughput
-    are printed on stderr. It stops at the first line that is invalid, or that the client refuses;
-    those before it are sent. It goes on after a record that a broker refuses.
+    are printed on stderr. The command stops at the first line that is invalid, or that the client
+    library refuses; the lines before it are sent. If a broker refuses a record, the command
+    continues with the next one.
     """
     acks = "all" if acks == "-1" else acks
     if idempotent and acks != "all":
@@ -319,7 +328,8 @@ def produce(
 
 
 def _can_be_idempotent(target: Target) -> bool:
-    """False, with a warning, if a client setting rules it out."""
+    """Return whether the client settings allow idempotence, and warn if one of them rules it
+    out."""
     for name, text in target.client_settings:
         if (
             (name in _ACKS and text in ("0", "1"))
@@ -347,7 +357,7 @@ def _encoders(topic: str, chosen: dict[str, tuple[str, str | None]], target: Tar
 def reader(
     source: Path, form: str, how: TextOptions, schemas: Schemas | None = None
 ) -> Iterator[Outgoing]:
-    """An iterator of records over the input."""
+    """Return an iterator that parses the input's lines, as text or JSON, into records to send."""
     if form == "text":
         return schema_records(source, how, schemas) if schemas else text_records(source, how)
     if how != TextOptions():
@@ -390,7 +400,7 @@ def send_all(
 
 
 def require_topic(client: Producer, topic: str, partition: int, target: Target) -> None:
-    """Fails without topic or partition: librdkafka would wait for them to appear."""
+    """Raise if the topic or the partition does not exist, because librdkafka would wait for it."""
     cluster = clients.metadata(client, target)
     try:
         clients.require_topics(cluster, [topic], target)
@@ -460,7 +470,8 @@ def send(
 
 
 def _refused(tally: Tally, error: KafkaError) -> Failed:
-    """Count a record that librdkafka does not take."""
+    """Count a record that librdkafka refused to enqueue, and return the error that ends the
+    command."""
     tally.sent += 1
     tally.count_failure(error)
     advice = ""

@@ -1,4 +1,4 @@
-"""`quorate profile`: the address of a cluster and the credentials, kept under a name."""
+"""`quorate profile` saves a cluster's addresses and credentials under a name."""
 
 from __future__ import annotations
 
@@ -55,16 +55,16 @@ COLUMNS = {
 
 @click.group()
 def profile() -> None:
-    """Keep the address of a cluster and the credentials under a name.
+    """Save a cluster's addresses and credentials under a name.
 
-    A command uses the profile of --profile, else of QUORATE_PROFILE, else the current one; `none`
-    stands for no profile. Profiles are in ~/.config/quorate (or below XDG_CONFIG_HOME), in files
-    that only you can read.
+    A command uses the profile that --profile names, or else QUORATE_PROFILE, or else the current
+    profile (`quorate profile use`). The name `none` means no profile. Profiles are stored in
+    ~/.config/quorate (or below XDG_CONFIG_HOME), in files that only you can read.
     """
 
 
 def content_options(command: Command) -> Command:
-    """Add the options that say what a profile has."""
+    """Add the options that set a profile's addresses, client settings and credentials."""
     options = [
         click.option(
             "--bootstrap",
@@ -122,7 +122,7 @@ def content_options(command: Command) -> Command:
 @click.option("--use", "is_used", is_flag=True, help="Make it the current profile.")
 @output_option
 def create(name: str, is_used: bool, output: str, **given: Any) -> None:
-    """Create a profile. Nothing connects to the cluster."""
+    """Create a profile. This does not connect to the cluster."""
     if os.path.exists(profiles.path_of(name)):
         raise AlreadyExists(f"there is a profile {name}: `quorate profile alter` changes it")
     made = _changed(Profile(name, {}, {}), given)
@@ -138,7 +138,7 @@ def create(name: str, is_used: bool, output: str, **given: Any) -> None:
 @click.option("--unset", multiple=True, metavar="SETTING", help="Remove it. May be repeated.")
 @output_option
 def alter(name: str, unset: tuple[str, ...], output: str, **given: Any) -> None:
-    """Change a profile; the rest of it stays."""
+    """Change a profile. Settings that you do not give are kept."""
     found = profiles.load(name)
     for setting in unset:
         if found.settings.pop(setting, None) is None and found.meta.pop(setting, None) is None:
@@ -152,7 +152,7 @@ def alter(name: str, unset: tuple[str, ...], output: str, **given: Any) -> None:
 @click.argument("name", shell_complete=complete_profiles)
 @output_option
 def use(name: str, output: str) -> None:
-    """Make a profile the current one."""
+    """Make a profile the current one, which commands use by default."""
     rows = [] if name == profiles.NONE else [_row(profiles.load(name)) | {"current": True}]
     profiles.use(name)
     emit_rows(output, rows, COLUMNS)
@@ -201,12 +201,12 @@ def delete(name: str, dry_run: bool, output: str) -> None:
 
 
 def _shown(value: str) -> str:
-    """Without the credentials that a URL may have."""
+    """Return a setting's value for display, hiding the credentials if it is a URL that has some."""
     return re.sub(r"(?<=://)[^/]*@", f"{HIDDEN}@", value)
 
 
 def _changed(former: Profile, given: dict[str, Any]) -> Profile:
-    """The profile with the values of `content_options`."""
+    """Return the profile with the values of `content_options` applied, prompting for passwords."""
     from partitions.tools.client_settings.key_stores import with_contents
 
     file: Path | None = given["client_config"]

@@ -1,4 +1,4 @@
-"""`quorate quota`: how much clients may send, receive and ask for."""
+"""`quorate quota` limits the bytes, requests and connections of clients."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def quota() -> None:
 
 
 def entity_options(command: Command) -> Command:
-    """Add the options that name an entity, passed on as `entity`."""
+    """Add the options that name a quota's user, client id or address, passed on as `entity`."""
 
     def entity(given: dict[str, Any]) -> QuotaOwner:
         return QuotaOwner(
@@ -101,9 +101,9 @@ def set_quotas(
     output: str,
     target: Target,
 ) -> None:
-    """Set quotas, all or none. They apply within moments, also to open connections.
+    """Set quotas. Either all of them are set, or none.
 
-    `quorate quota --help` explains each of them.
+    They apply within moments, even to open connections. `quorate quota --help` explains each quota.
     """
     changes = {name: parse(name, text) for name, text in quotas}
     _alter(entity, changes, output, target, dry_run)
@@ -118,7 +118,7 @@ def set_quotas(
 def delete(
     entity: QuotaOwner, names: tuple[str, ...], dry_run: bool, output: str, target: Target
 ) -> None:
-    """Delete quotas. The next most specific one applies then, or none."""
+    """Delete quotas. The next most specific quota then applies, if there is one."""
     _alter(entity, dict.fromkeys(names), output, target, dry_run)
 
 

@@ -1,5 +1,8 @@
-"""Moves partitions: `quorate topic reassign`, `quorate broker decommission`, `replace`,
-`re-replicate`, `remove`."""
+"""These commands move partitions between brokers.
+
+They are `quorate topic reassign`, and `quorate broker decommission`, `replace`, `re-replicate` and
+`remove`.
+"""
 
 from __future__ import annotations
 
@@ -102,13 +105,15 @@ def reassign(
 ) -> None:
     """Move a topic's partitions to other brokers, or change the number of their replicas.
 
-    Clients can write and read meanwhile. Old replicas are deleted when the new ones have all
-    records. The brokers take turns as preferred leaders. Partitions that are as wanted already are
-    passed over. If a broker that is leaving gets a replica, or keeps one because of --cancel, its
-    `broker decommission` or `replace` ends, and it is no longer drained.
+    Clients can write and read meanwhile. The old replicas are deleted once the new ones have all
+    records. With --brokers, the preferred leader rotates through the list from partition to
+    partition. Partitions that already have the wanted replicas are skipped.
 
-    Exits with 0 when everything has moved, and with 4 when something has not after --wait: it is
-    printed.
+    If a broker that is being decommissioned or replaced gets a replica, or keeps one because of
+    --cancel, its `broker decommission` or `replace` is cancelled, and it is no longer drained.
+
+    Exits with 0 when everything has moved. Exits with 4 if some partitions have not moved after
+    --wait, and prints them.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import balance, moving
@@ -190,7 +195,7 @@ def _preview(
 def _gaining(
     changes: Mapping[TopicAndPartition, Sequence[int] | None], there: ClusterLayout
 ) -> set[int]:
-    """The brokers that get a replica, or keep one that was to leave."""
+    """Return the brokers that would get a new replica, or keep one whose removal is cancelled."""
     return {
         node
         for partition, nodes in changes.items()
@@ -202,7 +207,8 @@ def _gaining(
 def _begin(
     changes: Mapping[TopicAndPartition, Sequence[int] | None], there: ClusterLayout, target: Target
 ) -> None:
-    """Send the reassignments, and say which of the brokers' pending operations they have ended."""
+    """Send the reassignments, and warn of each decommission or replacement that they have
+    cancelled."""
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import moving, pending_operations
 
@@ -253,7 +259,10 @@ def _show_moves(
     *,
     unchanged: bool = False,
 ) -> None:
-    """The result of a dry run. `unchanged`: also the partitions that keep their brokers."""
+    """Print each partition's brokers before and after the plan, for a dry run.
+
+    With `unchanged`, partitions that keep their brokers are printed too.
+    """
     rows = [
         {"topic": partition[0], "partition": partition[1], "before": before, "after": [*nodes]}
         for partition, nodes in sorted(plan.items())
@@ -265,7 +274,8 @@ def _show_moves(
 def _topic_partitions(
     name: str | None, partitions: tuple[int, ...], there: ClusterLayout
 ) -> list[TopicAndPartition]:
-    """The given partitions of a topic, or those of all topics."""
+    """Return the chosen partitions of topic `name`, or all partitions of all topics if it is
+    None."""
     if name is None:
         return sorted(there.replicas)
     topic_partitions = [partition for partition in sorted(there.replicas) if partition[0] == name]
@@ -280,7 +290,11 @@ def _topic_partitions(
 def _require_existing(
     plan: dict[TopicAndPartition, list[int]], there: ClusterLayout, *, with_brokers: bool
 ) -> None:
-    """Checked first, because the controller takes each partition by itself."""
+    """Raise if the plan names a partition, or with `with_brokers` a broker, that does not exist.
+
+    The controller accepts each partition separately, so a mistake would otherwise leave the plan
+    partly applied.
+    """
     from partitions.tools.admin.configs import no_broker
 
     for (topic, number), nodes in plan.items():
@@ -354,7 +368,11 @@ def _warn_of_lost_replicas(broker: int, there: ClusterLayout) -> None:
 def _fulfil(
     kind: str, broker: int, target: Target, wait_s: float, output: str, successor: int = -1
 ) -> None:
-    """Request an operation and wait for it. A broker that leaves must also have left the store."""
+    """Request a pending operation for a broker, and wait for it to finish.
+
+    For a decommission or a replacement, also wait until the key-value store no longer needs the
+    broker.
+    """
     from partitions.tools.admin import voters
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import pending_operations
@@ -374,14 +392,15 @@ def _fulfil(
 @output_option
 @target_options
 def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:
-    """Move partitions and vote of a broker to others.
+    """Move a broker's partitions, and its vote in the metadata quorum, to other brokers.
 
-    Then it can be stopped, and removed with `quorate broker remove`. It may also be lost already.
-    It gets nothing new from now on. The controller does the work, also if this command ends; to
-    keep the broker after all, run `quorate cluster operations cancel`.
+    Afterwards you can stop the broker, and remove it with `quorate broker remove`. This also works
+    for a broker that is already lost. From now on, the broker gets no new partitions. The
+    controller does the work, and continues if this command exits. To keep the broker after all, run
+    `quorate cluster operations cancel`.
 
-    Exits with 0 when the broker has no partitions and the brokers' store can do without it, and
-    with 4 when that is not so after --wait: the partitions are printed.
+    Exits with 0 when the broker has no partitions, and the brokers' key-value store no longer needs
+    it. Exits with 4 if that is not so after --wait, and prints the remaining partitions.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import balance, moving, pending_operations
@@ -416,14 +435,14 @@ def decommission(broker: int, wait_s: float, dry_run: bool, output: str, target:
 def replace(
     broker: int, successor: int, wait_s: float, dry_run: bool, output: str, target: Target
 ) -> None:
-    """Replace a broker whose machine is lost by a new one.
+    """Replace a broker whose machine is lost with a new broker.
 
-    The new broker gets all partitions, and the vote in the metadata quorum if there was one. Then
-    the lost one is removed from the cluster. The controller does the work, also if this command
-    ends.
+    The new broker gets all of the lost broker's partitions, and its vote in the metadata quorum if
+    it had one. Then the lost broker is removed from the cluster. The controller does the work, and
+    continues if this command exits.
 
-    Exits with 0 when the new broker has everything, and with 4 when partitions are missing after
-    --wait: they are printed. Repeat the command to go on waiting.
+    Exits with 0 when the new broker has everything. Exits with 4 if partitions are still missing
+    after --wait, and prints them. Repeat the command to keep waiting.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import balance, moving, pending_operations
@@ -457,16 +476,18 @@ def replace(
 def re_replicate(
     broker: int, recreate_lost: bool, wait_s: float, dry_run: bool, output: str, target: Target
 ) -> None:
-    """Copy lost partitions to a broker again.
+    """Copy a broker's lost or damaged replicas back to it from the other brokers.
 
-    They were lost with its data directory, or their files are damaged and the replicas offline.
+    Use this when the broker has lost its data directory, or has replicas that are offline because
+    their files are damaged.
 
-    If the directory was lost, start the broker first with a new one (`quorate storage format
-    --directory-id new`). The files of offline replicas are deleted, where a majority of the
-    replicas is healthy. The controller does the work, also if this command ends.
+    If the directory was lost, first start the broker with a new one (`quorate storage format
+    --directory-id new`). The files of an offline replica are deleted if a majority of that
+    partition's replicas is healthy. The controller does the work, and continues if this command
+    exits.
 
-    Exits with 0 when the broker has all its partitions, and with 4 when some are missing after
-    --wait: they are printed. It exits with 1 if these have no majority to copy from.
+    Exits with 0 when the broker has all its partitions. Exits with 4 if some are still missing
+    after --wait, and prints them. Exits with 1 if those partitions have no majority to copy from.
     """
     from partitions.client.pending_operations import request
     from partitions.tools.admin.connecting import run
@@ -497,9 +518,10 @@ def re_replicate(
 @output_option
 @target_options
 def remove(broker: int, dry_run: bool, output: str, target: Target) -> None:
-    """Remove a stopped broker from the cluster for good.
+    """Remove a stopped broker from the cluster permanently.
 
-    It must not have partitions or a vote: see `quorate broker decommission`.
+    The broker must have no partitions, and no vote in the metadata quorum.
+    `quorate broker decommission` moves both to other brokers.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import lost_replicas, moving

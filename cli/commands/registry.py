@@ -1,8 +1,8 @@
-"""`quorate registry`: the schema registry.
+"""`quorate registry` runs the schema registry.
 
 Only its options and its first line of output are here. `cli.servers.registry` has the process and
-the REST API, and is imported when it starts: the other commands work without the registry's
-libraries.
+the REST API, and is imported when the registry starts, so that the other commands work without the
+registry's libraries.
 """
 
 from __future__ import annotations
@@ -47,12 +47,12 @@ def serve(
 ) -> None:
     """Serve Confluent's REST API for Avro, Protobuf and JSON Schema, until Ctrl-C.
 
-    The schemas are in a topic, so any number of instances can serve at once. It prints its URL when
-    it has read them; its log goes to stderr.
+    The schemas are stored in a topic, so any number of instances can serve at once. The registry
+    prints its URL once it has read that topic. Its log goes to stderr.
 
-    If its client settings have credentials, these are the registry's own. Its users then
-    authenticate with their Kafka names and passwords, and the ACLs of a subject's topic apply to
-    them.
+    If the client settings have credentials, the registry uses them for its own connection. Its
+    users must then authenticate with their Kafka names and passwords, and the ACLs of a subject's
+    topic apply to them.
     """
     extras.require("The schema registry", "registry", extras.REGISTRY)
     from cli.servers.registry import serving

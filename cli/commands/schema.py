@@ -1,4 +1,4 @@
-"""`quorate schema`: the subjects and schemas of a schema registry."""
+"""`quorate schema` lists, registers, checks and deletes the schemas of a schema registry."""
 
 from __future__ import annotations
 
@@ -52,29 +52,29 @@ _NUMBER: Final = click.IntRange(1, 2**31 - 1)
 
 
 class Subject(ParamType[str]):
-    """A subject's name."""
+    """Parses the name of a schema registry's subject, which must not be empty."""
 
     name = "subject"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """An empty one would make the request one about all subjects."""
+        """Refuse an empty name, which would turn the request into one about all subjects."""
         if not str(value).strip():
             self.fail("it is empty: is a variable not set?", param, ctx)
         return str(value)
 
 
 class Version(ParamType[int | None]):
-    """A version's number, or `latest`, which becomes 0."""
+    """Parses a schema's version, which is a number from 1, or `latest`."""
 
     name = "N|latest"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """Refuse anything else."""
+        """Return the version's number, or 0 for `latest`."""
         return 0 if value == "latest" else int(_NUMBER.convert(value, param, ctx))
 
 
 class Draft(NamedTuple):
-    """A schema in a user's file, for a subject."""
+    """The user wants to register or check the schema in `file` under `subject`."""
 
     subject: str
     file: Path
@@ -83,7 +83,8 @@ class Draft(NamedTuple):
     normalize: bool
 
     def entry(self, client: RegistryClient) -> SchemaEntry:
-        """A reference without a version gets the latest one."""
+        """Read the file, and build the entry to send. References without a version get the
+        latest."""
         kind, text = read_schema(self.file, self.type)
         references = []
         for name, chosen in self.references:
@@ -98,7 +99,7 @@ class Draft(NamedTuple):
 
 @click.group()
 def schema() -> None:
-    """Schemas in a schema registry: quorate's, or any other with Confluent's API.
+    """Manage the schemas in quorate's schema registry, or any other with Confluent's API.
 
     The schemas of the topic `orders` are usually in the subjects `orders-value` and `orders-key`.
     """
@@ -236,7 +237,8 @@ def register(draft: Draft, output: str, target: Target) -> None:
 def _register(
     client: RegistryClient, draft: Draft, entry: SchemaEntry, output: str
 ) -> tuple[int, int | None]:
-    """The id and the version."""
+    """Register a schema, and return its id and version. If it is incompatible, print why and
+    raise."""
     try:
         return client.register(draft.subject, entry, normalize=draft.normalize)
     except RegistryRefused as error:
@@ -319,10 +321,11 @@ def register_tree(
 @output_option
 @target_options
 def check_topic(topic: str, output: str, target: Target) -> None:
-    """Tell what quorate's registry would skip in another registry's TOPIC (default: _schemas).
+    """Check whether quorate's registry can take over another registry's topic.
 
-    It only reads, from any Kafka cluster. Exits with 1 if a record would be skipped that the other
-    registry uses, or if a subject has a setting or a schema that quorate does not fully support.
+    It reads TOPIC (default: _schemas) from any Kafka cluster, changes nothing, and reports what
+    quorate's registry would skip. Exits with 1 if it would skip a record that the other registry
+    uses, or if a subject has a setting or a schema that quorate does not fully support.
     """
     try:
         state = connecting.run(target, review.read, topic, target.timeout_s)
@@ -359,9 +362,10 @@ def check_topic(topic: str, output: str, target: Target) -> None:
 @output_option
 @registry_target_options
 def check(draft: Draft, version: int | None, output: str, target: Target) -> None:
-    """Tell whether the schema in FILE could be registered. Nothing is changed.
+    """Check whether the schema in FILE could be registered. Nothing is changed.
 
-    Exits with 1 if not, and names each field that breaks, and for whom.
+    Exits with 1 if the schema is incompatible, and names each field that breaks compatibility, and
+    which readers it breaks.
     """
     client = _client(target)
     entry, versions = draft.entry(client), _live_versions(client, draft.subject)
@@ -409,7 +413,7 @@ def _report(
 @output_option
 @registry_target_options
 def compatibility(subject: str | None, level: str | None, output: str, target: Target) -> None:
-    """Show or change a subject's level of compatibility; without one, the default of all."""
+    """Show or change a subject's compatibility level, or without SUBJECT the default level."""
     client = _client(target)
     if level is not None:
         client.set_level(subject, level)
@@ -430,7 +434,10 @@ def compatibility(subject: str | None, level: str | None, output: str, target: T
 def delete(
     subject: str, version: int | None, permanent: bool, dry_run: bool, output: str, target: Target
 ) -> None:
-    """Delete a subject, or one version. Without --permanent, its schemas are still found by id."""
+    """Delete a subject, or one of its versions.
+
+    Without --permanent, the deleted schemas can still be fetched by id.
+    """
     client = _client(target)
     note(f"registry: {client.registry}")
     version = client.version(subject).version if version == 0 else version

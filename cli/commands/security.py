@@ -1,4 +1,4 @@
-"""`quorate security`: what is unprotected in a cluster."""
+"""`quorate security` reports what is unprotected in a running cluster."""
 
 from __future__ import annotations
 
@@ -19,14 +19,15 @@ def security() -> None:
 @target_options
 @click.pass_context
 def check(ctx: click.Context, output: str, target: Target) -> None:
-    """List the security problems of a running cluster, the most dangerous first, with what to do.
+    """List a running cluster's security problems, worst first, and how to fix them.
 
-    Looks at the settings of every broker, the certificates of its ports, the ACLs and the
-    users. Ports on loopback addresses count as protected. Exits with 1 if it finds a problem, or if
-    something cannot be checked.
+    It checks every broker's settings, the certificates of its ports, the ACLs and the users. Ports
+    on loopback addresses count as protected. Exits with 1 if it finds a problem, or if something
+    cannot be checked.
 
-    With ACLs, it needs the permissions to describe the cluster and its settings. To see the
-    brokers' certificates, it connects without one of its own, which their logs report as refused.
+    If ACLs are enforced, you need the permissions to describe the cluster and its settings. To see
+    the brokers' certificates, the command connects without a client certificate, so the brokers'
+    logs may show refused connections.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.security.collector import collect

@@ -1,4 +1,4 @@
-"""`quorate sql`: a query over topics."""
+"""`quorate sql` runs a DuckDB query on this machine, with topics as its tables."""
 
 from __future__ import annotations
 
@@ -103,11 +103,12 @@ def sql(
 ) -> None:
     """Run a query in DuckDB's SQL, on this machine, with topics as tables.
 
-    The fields of values are columns, beside _partition, _offset, _timestamp, _key and _headers.
-    Committed records are read up to the present end, without a group. Options apply to all topics
-    of the query. They limit what is fetched, and WHERE does not.
+    Each field of the records' values is a column, besides _partition, _offset, _timestamp, _key and
+    _headers. Committed records are read up to the current end, without a consumer group. The
+    options apply to all topics of the query. Use them to fetch less data: a WHERE clause filters
+    only after the records were fetched.
 
-    It needs the extra `tables`.
+    The Python package's extra `tables` must be installed.
     """
     options = TableOptions(**reading)
     if file is not None and not is_given("output"):

@@ -27,7 +27,7 @@ from raftlog.disk.properties import FILE_NAME, Properties, Voter
 
 VOTER_FORM = "node@host:port:directory"
 SHOWN = ("data", "node_id", "directory_id", "voter")
-"""Columns for several directories."""
+"""These columns are printed when `storage format` formats the directories of several workers."""
 
 
 @click.group()
@@ -125,10 +125,11 @@ def format_(
     workers: int | None,
     output: str,
 ) -> None:
-    """Write meta.properties: the identity of this directory, and the initial voters.
+    """Format a data directory, before its broker's first start.
 
-    With several workers, this formats the directories of all of them. Only the first can
-    be an initial voter.
+    This writes meta.properties, with the directory's identity and the initial voters. With several
+    workers, it formats the directories of all of them. Only the first worker can be an initial
+    voter.
     """
     if config is None and (data is None or node_id is None):
         raise Invalid("give --config, or both --data-dir and --node-id")
@@ -212,7 +213,11 @@ def _first_users(
 def _configured(
     settings: BrokerSettings, data: Path, node: int, standalone: bool
 ) -> tuple[Voter, ...]:
-    """The voters of the settings. If this broker is the only one, it needs no directory id."""
+    """Return the initial voters that the settings name, or only this broker if it stands alone.
+
+    A sole voter needs no directory id in the settings: it keeps the id of an already formatted
+    directory, or gets a random one.
+    """
     given = settings.voters
     alone = [(voter.node, voter.directory) for voter in given] == [(node, None)]
     if standalone and given and not alone:
@@ -225,7 +230,10 @@ def _configured(
 
 
 def own_directory(given: str | None, node: int, voters: tuple[Voter, ...]) -> bytes:
-    """This directory's id: as given, as in the voters, or a new one (which is not a voter's)."""
+    """Choose the directory id: the one given, or this node's among the voters, or a random one.
+
+    Raises Invalid if --directory-id is malformed, or contradicts --voter.
+    """
     named = {voter.node_id: voter.directory_id for voter in voters}
     if given == "new":
         return secrets.token_bytes(16)

@@ -1,4 +1,4 @@
-"""`quorate txn`: transactions of producers, and the end of those that hang."""
+"""`quorate txn` lists and describes producers' transactions, and aborts those that hang."""
 
 from __future__ import annotations
 
@@ -160,7 +160,10 @@ async def _find_hanging(client: Client, partitions: list[TopicPartition] | None 
 
 
 async def _max_timeout_s(client: Client, node: int) -> float:
-    """A transaction cannot be open for longer, if its coordinator knows it."""
+    """Return a broker's transaction.max.timeout.ms in seconds.
+
+    A transaction that its coordinator knows cannot stay open for longer.
+    """
     kind, name = configs.ConfigOwnerType.BROKER, str(node)
     with doing(f"asking broker {node} for {MAX_TIMEOUT}", "this broker"):
         found = await configs.describe(client, kind, [name], [MAX_TIMEOUT], NodeDestination(node))
@@ -168,7 +171,8 @@ async def _max_timeout_s(client: Client, node: int) -> float:
 
 
 def _unsearched(client: Client, failures: Mapping[TopicPartition, ClientError]) -> list[Failed]:
-    """A broker that does not respond is named once."""
+    """Convert the errors of partitions that could not be searched, naming a silent broker only
+    once."""
     nodes = {address: node for node, address in client.routes.brokers.items()}
     reasons = {
         f"broker {nodes[error.address]} at {error.address}: {told(error)}"
@@ -210,12 +214,13 @@ def _document(found: DescribedTransaction) -> dict[str, Any]:
 @output_option
 @target_options
 def describe(names: tuple[str, ...], output: str, target: Target) -> None:
-    """Show the state of transactional ids, and where consumers wait for them.
+    """Show the state of transactional ids, and where their transactions block consumers.
 
-    START OFFSET is the first record of the open transaction in a partition: consumers with
-    isolation.level=read_committed do not get past it until the transaction has ended there. `-`
-    means that nothing waits: there is no record yet, or the partition already knows the end. Exits
-    with 1 when an id does not exist, or when a partition's leader does not respond.
+    START OFFSET is the first record of the open transaction in a partition. Consumers with
+    isolation.level=read_committed cannot read past it until the transaction has ended there. `-`
+    means that nothing is blocked: the transaction has no record there yet, or has already ended in
+    that partition. Exits with 1 if an id does not exist, or if a partition's leader does not
+    respond.
     """
     documents, failures, unknown = run(target, _describe, list(dict.fromkeys(names)))
     if output == "json":
@@ -239,7 +244,11 @@ def _emit(document: dict[str, Any]) -> None:
 async def _describe(
     client: Client, names: list[str]
 ) -> tuple[list[dict[str, Any]], list[Failed], list[Failed]]:
-    """A document for each id, the ids without one, and the partitions that did not respond."""
+    """Describe transactional ids, with the start offset of each open transaction in each partition.
+
+    Returns the descriptions, the errors of ids that could not be described, and the errors of
+    partitions that did not respond.
+    """
     client.retry = NO_RETRY
     answers = await _find(client, names)
     known = [each for each in answers if isinstance(each, DescribedTransaction)]
@@ -308,16 +317,17 @@ def abort(
     output: str,
     target: Target,
 ) -> None:
-    """Abort an open transaction: consumers with read_committed skip its records and go on.
+    """Abort an open transaction, so that read_committed consumers skip it and continue.
 
-    TOPIC, PARTITION and --start-offset name a transaction that hangs: it is open in this
-    partition, and no coordinator knows it. One that a coordinator knows is refused. If the producer
-    had committed it, its records in other partitions stay.
+    TOPIC, PARTITION and --start-offset name a hanging transaction: one that is open in this
+    partition, but that no coordinator knows. The command refuses a transaction that a coordinator
+    knows. If the producer had committed the transaction, its records in other partitions stay
+    committed.
 
-    --id aborts a transaction that its coordinator knows. The coordinator does that by itself after
-    the producer's transaction.timeout.ms, so it is rarely needed. The producer is excluded: if it
-    still runs, its next request fails with PRODUCER_FENCED, and the program has to create a new
-    one.
+    --id aborts a transaction that its coordinator knows. This is rarely needed, because the
+    coordinator aborts it anyway after the producer's transaction.timeout.ms. The producer is
+    fenced: if it is still running, its next request fails with PRODUCER_FENCED, and the application
+    has to create a new producer.
     """
     if name is not None and (topic, partition, start_offset) == (None, None, None):
         row = run(target, _abort_id, name, yes=yes, dry_run=dry_run)
@@ -422,7 +432,11 @@ async def _abort_hanging(
 async def _confirmed(
     find: Callable[[], Awaitable[T]], question: Callable[[T], str], yes: bool
 ) -> T:
-    """What `find` returns, if the user wants it aborted and it is the same afterwards."""
+    """Find a transaction, ask the user to confirm its abort unless `yes` is set, and return it.
+
+    The user may take long to answer, so the transaction is looked up again afterwards. Raises
+    Failed if the user declines, or if the transaction has changed.
+    """
     found = await find()
     if yes:
         return found

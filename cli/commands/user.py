@@ -1,4 +1,4 @@
-"""`quorate user`: the users who authenticate with SCRAM, and their passwords."""
+"""`quorate user` manages the users who authenticate with SCRAM, and their passwords."""
 
 from __future__ import annotations
 
@@ -25,15 +25,16 @@ TITLES = tuple([mechanism.title for mechanism in ScramMechanism])
 
 @click.group()
 def user() -> None:
-    """Users who authenticate with SCRAM, and their passwords.
+    """Manage the users who authenticate with SCRAM, and their passwords.
 
-    They are the same on all brokers. Listeners with the protocol SASL_SSL or SASL_PLAINTEXT ask for
-    them.
+    All brokers share the same users. Clients authenticate as one of them on listeners with the
+    protocol SASL_SSL or SASL_PLAINTEXT.
     """
 
 
 def password_option(command: Any) -> Any:
-    """Add `--generate`. A password is not an argument: every user of the machine can read those."""
+    """Add `--generate`. No option takes a password, because other local users can read
+    arguments."""
     return click.option(
         "--generate",
         is_flag=True,
@@ -157,5 +158,6 @@ def _password(generate: bool) -> str:
 
 
 def _tell(output: str, name: str, password: str, generated: bool) -> None:
-    """The password is only printed if nobody knows it yet."""
+    """Print the user's name, and the password only if it was generated, since nobody knows it
+    yet."""
     emit_record(output, {"user": name, **({"password": password} if generated else {})})

@@ -85,15 +85,16 @@ def create(
     output: str,
     target: Target,
 ) -> None:
-    """Back up a cluster of quorate or Kafka, while its clients go on.
+    """Back up a quorate or Kafka cluster while its clients keep running.
 
-    URL is a folder, or begins with s3://, gs://, az:// or file://. Each run adds a recovery point,
-    and reads only the records that are new. After an interruption it goes on where it was. The
-    credentials of users are only saved with a passphrase, and by a super user.
+    URL is a folder, or begins with s3://, gs://, az:// or file://. Each run adds a recovery point
+    (a state to which you can restore), and reads only the records that are new. An interrupted run
+    resumes where it stopped. Users' credentials are saved only if you give a passphrase and
+    authenticate as a super user.
 
-    The recovery point is compared with the cluster. Exits with 1 if it lacks something that was
-    asked for, or if the backup was damaged, and names that. All else is saved then. If the schemas
-    cannot be copied, it exits with 1 and makes no recovery point.
+    At the end, the recovery point is compared with the cluster. Exits with 1 if it lacks something
+    that you asked for, or if the backup was damaged, and names each problem. Everything else is
+    still saved. If the schemas cannot be copied, it exits with 1 and makes no recovery point.
     """
     from cli.copying import backups, running
     from partitions.copy.cluster.describing import HIDDEN_TOPICS
@@ -138,7 +139,10 @@ def create(
 
 
 def _tell(made: Document, told: list[str]) -> int:
-    """Print the notices that are not `told` yet, and the problems. Returns how many these are."""
+    """Print the problems and new notices of a backup cycle, and return the number of problems.
+
+    `told` holds the notices of the previous cycle, which are not repeated. It is updated in place.
+    """
     faults = [each["message"] for each in made["faults"]]
     problems = [*[each for each in faults if each not in made["notices"]], *made["damage"]]
     named = {text.partition(": ")[0] for text in problems}

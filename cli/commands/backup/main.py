@@ -1,4 +1,4 @@
-"""The group `quorate backup`."""
+"""The command group `quorate backup` is assembled here from its five subcommands."""
 
 from __future__ import annotations
 

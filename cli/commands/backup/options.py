@@ -1,4 +1,4 @@
-"""The options that the commands of `quorate backup` share."""
+"""These decorators add the options that the commands of `quorate backup` share."""
 
 from __future__ import annotations
 

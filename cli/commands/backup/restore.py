@@ -1,4 +1,4 @@
-"""`quorate backup restore`: a cluster, or some of its topics, from a backup."""
+"""`quorate backup restore` restores a cluster, or some of its topics, from a backup."""
 
 from __future__ import annotations
 
@@ -118,12 +118,14 @@ def restore(
 ) -> None:
     """Restore everything into a new cluster, or chosen topics into a running one.
 
-    Records keep their offsets. Nothing is overwritten, and the backup is only read. Producers are
-    refused until all is there. After an interruption, the same command goes on. Stop the members
-    of groups that read the restored topics first: otherwise it refuses.
+    Records keep their offsets. Nothing is overwritten, and the backup is only read. The topics
+    refuse producers until the restore is complete. After an interruption, run the same command to
+    resume. First stop the consumers of groups that read the restored topics, or the restore is
+    refused.
 
-    Exits with 0 if all that was asked for is as it was, with 7 if something is not, which it names,
-    and with 1 if it has refused, or if records are missing.
+    Exits with 0 if everything that you asked for was restored unchanged, with 7 if something
+    differs from the original (each difference is named), and with 1 if the restore was refused or
+    records are missing.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.plan import RestoreSelection

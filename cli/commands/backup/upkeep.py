@@ -1,4 +1,4 @@
-"""`quorate backup list`, `verify` and `prune`. They need no cluster."""
+"""`quorate backup list`, `verify` and `prune` work on a backup alone, and need no cluster."""
 
 from __future__ import annotations
 
@@ -73,10 +73,11 @@ def list_(location: BackupLocation, topics: bool, limit: int, output: str) -> No
 @rate_option
 @output_option
 def verify(location: BackupLocation, passphrase: str | None, rate: int | None, output: str) -> None:
-    """Read all that the recovery points need, and check it. A passphrase is checked too.
+    """Read and check every object that the recovery points need.
 
-    Exits with 1 if an object is missing or damaged, if records between two recovery points were
-    missed, or if the newest one lacks something that the cluster had. It names each of these.
+    If you give a passphrase, it is checked too. Exits with 1 if an object is missing or damaged, if
+    records between two recovery points were missed, or if the newest recovery point lacks something
+    that the cluster had. Each problem is named.
     """
     from cli.copying import backups, running
     from partitions.copy.backup.encryption import WRONG_PASSPHRASE
@@ -125,11 +126,14 @@ def prune(
     dry_run: bool,
     output: str,
 ) -> None:
-    """Remove old recovery points, and the records that only they have.
+    """Remove old recovery points, and the records that no other recovery point needs.
 
-    A deleted topic is gone with the last recovery point that has it. A topic that only --topic has
-    left out keeps its last one. It is safe while `quorate backup create` runs. Exits with 1 if the
-    object store has refused to remove some objects.
+    A topic that was deleted from the cluster leaves the backup with the last recovery point that
+    has it. A topic that is absent from newer points only because `backup create --topic` left it
+    out keeps its last recovery point.
+
+    Pruning is safe while `quorate backup create` runs. Exits with 1 if the object store refused to
+    remove some objects.
     """
     from cli.copying import backups, running
 

@@ -38,15 +38,15 @@ if TYPE_CHECKING:
 def balance(
     dry_run: bool, sample_s: float, batch: int, wait_s: float, output: str, target: Target
 ) -> None:
-    """Move partitions so that all brokers have equally much to do.
+    """Move partitions so that the load is spread evenly over the brokers.
 
-    Evens out the numbers of replicas and preferred leaders, and then bytes and traffic, if a broker
-    differs from the mean by more than 10%. As little as possible is copied. Replicas of a partition
-    stay on different machines and in different racks. Brokers that are down, drained or full keep
-    what they have, and no disk gets more than it has space for.
+    It evens out the numbers of replicas and preferred leaders first. Then it evens out bytes and
+    traffic, if a broker differs from the mean by more than 10%. As little data as possible is
+    copied. The replicas of a partition stay on different machines and in different racks. Brokers
+    that are down, drained or full keep what they have, and no disk gets more than it has space for.
 
-    Exits with 0 when everything has moved, and with 4 when something has not after --wait: run it
-    again then.
+    Exits with 0 when everything has moved, and with 4 if some partitions have not moved after
+    --wait. In that case, run it again.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments import balance as balancing

@@ -1,4 +1,4 @@
-"""The group `quorate cluster`, and the commands for its health, its voters and its upgrade."""
+"""This module defines `quorate cluster`, with its commands for health, voters and upgrades."""
 
 from __future__ import annotations
 
@@ -24,9 +24,11 @@ if TYPE_CHECKING:
 
 SOME_PARTITIONS = 20
 SETTLE_S = 2.0
-"""A replica that is behind gets so long to catch up, as it does just after an election."""
+"""A status check waits this many seconds for lagging replicas to catch up, because replicas lag
+briefly after every election."""
 ELECTION_S = 3.0
-"""An outage counts if it lasts so long, which is more than two elections take by default."""
+"""A status check reports an outage only if it lasts this many seconds, which is more than two
+elections take by default."""
 
 
 @click.group()
@@ -48,13 +50,15 @@ former_name(cluster, "wishes", now="operations")
 @target_options
 @click.pass_context
 def status(ctx: click.Context, output: str, target: Target) -> None:
-    """Show brokers, the controller and missing replicas, as every broker sees them.
+    """Show the brokers, the controller and missing replicas, as each broker sees them.
 
-    Every broker that a bootstrap address knows is queried directly, with 3 seconds per response,
-    or --timeout if that is less. Exits with 1 and the reasons unless all respond and agree on a
-    controller, and every partition has a leader and all its replicas. A replica counts only if it
-    has every record that was committed 2 seconds ago. Warnings do not change the exit code. The
-    column DRAINING appears while a broker is drained (`broker drain`), which is not a failure.
+    Every broker that the bootstrap addresses know is queried directly. Each has 3 seconds to
+    respond, or --timeout if that is shorter. The column DRAINING appears while a broker is drained
+    (`broker drain`), which is not a failure.
+
+    Exits with 0 if all brokers respond and agree on a controller, and every partition has a leader
+    and all its replicas. Otherwise it prints the reasons and exits with 1. A replica counts only if
+    it has every record that was committed 2 seconds ago. Warnings do not change the exit code.
     """
     summary = _summary(target)
     if output == "json":
@@ -72,16 +76,22 @@ def status(ctx: click.Context, output: str, target: Target) -> None:
 def health(ctx: click.Context, output: str, target: Target) -> None:
     """Show the cluster's health in one word, with the reasons.
 
-    ok (exit code 0): all brokers respond and agree, nothing is missing. degraded (1): everything
-    works, but a broker, a disk or a replica is missing or behind, the object store fails, or a
-    broker has contained an unexpected exception in the last 15 minutes. unavailable (6): a
-    partition cannot be written or read, no group can be formed, or the controller or the store's
-    leader is missing; 3 or 4 when no broker responds at all. unknown (1): the brokers want another
-    authentication. Warnings, such as what the user may not check, do not change the exit code. The
-    check writes nothing, and gives elections 3 seconds to end. `cluster status` shows details.
+    ok (exit code 0): all brokers respond and agree, and nothing is missing.
 
-    A partition that moves is healthy while its former replicas are in sync. Topics that you may
-    not describe count for the verdict, but are not named.
+    degraded (exit code 1): everything works, but a broker, a disk or a replica is missing or
+    behind, the object store is failing, or a broker has survived an unexpected exception in the
+    last 15 minutes.
+
+    unavailable (exit code 6, or 3 or 4 if no broker responds at all): a partition cannot be written
+    or read, consumers cannot form groups, or the controller or the key-value store's leader is
+    missing.
+
+    unknown (exit code 1): the brokers refused your credentials or permissions.
+
+    The check writes nothing, and gives elections 3 seconds to finish. Warnings, such as those about
+    checks that you lack the permission for, do not change the exit code. A partition that is being
+    reassigned is healthy while its former replicas are in sync. Topics that you may not describe
+    count for the verdict, but are not named. `cluster status` shows details.
     """
     from partitions.tools.admin.health import DEGRADED, OK, UNAVAILABLE, UNKNOWN, verdict
 
@@ -132,8 +142,8 @@ def quorum(output: str, target: Target) -> None:
 def voters() -> None:
     """Change which brokers vote in the metadata quorum. `quorate cluster quorum` shows them.
 
-    Three voters tolerate the loss of one, five the loss of two. All other brokers have the same
-    metadata without a vote.
+    Three voters tolerate the loss of one, and five the loss of two. All other brokers are
+    observers, which replicate the metadata but do not vote.
     """
 
 
@@ -142,7 +152,7 @@ def voters() -> None:
 @output_option
 @target_options
 def add(broker: int, output: str, target: Target) -> None:
-    """Give a running broker a vote."""
+    """Make a running broker a voter of the metadata quorum."""
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.voters import change
 
@@ -157,9 +167,10 @@ def add(broker: int, output: str, target: Target) -> None:
 @output_option
 @target_options
 def remove(broker: int, wait_s: float, dry_run: bool, output: str, target: Target) -> None:
-    """Take the vote of a broker, which may be running, or lost for good.
+    """Remove a broker from the voters of the metadata quorum.
 
-    Exits with 4 if the brokers' store still needs it after --wait: keep it running then.
+    The broker may be running, or permanently lost. Exits with 4 if the brokers' key-value store
+    still needs the broker after --wait. In that case, keep the broker running.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.voters import change, check_removal, wait_for_store
@@ -178,10 +189,11 @@ def remove(broker: int, wait_s: float, dry_run: bool, output: str, target: Targe
 @output_option
 @target_options
 def upgrade(dry_run: bool, output: str, target: Target) -> None:
-    """Let all brokers use the formats of their release, after a rolling upgrade.
+    """Finish a rolling upgrade, so that the brokers use the new release's formats.
 
-    Until then, the cluster works as in the earlier release, and brokers can return to that one.
-    Afterwards they cannot. It is refused as long as a broker of the earlier release is registered.
+    Until you run this, the cluster works as in the earlier release, and you can roll brokers back.
+    Afterwards you cannot. The command is refused while a broker of the earlier release is
+    registered.
     """
     from partitions.tools.admin.cluster_description import raise_level
     from partitions.tools.admin.connecting import run
@@ -199,7 +211,11 @@ def upgrade(dry_run: bool, output: str, target: Target) -> None:
 
 
 def _summary(target: Target) -> ClusterStatus:
-    """What all brokers say. Fails if none responds."""
+    """Query all brokers and summarize their views. Raises Failed if no broker responds.
+
+    The query is repeated for a few seconds while an election or a lagging replica may explain a bad
+    result.
+    """
     from partitions.tools.admin.broker_views import ask_brokers, require_view
     from partitions.tools.admin.connecting import complete, connected
     from partitions.tools.admin.health import UNAVAILABLE, summarize, verdict

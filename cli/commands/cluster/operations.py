@@ -24,11 +24,20 @@ def operations() -> None:
 def list_operations(output: str, target: Target) -> None:
     """Show the controller's pending operations, and what blocks them.
 
-    The kinds decommission and replace are those commands, and refill is `broker re-replicate`.
-    replicas: a partition gets these brokers again, after the deletion of a damaged replica. move
-    and space: a partition cannot move, or a filling disk cannot be relieved. stop: `quorate
-    container can-stop` has reserved the stop of this broker, so no other may stop until it has
-    restarted, or for two minutes.
+    KIND is one of the following.
+
+    decommission, replace: the `quorate broker` command of that name is in progress.
+
+    refill: `quorate broker re-replicate` is in progress.
+
+    replicas: a damaged replica was deleted, and the partition is to be assigned to BROKERS again.
+
+    move: a partition cannot move.
+
+    space: a disk is filling up, and cannot be relieved.
+
+    stop: `quorate container can-stop` has reserved the stop of this broker. No other broker may
+    stop until this one has restarted, or two minutes have passed.
 
     A topic that you may not describe is shown as (hidden).
     """
@@ -65,9 +74,10 @@ def cancel(
 ) -> None:
     """Cancel the pending operations for a broker, or for a partition.
 
-    A broker that was leaving is no longer drained, and keeps what it still has. A re-replication
-    deletes no further replica, and those that it has deleted come back. A partition keeps its
-    present assignment, even if that has fewer replicas.
+    A broker that was being decommissioned or replaced is no longer drained, and keeps the replicas
+    that it still has. A re-replication deletes no further replicas, and those that it has already
+    deleted are recreated. A partition keeps its current assignment, even if that has fewer
+    replicas.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.reassignments.pending_operations import cancel as cancel_operations

@@ -1,4 +1,4 @@
-"""`quorate cluster recover`: unclean recovery after the permanent loss of a majority."""
+"""`quorate cluster recover` forces an unclean recovery after the permanent loss of a majority."""
 
 from __future__ import annotations
 
@@ -31,7 +31,11 @@ Add --force-unclean-recovery to apply it. docs/operate/recovery.md is the runboo
 
 @dataclass(frozen=True, slots=True)
 class DataDirectory:
-    """A data directory, and the size of its write-ahead log's segments."""
+    """Offline commands open the stopped broker's directory `data` with these parameters.
+
+    `part_bytes` is the size of a write-ahead log segment. `settings` is empty unless --config was
+    given.
+    """
 
     data: Path
     part_bytes: int
@@ -127,20 +131,21 @@ def recover(
     accept_missing_objects: bool = False,
     restore_name: str | None = None,
 ) -> None:
-    """Recover groups from one copy after a majority of the copies is permanently lost.
+    """Recover partitions or the metadata after a majority of replicas is permanently lost.
 
-    Works on the data directory of one stopped broker, and only on the selected groups. This copy
-    becomes their only voter. Without --force-unclean-recovery it shows what would change and what
-    may be lost; without selected groups it lists the copies here.
+    It works on the data directory of one stopped broker, and only on the Raft groups that you
+    select: partitions, or the metadata quorum. This broker's copy becomes the only voter of each.
+    Without --force-unclean-recovery it only shows what would change and what may be lost. If you
+    select nothing, it lists the copies in this directory.
 
-    A damaged partition without a healthy copy keeps all its intact records at their offsets.
-    Damaged batches are taken from the object store, or given up and named; a transaction that
-    has lost its marker is aborted. The damaged files are kept until you remove them.
+    A damaged partition that has no healthy copy keeps all its intact records at their offsets.
+    Damaged batches are fetched from the object store, or else dropped and reported. A transaction
+    that has lost its marker is aborted. The damaged files are kept until you remove them.
 
-    If a majority of a group still exists, don't use this command: start those brokers.
+    If a majority of a group's replicas still exists, don't use this command: start those brokers.
 
-    With --restored-as, it instead prepares a directory that comes from a volume snapshot. Do that
-    for every broker before you start any; the order of the starts does not matter then.
+    With --restored-as, it instead prepares a directory that was restored from a volume snapshot. Do
+    that for every broker before you start any; you can then start them in any order.
     """
     from cli.offline import recovery
 
@@ -201,7 +206,7 @@ def _check_usage(choice: GroupSelection, reports: tuple[Path, ...], leader: Path
 
 
 def data_directory_of(config: Path | None, data_dir: Path | None) -> DataDirectory:
-    """The directory that one of the two options names."""
+    """Return the data directory that --config or --data-dir names. Exactly one must be given."""
     from cli.broker_settings import load
     from raftlog.wal.wal import WAL_SEGMENT_BYTES
 
@@ -218,7 +223,7 @@ def data_directory_of(config: Path | None, data_dir: Path | None) -> DataDirecto
 
 
 def _refuse_dev_folder(folder: Path) -> None:
-    """`quorate dev --data-dir` names a whole cluster, and this option only one of its brokers."""
+    """Refuse a folder of `quorate dev`, which holds a whole cluster and not one broker's data."""
     from cli.dev import plan as plans
 
     if os.path.isfile(folder / plans.PLAN_FILE):  # Path.is_file raises if access is denied.
@@ -231,7 +236,7 @@ def _refuse_dev_folder(folder: Path) -> None:
 
 @contextmanager
 def locked(data: Path) -> Iterator[None]:
-    """Hold the lock of a data directory, so that its process is stopped."""
+    """Hold the lock of a data directory, so that no broker or member can run on it meanwhile."""
     from raftlog.disk.fs import OsFileSystem
     from raftlog.disk.properties import DirectoryLock, read_properties
 
@@ -242,7 +247,7 @@ def locked(data: Path) -> Iterator[None]:
 
 @contextmanager
 def machine_errors(data: Path) -> Iterator[None]:
-    """Turn errors of the directory into Failed."""
+    """Convert errors from reading or writing the data directory into Failed errors that name it."""
     from raftlog.errors import CorruptLog, DiskFailed, Inaccessible, Misconfigured
 
     try:

@@ -15,14 +15,16 @@ from partitions.tools.errors import Failed
 @output_option
 @target_options
 def take_over(dry_run: bool, force: bool, output: str, target: Target) -> None:
-    """Let this cluster upload and remove objects of tiered storage, in place of their owner.
+    """Make this cluster the owner of its objects in tiered storage.
 
-    Use it in a cluster that has replaced the owner: after a restore from snapshots, or a forced
-    recovery of the metadata. Never use it in a clone: its retention, trims and deletions would then
-    remove the original's objects. It takes the permission ALTER on the cluster.
+    Only the owner uploads and removes objects. Use this in a cluster that has replaced the previous
+    owner: after a restore from snapshots, or a forced recovery of the metadata. Never use it in a
+    clone, whose retention, trims and deletions would then remove the original's objects. It needs
+    the permission ALTER on the cluster.
 
-    Exits with 0 when this cluster is the owner, or --dry-run has found that it can become that;
-    with 1 when the owner has renewed its token in the last minute, unless --force is given.
+    Exits with 0 when this cluster is the owner, or --dry-run finds that it can become the owner. A
+    running owner keeps renewing a token in the object store. If it did so in the last minute, the
+    command exits with 1, unless --force is given.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.tiering import stops

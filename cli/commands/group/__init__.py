@@ -1,6 +1,6 @@
-"""`quorate group`: groups of all kinds, their members, offsets and lag.
+"""`quorate group` manages consumer, share and streams groups, and shows their offsets and lag.
 
-`main` lists, describes and deletes. `reset` moves the offsets of groups without members, also from
-CSV `files`. `selection` has the argument that both share. The requests are in
-`partitions.client.groups`.
+`main` lists, describes and deletes groups. `reset` moves the offsets of groups without members, and
+`files` reads and writes offsets as CSV for it. `selection` has the GROUP argument that `main` and
+`reset` share. The requests are in `partitions.client.groups`.
 """

@@ -1,4 +1,4 @@
-"""Offsets as CSV, in the format of `kafka-consumer-groups --export` and `--from-file`.
+"""Reads and writes offsets as CSV, as `kafka-consumer-groups --export` and `--from-file` do.
 
 A row is `topic,partition,offset`, or `group,topic,partition,offset` for several groups. A name that
 a spreadsheet would run as a formula is written with an apostrophe before it, which reading removes.
@@ -16,7 +16,7 @@ from partitions.client import TopicPartition
 from partitions.tools.errors import Failed
 
 Offsets = dict[str | None, dict[TopicPartition, int]]
-"""By group; None in a file without that column."""
+"""A file's offsets are keyed by group name, or by None if the file has no group column."""
 
 COLUMNS = ("group", "topic", "partition", "offset")
 _FORMULA = re.compile(r"'*(\s*[=+@-]|[\t\n])")
@@ -25,7 +25,10 @@ _ROWS = "a row is topic,partition,offset or group,topic,partition,offset"
 
 
 def to_csv(group: str | None, offsets: Mapping[TopicPartition, int]) -> str:
-    """The rows of one group. Fails if its name would not read back the same."""
+    """Format one group's offsets as CSV rows, without a group column if `group` is None.
+
+    Raises Failed if the group's name has control characters, which would not survive a round trip.
+    """
     if group is not None and _CONTROL.search(group):
         raise Failed(f"group {group!r} has control characters: use --output json, not CSV")
     first = "" if group is None else f"{_cell(group)},"
@@ -34,13 +37,14 @@ def to_csv(group: str | None, offsets: Mapping[TopicPartition, int]) -> str:
 
 
 def _cell(name: str) -> str:
-    """Also quotes `;` and tabs, at which some spreadsheets split."""
+    """Quote a name for CSV. That includes names with `;` or tabs, at which some spreadsheets
+    split."""
     name = f"'{name}" if _FORMULA.match(name) else name
     return name if re.fullmatch(r"[\w.-]+", name) else '"' + name.replace('"', '""') + '"'
 
 
 def read_csv(source: Source) -> Offsets:
-    """The offsets of a file, also after a spreadsheet has saved it. Raises InvalidFile."""
+    """Parse a CSV file of offsets, even one that a spreadsheet has saved. Raises InvalidFile."""
     rows = list(_rows(read_text(source, PLAN), source))
     header = next((at for at, (_, row) in enumerate(rows) if _is_header(row)), None)
     if header is not None and not any(_is_data(row) for _, row in rows[:header]):
@@ -61,7 +65,10 @@ def read_csv(source: Source) -> Offsets:
 
 
 def _rows(text: str, source: Source) -> Iterator[tuple[int, list[str]]]:
-    """Line and cells of the rows that are not empty, without empty cells at their ends."""
+    """Yield the line number and the cells of each non-empty row, without trailing empty cells.
+
+    The delimiter is whichever of comma, semicolon and tab is most frequent outside quotes.
+    """
     unquoted = re.sub(r'"[^"]*"', "", text)
     delimiter = max(",;\t", key=unquoted.count)
     reader = csv.reader(io.StringIO(text), delimiter=delimiter, skipinitialspace=True)

@@ -1,4 +1,4 @@
-"""The group `quorate group`, and the commands that list, describe and delete."""
+"""This module defines `quorate group`, with its commands that list, describe and delete groups."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ _TOPOLOGY = {"subtopology": "SUBTOPOLOGY", "sources": "SOURCES", "stores": "CHAN
 def group() -> None:
     """List, describe and delete groups; move their offsets.
 
-    Consumer groups of both protocols, share groups and streams groups.
+    The commands work on consumer groups of both protocols, share groups and streams groups.
     """
 
 
@@ -116,9 +116,9 @@ def list_groups(
 ) -> None:
     """List the groups that you may describe, with their state, type and total lag.
 
-    The type is the protocol of their members. The lag is `-` without offsets, or if a leader does
-    not tell its end. Each broker lists the groups that it coordinates: exits with 1 when one did
-    not respond.
+    TYPE is the protocol that the members use. LAG is `-` if the group has no committed offsets, or
+    if a partition's end offset is not available. Each broker lists the groups that it coordinates,
+    so the command exits with 1 if a broker did not respond.
     """
     found, failures = run(target, groups.listing)
     shown = [
@@ -156,19 +156,20 @@ def describe(
 ) -> None:
     """Show a group's state, committed offsets and lag.
 
-    JSON always includes the members. `-` means none: no commit yet, no member, or a partition that
-    no longer exists. Exits with 1 when a group does not exist, or when the end offset of a
-    partition is not available; the group's total lag is `-` then.
+    `-` means that there is no commit yet, no member, or that the partition no longer exists. JSON
+    output always includes the members. Exits with 1 if a group does not exist, or if the end offset
+    of a partition is not available; the group's total lag is then `-`.
 
-    Where a group has not committed, all records of the partition count as lag, unless its
-    consumers assign their partitions themselves.
+    In a partition where the group has no committed offset, all records count as lag, unless the
+    group's consumers assign their partitions themselves.
 
-    The lag of a share group is the number of records that are not done. LOCKED are those that
-    members have now, and REDELIVERED those that were delivered before: the leaders' admin.listener
-    tells them, `-` if it cannot be reached, or no member reads.
+    The lag of a share group is the number of records that are not done yet. LOCKED counts the
+    records that members have acquired now, and REDELIVERED those that had been delivered before.
+    Both come from the leaders' admin.listener, and are `-` if that cannot be reached, or if no
+    member is reading.
 
-    Members of a streams group have tasks: numbers of partitions by subtopology, such as `0:1,2`. A
-    `problem` is what keeps the group from running.
+    The members of a streams group have tasks, shown as SUBTOPOLOGY:PARTITIONS, such as `0:1,2`.
+    `problem` says what keeps the group from running.
     """
     found, failures = run(target, _described, names, all_groups)
     is_one = len(found) + len(failures) == 1
@@ -222,7 +223,7 @@ def _emit(document: GroupDescription, members: bool) -> None:
 
 
 def _assigned(row: MemberRow) -> dict[str, Any]:
-    """The member, with texts in place of numbers by topic or subtopology."""
+    """Return a member's row with its assignments formatted for a table, as in `orders:0,1`."""
     texts = {
         key: " ".join(f"{name}:{','.join(map(str, n))}" for name, n in value.items()) or None
         for key, value in row.items()
@@ -287,7 +288,8 @@ async def _delete(
 
 
 async def _check_deletion(client: Client, name: str) -> None:
-    """Raise the error that the coordinator would answer."""
+    """For a dry run, raise the error with which the coordinator would refuse to delete the
+    group."""
     group = await descriptions.describe(client, name)
     if group is None:
         raise ClientError.of(ErrorCode.GROUP_ID_NOT_FOUND)
@@ -320,8 +322,9 @@ def delete_offsets(
 ) -> None:
     """Delete a group's committed offsets of a topic. No member may be subscribed to the topic.
 
-    The group's consumers start there as if for the first time. Each partition's outcome is
-    reported, also when others fail. A share group must have no members, and forgets whole topics.
+    The group's consumers then start in that topic as if for the first time. Each partition's
+    outcome is reported, even when others fail. A share group must have no members, and its offsets
+    can only be deleted for whole topics.
     """
     text = f"deleting offsets of group {group!r}"
     found = run(target, _delete_offsets, group, wanted, text, dry_run)
@@ -348,7 +351,11 @@ def delete_offsets(
 async def _delete_offsets(
     client: Client, group: str, wanted: tuple[PartitionSelection, ...], text: str, dry_run: bool
 ) -> list[tuple[str, int | None, int]]:
-    """Topics, partitions (None for all) and error codes."""
+    """Delete the offsets, or only check that in a dry run, and return (topic, partition, code)
+    rows.
+
+    For a share group, the partition is None, which stands for the whole topic.
+    """
     with doing(text, "its coordinator"):
         if await descriptions.describe(client, group, [GroupProtocol.SHARE]) is None:
             named = await _named(client, group, wanted)
@@ -372,7 +379,8 @@ async def _delete_offsets(
 async def _check_offsets(
     client: Client, name: str, partitions: list[TopicPartition]
 ) -> dict[TopicPartition, int]:
-    """The codes that the coordinator would answer, as far as the members' assignments tell them."""
+    """Predict the coordinator's error code for each partition of a dry run, from the
+    assignments."""
     group = await descriptions.describe(client, name)
     if group is None:
         raise ClientError.of(ErrorCode.GROUP_ID_NOT_FOUND)
@@ -386,8 +394,9 @@ async def _check_offsets(
 async def _named(
     client: Client, group: str, wanted: tuple[PartitionSelection, ...]
 ) -> list[TopicPartition]:
-    """The given partitions; for a whole topic, those with committed offsets. The topic itself is
-    not looked up: it may be deleted already.
+    """Expand --topic into partitions. A whole topic stands for those with committed offsets.
+
+    The topic itself is not looked up, because it may have been deleted.
     """
     whole = {topic for topic, partitions in wanted if not partitions}
     found = {TopicPartition(topic, number) for topic, partitions in wanted for number in partitions}

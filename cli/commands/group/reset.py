@@ -1,4 +1,4 @@
-"""`quorate group reset-offsets`: a dry run unless --execute is given."""
+"""`quorate group reset-offsets` moves groups' offsets. It is a dry run without --execute."""
 
 from __future__ import annotations
 
@@ -92,14 +92,14 @@ def reset_offsets(
     output: str,
     target: Target,
 ) -> None:
-    """Change the offsets of groups without members.
+    """Change the committed offsets of groups that have no members.
 
-    Without --execute this only shows the change. Offsets outside of a partition's range are moved
-    to its first or end offset. A time without a zone is UTC. A group that does not exist is
-    created, with a note. A share group gets all records from the new offset on.
+    Without --execute, this only shows the change. An offset outside a partition's range is clamped
+    to the first or the end offset. A time without a zone is UTC. A group that does not exist is
+    created, and a note says so. A share group receives all records from the new offset on.
 
-    For a streams group, --all-topics leaves out repartition topics. The application's state stays
-    as it is. Of several groups, the others are changed also when one fails.
+    For a streams group, --all-topics leaves out repartition topics, and the application's state is
+    not reset. If one of several groups fails, the others are still changed.
     """
     goals = [
         Goal("earliest") if to_earliest else None,
@@ -123,7 +123,7 @@ def reset_offsets(
 
 
 def _ago(duration_ms: int) -> Goal:
-    """1970 at the earliest."""
+    """Return the goal for the time `duration_ms` ago, but not earlier than 1970."""
     return Goal("time", max(0, time.time_ns() // 1_000_000 - duration_ms))
 
 
@@ -139,7 +139,8 @@ def _only(goals: list[Goal], file: Path | None) -> Goal | Path:
 def _from_file(
     file: Path, names: tuple[str, ...], all_groups: bool, wanted: tuple[PartitionSelection, ...]
 ) -> dict[str, Plan]:
-    """The file's offsets of the chosen groups and partitions."""
+    """Read the CSV file, and return the reset plan of each chosen group for the chosen
+    partitions."""
     require_one_choice(names, all_groups)
     rows = read_csv(file)
     if None in rows and len(names) != 1:
@@ -205,7 +206,10 @@ async def _reset_all(
 
 
 async def _note_uncommitted(client: Client, rows: list[ResetRow]) -> None:
-    """As in Kafka's tool, --all-topics leaves out partitions without a commit. Their lag stays."""
+    """Name the partitions that --all-topics has left out because they have no committed offset.
+
+    Kafka's tool leaves them out too. Their lag stays, which would otherwise surprise the user.
+    """
     moved: dict[str, set[tuple[str, int]]] = {}
     for row in rows:
         moved.setdefault(row["group"], set()).add((row["topic"], row["partition"]))

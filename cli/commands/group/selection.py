@@ -1,4 +1,4 @@
-"""The groups of a command: those that are named, or all."""
+"""The commands of `quorate group` choose their groups by name, or with `--all-groups`."""
 
 from __future__ import annotations
 
@@ -22,13 +22,16 @@ def groups_argument(command: Command) -> Command:
 
 
 def require_one_choice(names: tuple[str, ...], all_groups: bool) -> None:
-    """A usage error unless there are either names or `--all-groups`."""
+    """Raise Invalid unless the user gave either group names or `--all-groups`, but not both."""
     if bool(names) is all_groups:
         raise Invalid("give GROUP, or --all-groups")
 
 
 async def selected(client: Client, names: tuple[str, ...], all_groups: bool) -> list[str]:
-    """Each group once. Fails if all are wanted, and a broker does not list its own."""
+    """Return the names of the chosen groups, without duplicates.
+
+    With `all_groups`, raises Incomplete if a broker did not list the groups that it coordinates.
+    """
     require_one_choice(names, all_groups)
     if names:
         return list(dict.fromkeys(names))

@@ -1,5 +1,7 @@
-"""`quorate jepsen`: test a system's consistency under faults.
+"""`quorate jepsen` tests a system's consistency under faults.
 
-`suite` has what the commands share. `run` has the commands that test real processes, `stored_runs`
-those for stored runs; the other modules are named after their command.
+`main` defines the group, and `suite` has its exit codes and shared options. `run` has the commands
+that test real processes, `stored_runs` those for stored runs, and `simulate`, `mutants` and
+`brokers` are named after their commands. `machines` has the options that choose the nodes, and
+`junit` writes results for CI.
 """

@@ -1,4 +1,4 @@
-"""The brokers of the fixture `kafka`."""
+"""This hidden command runs the brokers for the pytest fixture `kafka`."""
 
 from __future__ import annotations
 

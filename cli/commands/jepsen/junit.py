@@ -1,4 +1,4 @@
-"""`--junit FILE` of `run`, `test-all` and `analyze`."""
+"""The option `--junit FILE` of `run`, `test-all` and `analyze` writes results as JUnit XML."""
 
 from __future__ import annotations
 
@@ -23,10 +23,12 @@ junit_option = click.option(
 
 
 class JUnitFile:
-    """The file is whole after each result, also after a run that broke off."""
+    """Rewrites the JUnit file after each result, so that it is valid even if a later run is cut
+    short."""
 
     def __init__(self, path: Path | None) -> None:
-        """Without a path, nothing is written. An earlier file is replaced at once."""
+        """Replace any earlier file at `path` with an empty report. With None, nothing is
+        written."""
         self._path = path
         self._results: list[JunitResult] = []
         try:
@@ -39,7 +41,10 @@ class JUnitFile:
     def case(
         self, system: str, workload: str, properties: Mapping[str, Any]
     ) -> Iterator[JunitResult]:
-        """Add a result after the block, which sets its `outcome` or raises an exception."""
+        """Yield a test case, and add it to the file when the block ends.
+
+        The block sets the case's `outcome`. If the block raises, the exception becomes the outcome.
+        """
         from jepsen.reports.junit import JunitResult
 
         result, began = (

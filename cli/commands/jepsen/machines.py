@@ -1,4 +1,4 @@
-"""The options that say where the nodes of a run are."""
+"""These options choose where a Jepsen run's nodes are: on this machine, or on others over SSH."""
 
 from __future__ import annotations
 
@@ -84,11 +84,15 @@ _SSH: Final = {
         "--keep-data", "keeps_data", is_flag=True, help="Leave that directory on the machines."
     ),
 }
-"""By the fields of `Ssh`."""
+"""Each SSH option is keyed by the field of `Ssh` that it sets."""
 
 
 def machine_options(command: Callable[..., None]) -> Callable[..., None]:
-    """The command gets `nodes`, their number if it is given, and `ssh`, None if they are here."""
+    """Add --nodes and the SSH options, passed on as `nodes` and `ssh`.
+
+    `nodes` is the number of nodes, or None for the default. `ssh` is None if the nodes run on this
+    machine.
+    """
 
     @wraps(command)
     def with_machines(nodes: str | None, nodes_file: Path | None, **others: Any) -> None:
@@ -134,7 +138,8 @@ def _logins(nodes: str, file: Path | None) -> Sequence[SshLogin]:
 
 
 def _refuse(names: Collection[str], why: str) -> None:
-    """Refuse these options, if the user has given them."""
+    """Raise a usage error with the reason `why` if one of the named options is on the command
+    line."""
     ctx = click.get_current_context()
     for param in ctx.command.params:
         name = param.name or ""

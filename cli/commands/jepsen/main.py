@@ -1,4 +1,4 @@
-"""The group `quorate jepsen`."""
+"""The command group `quorate jepsen` is assembled here from its subcommands."""
 
 from __future__ import annotations
 

@@ -36,8 +36,8 @@ COLUMNS: Final = {
 def mutants(names: Sequence[str], level: str | None, times: int, store: Path, output: str) -> None:
     """Plant one bug after the other in quorate, and measure how soon the suite detects it.
 
-    The median is in seeds of a simulation, or in seconds of a live run. Exits with 1 if a mutant
-    survives that should be detected.
+    MEDIAN counts the seeds of a simulation, or the seconds of a live run, until the bug was
+    detected. Exits with 1 if a mutant (a planted bug) that should be detected was not.
     """
     from jepsen.mutant_matrix import matrix
     from jepsen.mutants.trials import TRIALS

@@ -1,4 +1,4 @@
-"""`quorate jepsen run` and `test-all`: runs with real processes."""
+"""`quorate jepsen run` and `test-all` test real processes under faults."""
 
 from __future__ import annotations
 
@@ -79,7 +79,11 @@ client_config_option: Final = click.option(
 
 
 def _client_security(path: Path | None, systems: Sequence[str]) -> ClientSecurity | None:
-    """Only the settings of security are used: the others could spoil what a workload checks."""
+    """Read the TLS and SASL settings of --client-config, or return None if it was not given.
+
+    The file's other settings are ignored, because they could break the guarantees that a workload
+    checks.
+    """
     if path is None:
         return None
     from jepsen.systems.brokers import ClientSecurity
@@ -255,7 +259,7 @@ def _make(options: RunOptions, directory: Path, watch: Watch, results: JUnitFile
 def _options(
     system: str, given: Mapping[str, str], workload: str, plan: LivePlan, nodes: int | None = None
 ) -> RunOptions:
-    """The options of a run, with the system's own defaults."""
+    """Build the options of a run, taking the default node count and model from the system."""
     from jepsen import runs
     from jepsen.clients.client import Unsuitable
 
@@ -270,7 +274,7 @@ def _options(
 
 
 def _too_strict(options: RunOptions) -> str:
-    """The reason, if the workload checks more than the system promises."""
+    """Return why the workload checks more than the system promises, or "" if it does not."""
     model = options.consistency_model
     try:
         check_model(options.workload, model)
@@ -366,7 +370,11 @@ def _all_runs(
     time_limit: float,
     seed: int,
 ) -> list[RunOptions]:
-    """Each system gets the options that it has, and all get those that none has."""
+    """Plan one run for each workload that each system supports.
+
+    A system gets only those of the `given` options that it declares. An option that no system
+    declares is passed to all of them, so that it is reported as unknown.
+    """
     from jepsen import runs
     from jepsen.faults import FAULTS
     from jepsen.live.runner import LivePlan

@@ -1,4 +1,5 @@
-"""`quorate jepsen simulate`: the suite's workloads on brokers with a virtual network and disk."""
+"""`quorate jepsen simulate` runs the suite's workloads on brokers with a virtual network and
+disk."""
 
 from __future__ import annotations
 
@@ -24,7 +25,8 @@ if TYPE_CHECKING:
 
 PROGRESS_S: Final = 5.0
 KEPT_MAX: Final = 10
-"""Failures to keep in the store; for others only the command to repeat them is printed."""
+"""At most this many failed runs are stored. For later failures, only the command that repeats them
+is printed."""
 COLUMNS: Final = {
     "workload": "WORKLOAD",
     "faults": "FAULTS",
@@ -39,7 +41,7 @@ COLUMNS: Final = {
 
 
 class Numbers(ParamType[tuple[int, ...]]):
-    """For `--only`: numbers with commas between them, or `none`."""
+    """Parses the value of `--only`: comma-separated numbers of faults, or `none`."""
 
     name = "numbers"
 
@@ -51,7 +53,7 @@ class Numbers(ParamType[tuple[int, ...]]):
 
 
 class Faults(ParamType[tuple[str, ...]]):
-    """Names with commas between them."""
+    """Parses the value of `--nemesis`: comma-separated names of simulated faults, or `none`."""
 
     name = "faults"
 
@@ -119,7 +121,8 @@ def simulate(
 ) -> None:
     """Run a workload on simulated brokers. The same seed always gives the same run.
 
-    Failed runs are kept in the store, and so is a single run.
+    The first failed runs are saved in the directory of --store. If there is only one run, it is
+    saved even if it passes.
     """
     from jepsen.checkers.verdict import worst
     from jepsen.simulated import SCENARIOS, SimulationPlan, default_workloads
@@ -175,7 +178,10 @@ def _keep(outcome: RunOutcome, store: Path) -> None:
 
 
 def _explain(outcome: RunOutcome, *, shrink_it: bool) -> None:
-    """Print the anomalies and the command to repeat the run; optionally shrink it."""
+    """Print a failed run's anomalies, and the command that repeats it.
+
+    With `shrink_it`, also search for a smaller set of faults that still makes the run fail.
+    """
     from jepsen.reports.anomalies import told
     from jepsen.simulated.shrinking import describe_faults, shrink
 
@@ -194,7 +200,7 @@ def _explain(outcome: RunOutcome, *, shrink_it: bool) -> None:
 
 
 def _rows(found: Sequence[RunOutcome]) -> list[dict[str, Any]]:
-    """A row for each workload under the same faults."""
+    """Summarize the outcomes in one row for each combination of workload and faults."""
     rows: dict[tuple[str, str], list[RunOutcome]] = {}
     for outcome in sorted(found, key=lambda outcome: (outcome.plan.name, outcome.plan.workload)):
         rows.setdefault((outcome.plan.workload, outcome.plan.name), []).append(outcome)

@@ -1,4 +1,4 @@
-"""Stored runs: `quorate jepsen analyze`, `list` and `serve`."""
+"""`quorate jepsen analyze`, `list` and `serve` check and show the runs that are stored on disk."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 MODEL: Final = "consistency_model"
 LONG_BYTES: Final = 50_000_000
-"""Such a history takes long enough to say what is going on."""
+"""A history of at least this many bytes takes so long to check that each step is announced."""
 
 
 def _json(ctx: click.Context, param: click.Parameter, text: str | None) -> Any:
@@ -68,10 +68,11 @@ def analyze(
     store: Path,
     output: str,
 ) -> None:
-    """Check a stored run again, or a history of Jepsen, Knossos or Elle.
+    """Check a stored run again, or a history from Jepsen, Knossos or Elle.
 
-    PATH is the directory of a run, or a file: JSON, or EDN if its name ends with .edn. The report
-    of a file, or of a run under another consistency model, is stored like that of a run.
+    PATH is the directory of a run, or a history file: JSON, or EDN if its name ends with .edn. If
+    you check a file, or check a run under another consistency model, a new report is saved in the
+    directory of --store.
     """
     from jepsen import analysis
     from jepsen.workloads import odd_values

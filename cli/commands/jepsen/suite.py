@@ -1,4 +1,4 @@
-"""What the commands of `quorate jepsen` share."""
+"""The commands of `quorate jepsen` share these exit codes, options and output of verdicts."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ if TYPE_CHECKING:
 VALID, INVALID, UNKNOWN, BAD_ARGUMENTS, CRASH = 0, 1, 2, 254, 255
 CODES: Final = {True: VALID, False: INVALID, None: UNKNOWN}
 METAVAR_MAX: Final = 200
-"""Longer lists of names are only in the documentation, and in error messages."""
+"""`--help` lists an option's choices only if they take fewer characters than this. Longer lists
+appear only in the documentation and in error messages."""
 AVAILABILITY: Final = {
     "fault": "FAULT",
     "whom": "TARGETS",
@@ -30,10 +31,13 @@ AVAILABILITY: Final = {
 
 
 class Suite(click.Group):
-    """Ends as Jepsen does: 0 valid, 1 invalid, 2 unknown, 254 bad arguments, 255 a crash."""
+    """This command group exits with Jepsen's codes.
+
+    They are 0 for valid, 1 for invalid, 2 for unknown, 254 for bad arguments, and 255 for a crash.
+    """
 
     def invoke(self, ctx: click.Context) -> Any:
-        """Map exceptions of a command to these codes."""
+        """Run the subcommand, and map its exceptions to Jepsen's exit codes."""
         from jepsen.clients.client import Unsuitable
 
         # Both signals stop the nodes in order. trio only handles SIGINT, which background jobs of a
@@ -62,13 +66,16 @@ class Suite(click.Group):
 
 
 def choice(table: str) -> ParamType[str]:
-    """A parameter type that accepts the names of a table."""
+    """Return a parameter type that accepts the keys of `table`, given as `module:attribute`.
+
+    The module is imported only when the names are needed.
+    """
 
     class Name(ParamType[str]):
         name = "name"
 
         def get_metavar(self, param: click.Parameter, ctx: click.Context) -> str | None:
-            """All names, if they fit; only `--help` asks."""
+            """List the accepted names for `--help`, or return None if the list is too long."""
             names = "|".join(self._names())
             return f"[{names}]" if len(names) < METAVAR_MAX else None
 
@@ -124,7 +131,7 @@ def check_model(workload: str, model: str | None) -> None:
 
 
 def tell_no_effect(verdict: Verdict) -> None:
-    """Name the faults that had no effect."""
+    """Print a note for each injected fault that had no effect on the system."""
     for sentence in verdict.figures.get("no effect", ()):
         note(f"no effect: {sentence}")
 

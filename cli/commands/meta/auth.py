@@ -1,4 +1,4 @@
-"""`quorate meta auth`, `user` and `role`: who may use a store, and which keys."""
+"""`quorate meta auth`, `user` and `role` control who may use a key-value store, and which keys."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ROOT = "root"
 
 
 def _command(group: click.Group, name: str, example: str) -> Callable[[Any], click.Command]:
-    """Add a command that connects to the store."""
+    """Return a decorator that adds a subcommand to `group`, with the options to reach a store."""
 
     def add(function: Any) -> click.Command:
         epilog = f"Example: quorate meta {group.name} {name} {example}".rstrip()
@@ -43,7 +43,10 @@ def auth() -> None:
 
 @_command(auth, "enable", "")
 def enable(output: str, members: StoreTarget) -> None:
-    """Require a user from now on. The user root has to exist; it gets the role root."""
+    """Require clients to authenticate from now on.
+
+    The user root must exist already. It is granted the role root.
+    """
 
     async def work(store: Store) -> None:
         if ROOT in await store.users():
@@ -56,7 +59,7 @@ def enable(output: str, members: StoreTarget) -> None:
 
 @_command(auth, "disable", "")
 def disable(output: str, members: StoreTarget) -> None:
-    """Let every client do everything again. Users and roles are kept."""
+    """Turn authentication off, so that every client may do everything. Users and roles are kept."""
     ask(members, lambda store: store.disable_auth())
     emit_record(output, {"enabled": False})
 
@@ -119,11 +122,12 @@ def passwd(name: str, output: str, members: StoreTarget) -> None:
 @dry_run_option("Only check that the password can be reset in this directory.")
 @output_option
 def reset_root(config: Path | None, directory: Path | None, dry_run: bool, output: str) -> None:
-    """Replace the lost password of root in the brokers' store.
+    """Replace the lost password of root in the brokers' key-value store.
 
-    Stop one broker that has a copy of the store, run this as the owner of its directory, and start
-    it. The broker sets the password when the store has a leader, and says so in its log. If it
-    stops before that, repeat this. The password is asked for, or read from standard input.
+    Stop one broker that has a replica of the store, run this as the owner of its data directory,
+    and start the broker again. It sets the password once the store has a leader, and says so in its
+    log. If the broker stops before that, repeat these steps. The password is asked for, or read
+    from standard input.
     """
     from cli.offline.store_root import leave_new_password
 
@@ -147,7 +151,7 @@ def grant_role(name: str, role: str, output: str, members: StoreTarget) -> None:
 @click.argument("role")
 @dry_run_option("Only check that the user has the role.")
 def revoke_role(name: str, role: str, dry_run: bool, output: str, members: StoreTarget) -> None:
-    """Take a role from a user."""
+    """Revoke a role from a user."""
     if dry_run:
         if role not in ask(members, lambda store: store.roles(name)):
             raise NotFound(f"user {name!r} does not have the role {role!r}")
@@ -195,7 +199,7 @@ def add_role(name: str, output: str, members: StoreTarget) -> None:
 @click.argument("name")
 @dry_run_option("Only count its permissions.")
 def delete_role(name: str, dry_run: bool, output: str, members: StoreTarget) -> None:
-    """Delete a role, also from its users."""
+    """Delete a role, and revoke it from all users who have it."""
     if dry_run:
         permissions = ask(members, lambda store: store.permissions(name))
         emit_record(output, {"would_delete": name, "permissions": len(permissions)})
@@ -217,7 +221,7 @@ def _range_options(command: Any) -> Any:
 
 
 def _range(key: str | None, end: str | None, prefix: str | None, from_key: bool) -> dict[str, Any]:
-    """The arguments of the store's methods."""
+    """Convert KEY, END, --prefix and --from-key into keyword arguments for the store's methods."""
     if prefix is not None and key is None and not from_key:
         return {"prefix": encoded(prefix)}
     if prefix is not None or key is None or end == "" or (from_key and end is not None):
@@ -234,7 +238,11 @@ def _range(key: str | None, end: str | None, prefix: str | None, from_key: bool)
 def grant_permission(
     name: str, access: Access, output: str, members: StoreTarget, **given: Any
 ) -> None:
-    """Let a role use KEY, the keys from KEY to before END, or those with a prefix."""
+    """Let a role read or write a key, or a range of keys.
+
+    Give KEY alone, KEY and END for the keys from KEY up to but not including END, or one of the
+    options.
+    """
     where = _range(**given)
     ask(members, lambda store: store.grant_permission(name, access, **where))
     emit_record(output, {"role": name, "granted": access})
@@ -247,7 +255,7 @@ def grant_permission(
 def revoke_permission(
     name: str, dry_run: bool, output: str, members: StoreTarget, **given: Any
 ) -> None:
-    """Take from a role the permission that was granted for exactly these keys."""
+    """Revoke the permission that a role was granted for exactly these keys."""
     from metadata.store.values import span
 
     where = _range(**given)
@@ -264,7 +272,10 @@ def revoke_permission(
 @_command(role, "get", "jobs")
 @click.argument("name")
 def get_role(name: str, output: str, members: StoreTarget) -> None:
-    """List the permissions of a role. In JSON, the end is null for one key, and "" for none."""
+    """List the permissions of a role.
+
+    In JSON, `end` is null for a single key, and "" for a range that has no end.
+    """
     found = ask(members, lambda store: store.permissions(name))
     rows = [_row(each, output) for each in found]
     emit_rows(output, rows, {"access": "ACCESS", "key": "KEY", "end": "END"})

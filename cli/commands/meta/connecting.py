@@ -1,4 +1,4 @@
-"""Connects to a store for one command, and gives its errors our types."""
+"""Connects to a key-value store for one command, and converts its errors into Failed errors."""
 
 from __future__ import annotations
 
@@ -28,14 +28,16 @@ T = TypeVar("T")
 
 
 def ask(members: StoreTarget, question: Callable[[Store], Awaitable[T]]) -> T:
-    """The answer to a short request. A note on stderr says if it takes long."""
+    """Run a short request against the store, with a note on stderr if it takes long."""
     with waiting(f"waiting for the store at {members}"):
         return use(members, question)
 
 
 def use(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
-    """The result of `work`, without a time limit. Fails at once if no member is
-    reachable."""
+    """Connect to the store, and return the result of `work`, which has no time limit.
+
+    Raises Unreachable at once if no member can be reached at the start.
+    """
     import trio
 
     from metadata.store.errors import StoreError
@@ -47,7 +49,10 @@ def use(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
 
 
 async def connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]) -> T:
-    """The trio part of `use`."""
+    """Connect to the store and run `work`, for callers that are already inside trio.
+
+    Unlike `use`, this lets a StoreError pass unconverted.
+    """
     from raftlog.errors import Misconfigured
 
     try:
@@ -65,6 +70,8 @@ async def _connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]
     addresses, credentials = map(str, members.addresses), members.credentials.arguments()
     async with connect(*addresses, timeout=members.timeout_s, **credentials) as store:
         with trio.CancelScope() as scope:
+            # Before the first response, an unreachable store is probably a wrong address, so fail
+            # at once. After that, wait for a member to come back.
             store.on_unreachable = scope.cancel
             await store.status()
             store.on_unreachable = lambda: note(f"quorate: {store.problem}; waiting for a member")
@@ -74,7 +81,7 @@ async def _connected(members: StoreTarget, work: Callable[[Store], Awaitable[T]]
 
 
 def failure(error: StoreError) -> Failed:
-    """A store's error as one of ours."""
+    """Convert a store's error into the Failed subclass that decides the command's exit code."""
     from metadata.store import errors
     from metadata.store.auth.changes import AuthErrorReason
 

@@ -1,4 +1,4 @@
-"""`quorate meta lock` and `elect`: one holder at a time, for as long as a command runs."""
+"""`quorate meta lock` and `elect` hold a lock or a leadership for as long as a command runs."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 TOKEN_VARIABLE = "QUORATE_LOCK_TOKEN"
 SIGNALLED = 128
-"""Shells add this to the number of the signal that ended a command."""
+"""A shell reports a command that a signal killed with this exit code plus the signal's number."""
 
 ttl_option = click.option(
     "--ttl",
@@ -59,14 +59,16 @@ def lock(
 ) -> None:
     """Acquire a lock, run a command while holding it, and exit with the command's exit code.
 
-    QUORATE_LOCK_TOKEN has the fencing token, which is higher than those of all earlier holders: the
-    protected resource should refuse lower ones. Without a command the token is printed, and the
-    lock is held until Ctrl-C.
+    The command gets a fencing token in QUORATE_LOCK_TOKEN. It is higher than the tokens of all
+    earlier holders, so the protected resource should refuse lower ones. Without a command, the
+    token is printed, and the lock is held until Ctrl-C.
 
-    If the lock cannot be renewed, the command and all its children get SIGTERM, and SIGKILL before
-    others can acquire the lock. If it is deleted, they get SIGKILL at once. On a signal they get
-    SIGTERM, and SIGKILL after the time of --ttl; the lock is held until they have ended. After
-    a single Ctrl-C or SIGTERM, that time only begins when the command itself has exited.
+    If the lock cannot be renewed, the command and all its children get SIGTERM, and then SIGKILL
+    before anyone else can acquire the lock. If the lock is deleted, they get SIGKILL at once.
+
+    If this process receives a signal, they get SIGTERM, and SIGKILL after the time of --ttl. The
+    lock is held until they have exited. After a single Ctrl-C or SIGTERM, that time only begins
+    when the command itself has exited.
     """
     hold(ctx, lambda store: store.lock(name, ttl=ttl), command, output, members)
 
@@ -102,7 +104,10 @@ def elect(
     output: str,
     members: StoreTarget,
 ) -> None:
-    """Wait to become the leader, and run a command while leading; otherwise like `lock`."""
+    """Wait to become the leader, and run a command while leading.
+
+    Fencing tokens, signals and exit codes work as in `quorate meta lock`.
+    """
     if show:
         show_leader(name, output, members)
         return
@@ -111,7 +116,7 @@ def elect(
 
 
 def show_leader(name: str, output: str, members: StoreTarget) -> None:
-    """Print the leader's value."""
+    """Print the value of the election's current leader. Raises NotFound if there is no leader."""
     found = ask(members, lambda store: store.leader(name))
     if found is None:
         raise NotFound(f"{name} has no leader")
@@ -157,7 +162,10 @@ def hold(
 
 
 async def _run(command: Sequence[str], held: Held, signals: list[int]) -> int:
-    """Run the command to its end; returns its exit code as a shell does."""
+    """Run the command under the lock, and return its exit code as a shell reports it.
+
+    Raises an error if the lock was lost while the command ran.
+    """
     import trio
 
     from cli.supervision.user_command import UserCommand, reaped_marker
@@ -170,6 +178,8 @@ async def _run(command: Sequence[str], held: Held, signals: list[int]) -> int:
     def is_urgent() -> bool:
         return signals not in ([signal.SIGINT], [signal.SIGTERM])
 
+    # A signal cancels the caller's scope, which releases the lock. The shield delays that until the
+    # command has exited, so that the next holder never runs beside it.
     with trio.CancelScope(shield=True), ExitStack() as stack:
         try:
             marker = stack.enter_context(reaped_marker())

@@ -1,4 +1,4 @@
-"""`quorate meta get`, `put`, `del`, `range` and `compact`."""
+"""`quorate meta get`, `put`, `del`, `range` and `compact` read and change a store's keys."""
 
 from __future__ import annotations
 
@@ -179,12 +179,12 @@ def range_(
 
 
 def encoded(text: str | None) -> bytes | None:
-    """The raw bytes of a command-line argument."""
+    """Return the raw bytes of a command-line argument, or None if it was not given."""
     return None if text is None else os.fsencode(text)
 
 
 def document(found: KeyValue) -> dict[str, Any]:
-    """One version of a key, for JSON."""
+    """Convert a key with its value, revisions and lease into an object for JSON output."""
     return {
         "key": json_value(found.key),
         "value": json_value(found.value),
@@ -196,7 +196,8 @@ def document(found: KeyValue) -> dict[str, Any]:
 
 
 def standard_input() -> bytes:
-    """The whole input; fails when it is larger than a value may be."""
+    """Read all of standard input as a value. Raises Invalid if it exceeds the store's size
+    limit."""
     from metadata.store.operations import VALUE_BYTES_MAX
 
     data = sys.stdin.buffer.read(VALUE_BYTES_MAX + 1)

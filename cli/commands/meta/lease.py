@@ -1,4 +1,4 @@
-"""`quorate meta lease`: keys that expire unless their lease is kept alive."""
+"""`quorate meta lease` manages leases, whose keys are deleted unless the lease is kept alive."""
 
 from __future__ import annotations
 
@@ -17,16 +17,17 @@ if TYPE_CHECKING:
     from metadata import Store
 
 KEEP_ALIVES = 3
-"""Keep-alives per time-to-live of a lease."""
+"""`lease keep-alive` renews a lease this many times within its time-to-live."""
 
 
 LEASE = click.IntRange(1, 2**63 - 1)
-"""The type of an id. JSON has it as text: many programs round such large numbers."""
+"""This parameter type parses a lease id. JSON output has ids as strings, because many programs
+round such large numbers."""
 
 
 @click.group()
 def lease() -> None:
-    """Manage leases, which delete their keys when they end."""
+    """Manage leases. When a lease expires or is revoked, its keys are deleted."""
 
 
 @lease.command(epilog="Example: quorate meta put me up --lease $(quorate meta lease grant 60)")
@@ -34,7 +35,10 @@ def lease() -> None:
 @output_option
 @members_options
 def grant(seconds: int, output: str, members: StoreTarget) -> None:
-    """Grant a lease with a time-to-live (seconds, or like 5m), and print its id."""
+    """Grant a lease, and print its id.
+
+    SECONDS is its time-to-live: a number of seconds, or a duration such as 5m.
+    """
     made = str(ask(members, lambda store: store.grant(seconds)))
     if output == "json":
         emit_json({"lease": made, "ttl": seconds})

@@ -1,4 +1,4 @@
-"""The group `quorate meta`."""
+"""The command group `quorate meta` is assembled here from its subcommands."""
 
 from __future__ import annotations
 
@@ -22,12 +22,13 @@ def meta() -> None:
     """Use a replicated key-value store with locks and watches; run its members.
 
     Keys and values are bytes. Every change increments the store's revision. Past revisions can be
-    read as far back as the history goes.
+    read until the history is compacted.
 
-    If QUORATE_META_SECRET is set, members only accept clients and members with the same secret.
-    With QUORATE_META_PEER_SECRET, members use that one among themselves. While these are changed,
-    members also accept QUORATE_META_ALTERNATE_SECRET and QUORATE_META_ALTERNATE_PEER_SECRET.
-    QUORATE_META_KEY_PASSWORD is the password of an encrypted private key.
+    If QUORATE_META_SECRET is set, members only accept clients and members with the same secret. If
+    QUORATE_META_PEER_SECRET is set, members use that secret among themselves instead. To let you
+    rotate secrets, members also accept QUORATE_META_ALTERNATE_SECRET and
+    QUORATE_META_ALTERNATE_PEER_SECRET. QUORATE_META_KEY_PASSWORD is the password of an encrypted
+    private key.
     """
 
 

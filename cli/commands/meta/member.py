@@ -1,4 +1,4 @@
-"""`quorate meta member`: the membership of a store."""
+"""`quorate meta member` lists and changes the members of a running key-value store."""
 
 from __future__ import annotations
 
@@ -31,7 +31,8 @@ _COLUMNS = {
 
 
 class _ListedAddress(AddressText):
-    """Also takes what an earlier release has listed, although it is no address."""
+    """Parses a member's address, and also accepts a malformed one that an earlier release has
+    stored, so that this member can be removed or updated."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         if isinstance(value, str) and is_misspelt(value):
@@ -52,7 +53,7 @@ def member() -> None:
 @output_option
 @members_options
 def list_(output: str, members: StoreTarget) -> None:
-    """List the members, as the one that responds sees them."""
+    """List the members, as seen by the member that responds."""
     found = ask(members, lambda store: store.members())
     rows = [{"member": each.node, **each._asdict()} for each in found]
     for row in rows:
@@ -93,7 +94,7 @@ def remove(member: Address, dry_run: bool, output: str, members: StoreTarget) ->
 @output_option
 @members_options
 def replace(member: Address, dry_run: bool, output: str, members: StoreTarget) -> None:
-    """Replace a member whose directory is lost by a new one at the same address."""
+    """Replace a member whose data directory is lost with a new member at the same address."""
     if dry_run:
         _preview("replace", member, output, members)
         return
@@ -110,7 +111,10 @@ def replace(member: Address, dry_run: bool, output: str, members: StoreTarget) -
 def update(
     member: Address, new_address: Address, dry_run: bool, output: str, members: StoreTarget
 ) -> None:
-    """Give a member another address. Then start it at that one, with its directory."""
+    """Change a member's address.
+
+    Afterwards, start the member at the new address, with its existing data directory.
+    """
     if dry_run:
         _preview("update", member, output, members)
         return

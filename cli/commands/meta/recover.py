@@ -67,11 +67,11 @@ def recover(
     dry_run: bool,
     output: str,
 ) -> None:
-    """Make a new store of one survivor, after a majority of the members is lost for good.
+    """Rebuild a store from one survivor, after a majority of members is permanently lost.
 
-    Works on the directory of one stopped member or broker, which becomes the only voter. Revisions
-    rise by a thousand million, as in a restore. Without --force-unclean-recovery it shows what
-    would change and what may be lost.
+    It works on the data directory of one stopped member or broker, which becomes the only voter.
+    Revisions jump by 1,000,000,000, as in `snapshot restore`. Without --force-unclean-recovery, it
+    only shows what would change and what may be lost.
 
     If a majority still exists, don't use this command: start those members.
     """

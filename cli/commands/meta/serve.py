@@ -51,14 +51,14 @@ _TLS_NAMES = ("cert_file", "key_file", "trusted_ca_file", "client_cert_auth")
 
 
 class PortsTls(NamedTuple):
-    """TLS of a member's two ports."""
+    """A member has separate TLS settings for --address (`own`) and --etcd. None means plaintext."""
 
     own: Tls | None
     etcd: Tls | None
 
 
 def tls_options(command: Command) -> Command:
-    """Add the options of TLS, which have the names of etcd's, passed on as one PortsTls."""
+    """Add the TLS options, which are named as in etcd, passed on as one PortsTls."""
     options = [
         *[click.option(f"--{name}", type=PEM_FILE, help=text) for name, text in _TLS_FILES.items()],
         click.option(

@@ -47,8 +47,9 @@ def snapshot() -> None:
 def save(file: Path, directory: Path | None, output: str, members: StoreTarget) -> None:
     """Save a consistent copy of keys, history and leases. Writes are not blocked.
 
-    The file appears once it is complete, and replaces an older one. Without a majority of the
-    members, and from --data-dir, it has what one member has, and is marked as stale.
+    FILE appears only once it is complete, and replaces an older file. If no majority of the members
+    is available, or with --data-dir, the snapshot has only what one member knows, and is marked as
+    stale.
     """
     try:
         if directory is None:
@@ -107,9 +108,9 @@ def _save_directory(directory: Path, file: Path) -> Saved:
 def restore(file: Path, directory: Path, address: Address, output: str) -> None:
     """Create the directory of a new store's first member from a snapshot file.
 
-    The result is a new store: members of the old one cannot join with their directories. Its
-    revisions start a thousand million above those in the file, so that lock tokens keep rising, and
-    watchers of the old store are told to read everything again.
+    The result is a new store, which members of the old store cannot join with their directories.
+    Its revisions start 1,000,000,000 above those in the file, so that fencing tokens keep rising,
+    and watchers of the old store are told to read everything again.
     """
     from metadata.host.snapshots import restore
     from raftlog.errors import Misconfigured

@@ -1,4 +1,4 @@
-"""`quorate meta status`: the state of each given member, queried separately."""
+"""`quorate meta status` queries each given member separately, and shows its view of the store."""
 
 from __future__ import annotations
 
@@ -19,7 +19,8 @@ if TYPE_CHECKING:
     from metadata import Store
 
 ASK_S = 3.0
-"""Time limit for one member with the default --timeout, after the look-up of its name."""
+"""With the default --timeout, each member has this many seconds to respond, not counting the DNS
+lookup of its name."""
 _COLUMNS = {
     "address": "ADDRESS",
     "member": "MEMBER",

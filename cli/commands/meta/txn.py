@@ -1,10 +1,10 @@
-"""`quorate meta txn`: several changes in one transaction, if its conditions hold.
+"""`quorate meta txn` makes several changes in one transaction, if its conditions hold.
 
 A transaction is lines of words, quoted as in a shell. The first word is the kind of line:
 
     if   value|version|created|modified KEY =|!=|<|> OPERAND
     then put KEY VALUE [LEASE] | get KEY | del KEY
-    else                                                 likewise
+    else put KEY VALUE [LEASE] | get KEY | del KEY
 """
 
 from __future__ import annotations
@@ -66,14 +66,17 @@ def txn(ctx: click.Context, lines: tuple[str, ...], output: str, members: StoreT
 
 
 def standard_input() -> list[str]:
-    """Its lines. Values may have any bytes."""
+    """Read the transaction's lines from standard input, keeping bytes that are not valid text."""
     data = io.BytesIO(files.read_bytes("-", files.TRANSACTION))
     data.name = "-"
     return [os.fsdecode(line) for line in files.lines(data, files.TRANSACTION, binary=True)]
 
 
 def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Operation]]:
-    """The conditions, the `then` and the `else` operations. The error names an invalid line."""
+    """Parse the lines into conditions, `then` operations and `else` operations.
+
+    Raises Invalid with the number of the first line that cannot be parsed.
+    """
     parts: dict[str, list[Any]] = {"if": [], "then": [], "else": []}
     for number, line in enumerate(lines, 1):
         try:
@@ -88,7 +91,7 @@ def parse(lines: Iterable[str]) -> tuple[list[Compare], list[Operation], list[Op
 
 
 def _words(line: str) -> list[str]:
-    """As `shlex.split`, whose time is quadratic in the length of a word."""
+    """Split a line into words like `shlex.split`, but in time linear in the length of a word."""
     words, position = [], 0
     line = line.lstrip(" \t\r\n")
     while position < len(line):

@@ -65,7 +65,7 @@ def watch(
 
 
 def emit(event: Event, output: str) -> None:
-    """Print one change, at once."""
+    """Print one watch event, and flush it so that a pipe's reader sees it at once."""
     if output == "json":
         row = {} if event.current is None else document(event.current)
         row |= {"key": json_value(event.key), "value": json_value(event.value)}
@@ -78,7 +78,10 @@ def emit(event: Event, output: str) -> None:
 
 
 async def _until_nobody_reads(then: Callable[[], None]) -> None:
-    """Call `then` when the reader of stdout has gone: without changes no write would notice."""
+    """Call `then` when stdout is a pipe and its reader closes it.
+
+    A watch without events never writes, so it would not notice the closed pipe otherwise.
+    """
     import trio
 
     if stat.S_ISFIFO(os.fstat(sys.stdout.fileno()).st_mode):

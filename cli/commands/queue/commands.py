@@ -1,4 +1,4 @@
-"""Runs a shell command for a message: its exit code says what becomes of the message."""
+"""Runs a shell command for a queue's message, and turns its exit code into an acknowledgement."""
 
 from __future__ import annotations
 
@@ -15,19 +15,21 @@ from cli.terminal.output import note
 from partitions.client.groups.share_consumer import ACCEPT, REJECT, RELEASE, AcquiredRecord
 
 REJECTED = 65
-"""EX_DATAERR of sysexits.h: the input is wrong, so another attempt would not help."""
+"""A command rejects its message with this exit code, EX_DATAERR of sysexits.h. It means that the
+input is wrong, so another attempt would not help."""
 VARIABLE_BYTES_MAX = 100_000
-"""Linux runs no command with a variable of 128 KiB."""
+"""Keys and headers of this many bytes are left out of a command's environment, because Linux
+refuses to run a command with a variable of 128 KiB."""
 HEADERS_MAX = 1000
 HEADER = b"MESSAGE_HEADER_"
 NOT_STARTED = (126, 127)
-"""What `env` in a script's first line exits with if it cannot run the interpreter."""
+"""`env` in a script's #! line exits with one of these codes if it cannot run the interpreter."""
 GRACE_S = 5.0
-"""Until SIGKILL, for the children of a command that has exited."""
+"""When a command is terminated, its remaining children get SIGKILL after this many seconds."""
 
 
 class CommandRunner:
-    """Can be called from several threads."""
+    """Runs the user's command once for each message. Several threads may call `run` at once."""
 
     def __init__(
         self,
@@ -36,7 +38,12 @@ class CommandRunner:
         lock_left: Callable[[AcquiredRecord], float] = lambda message: 1.0,
         new_marker: Callable[[], AbstractContextManager[int]] = reaped_marker,
     ) -> None:
-        """`lock_left` is as `MessageLocks.left`, and `new_marker` as `ProcessMarkers.reaped`."""
+        """Prepare to run `command`, whose messages are delivered at most `deliveries_max()` times.
+
+        `lock_left` returns the fraction of a message's lock time that remains
+        (`MessageLocks.left`). `new_marker` gives the marker by which a command's processes are
+        found and killed if the worker dies (`ProcessMarkers.reaped`).
+        """
         self._command = command
         self._deliveries_max = deliveries_max
         self._lock_left = lock_left
@@ -44,7 +51,11 @@ class CommandRunner:
         self._is_ending = False
 
     def run(self, message: AcquiredRecord) -> int:
-        """The type of acknowledgement. Raises CannotStart."""
+        """Run the command for a message, and return how to acknowledge it: ACCEPT, REJECT or
+        RELEASE.
+
+        Raises CannotStart if the command could not be started.
+        """
         with self._new_marker() as marker:
             result = self._result(message, marker)
         where = f"message {message.record.offset} of partition {message.source.partition}"
@@ -62,7 +73,11 @@ class CommandRunner:
         return kind
 
     def _result(self, message: AcquiredRecord, marker: int) -> int | None:
-        """Exit code, or the negative number of a signal; None if the lock was lost."""
+        """Run the command, and return its exit code, or the negated number of the signal that
+        killed it.
+
+        Returns None if the command was terminated because the message's lock was lost.
+        """
         program, variables = self._command[0], environment(message, self._command)
         # In its own process group: Ctrl-C in a terminal is for the worker, which waits for it.
         try:
@@ -92,7 +107,10 @@ class CommandRunner:
 
 
 def _feed(running: UserCommand, data: bytes) -> None:
-    """Write its input, until it ends: a child of it may keep the pipe open and never read."""
+    """Write `data` to the command's standard input, and stop early if the command exits.
+
+    The writes do not block, because a child of the command may keep the pipe open and never read.
+    """
     process = running.process
     assert process.stdin is not None
     rest = memoryview(data)
@@ -106,8 +124,11 @@ def _feed(running: UserCommand, data: bytes) -> None:
 
 
 def environment(message: AcquiredRecord, command: Sequence[str] = ()) -> dict[bytes, bytes]:
-    """The worker's variables, and those of the message. Keys and headers that cannot be variables
-    are left out: those with a zero byte, long ones, and what exceeds half of the system's limit."""
+    """Build a command's environment from the worker's variables and the message's MESSAGE_* ones.
+
+    A key or header is left out if it has a zero byte, is too long, or would take the keys and
+    headers beyond half of the space that the system has left for arguments.
+    """
     record = message.record
     found = {
         name: value
@@ -135,5 +156,6 @@ def environment(message: AcquiredRecord, command: Sequence[str] = ()) -> dict[by
 
 
 def _size(*strings: bytes) -> int:
-    """Each also takes a pointer and a zero byte."""
+    """Count the bytes that strings take of the system's limit, each with a pointer and a
+    terminator."""
     return sum([len(each) + 9 for each in strings])

@@ -1,4 +1,4 @@
-"""`quorate queue dead-letters`: what was rejected, and another try for it."""
+"""`quorate queue dead-letters` prints a queue's failed messages, or sends them to it again."""
 
 from __future__ import annotations
 
@@ -60,13 +60,13 @@ _VALUE = formatter("%s")
 def dead_letters(
     name: str, replay: bool, dry_run: bool, decode: bool, output: str, target: Target
 ) -> None:
-    """Print the messages that are not delivered again, and whether they were rejected.
+    """Print the messages that were rejected or ran out of deliveries, or replay them.
 
-    Offset and partition are those in the worker's log, which has the exit code. Control characters
-    are escaped; --output json has the exact messages.
+    Each line has the message's original offset and partition, with which you can find its exit code
+    in the worker's log. Control characters are escaped; --output json has the exact messages.
 
-    A replay can be interrupted and repeated, and sends no dead letter twice. If dead letters have
-    to stay, it says why, and exits with 1.
+    A replay can be interrupted and repeated, and sends no dead letter twice. If some dead letters
+    cannot be sent back, it says why, and exits with 1.
     """
     queue = run(target, find_queue, name)
     if dry_run or not replay:
@@ -105,8 +105,11 @@ def line(
     value: Printer = _VALUE,
     usual: str = "",
 ) -> bytes:
-    """A dead letter as text: which message it was, as in the worker's log, why it is here, and its
-    value. Its topic is named unless it is the `usual` one."""
+    """Format a dead letter as a line with its original offset and partition, the reason and the
+    value.
+
+    The position is worded as in the worker's log. The original topic is named unless it is `usual`.
+    """
     headers = read_headers(message)
     offset, partition, reason, _ = origin(headers)
     if (topic := topic_of(headers)) not in ("", usual):

@@ -1,4 +1,4 @@
-"""How long the locks of a worker's messages are certainly valid, by the worker's clock."""
+"""Tracks how long a worker's acquisition locks are certainly valid, by the worker's own clock."""
 
 from __future__ import annotations
 
@@ -8,23 +8,33 @@ from partitions.client.groups.share_consumer import AcquiredRecord
 
 
 class MessageLocks:
-    """The worker writes, and the threads of its commands read: the worker itself may be waiting
-    for a silent broker when a lock runs out."""
+    """Records when the lock of each acquired message expires.
+
+    The worker's thread writes the times, and the commands' threads read them to terminate their
+    commands in time. The worker cannot do that itself: it may be waiting for a silent broker when a
+    lock expires.
+    """
 
     def __init__(self) -> None:
         self._valid: dict[int, tuple[float, float]] = {}
-        """Since when and for how long, by the identity of a delivery's message."""
+        """Maps the `id()` of each acquired message to the start of its lock and the lock's
+        duration, in seconds."""
 
     def prove(self, message: AcquiredRecord, since_s: float, lock_s: float) -> None:
-        """A broker has locked or renewed it after the time `since_s`."""
+        """Record that a broker has granted or renewed the message's lock for `lock_s` seconds.
+
+        `since_s` is the monotonic time before the request was sent. The broker's timer started
+        later than that, so the lock cannot expire earlier than the worker assumes.
+        """
         self._valid[id(message)] = since_s, lock_s
 
     def drop(self, message: AcquiredRecord) -> None:
-        """Its lock is lost, or no longer needed."""
+        """Forget a message's lock, because it was lost or the message is finished."""
         self._valid.pop(id(message), None)
 
     def left(self, message: AcquiredRecord) -> float:
-        """The part of its lock's time that is left."""
+        """Return the fraction of the message's lock time that remains, which is 0 or less if it is
+        lost."""
         valid = self._valid.get(id(message))
         if valid is None or message.session.is_closed:
             return 0.0

@@ -1,4 +1,4 @@
-"""The group `quorate queue`, and the commands that create, fill and list queues."""
+"""This module defines `quorate queue`, with its commands that create, fill and list queues."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ from partitions.tools.errors import AlreadyExists, Failed, Invalid
 from partitions.tools.words import duration
 
 LIMITS_NAMED_MAX = 3
-"""So many full partitions of a queue get a note."""
+"""`queue list` explains the limit of at most this many full partitions for each queue."""
 
 
 @click.group()
@@ -92,7 +92,7 @@ def create(
 async def _create(
     client: Client, name: str, partitions: int, settings: dict[str, str], if_not_exists: bool
 ) -> bool:
-    """False if its topic exists."""
+    """Create the queue's topics and group settings, and return whether the queue's topic is new."""
     dead_letter_topic = PREFIX + name
     there = await require_queue(client)
     if name in there and dead_letter_topic in there and not if_not_exists:
@@ -103,7 +103,7 @@ async def _create(
         raise AlreadyExists(
             f"there is a topic {name} already; with --if-not-exists it becomes a queue"
         )
-    # Before the topic: workers must not begin with the default settings.
+    # Set the group's settings before the topic exists, so that no worker starts with the defaults.
     await _set(client, configs.ConfigOwner(configs.GROUP, name), settings)
     if name not in there:
         await _drop_former_options(client, name, settings)
@@ -116,8 +116,11 @@ async def _create(
 
 
 async def _drop_former_options(client: Client, group: str, given: dict[str, str]) -> None:
-    """As in Kafka, a group's settings outlive it. Those for which a queue has no option may have
-    been set for the new one, so they stay."""
+    """Unset the queue options that an earlier group of this name left behind, except those `given`.
+
+    As in Kafka, a group's settings outlive the group. Settings for which a queue has no option are
+    kept, because they may have been set on purpose for the new queue.
+    """
     rows = await settings_of(client, group)
     former = {name for name, row in rows.items() if row["source"] == "group"} - given.keys()
     if options := sorted(former.intersection(OPTIONS.values())):
@@ -133,9 +136,10 @@ async def _drop_former_options(client: Client, group: str, given: dict[str, str]
 @output_option
 @target_options
 def alter(name: str, settings: dict[str, str], output: str, target: Target) -> None:
-    """Change the given settings of a queue, also for workers that run.
+    """Change the given settings of a queue. Running workers follow the change.
 
-    A shorter backoff also applies to the messages that pause now: --backoff 0 ends their pauses.
+    A shorter backoff also applies to the messages that are in backoff now, so --backoff 0 makes
+    them available at once.
     """
     if not settings:
         raise Invalid("there is nothing to change: give an option such as --backoff")
@@ -146,7 +150,7 @@ def alter(name: str, settings: dict[str, str], output: str, target: Target) -> N
 
 
 async def _warn_of_retention(client: Client, topic: str, group: str) -> None:
-    """Retention also deletes the messages that pause."""
+    """Warn if the topic's retention could delete a message while it is still in backoff."""
     try:
         rows = await configs.describe(client, configs.ConfigOwner(configs.TOPIC, topic))
         rows += await configs.describe(client, configs.ConfigOwner(configs.GROUP, group))
@@ -169,7 +173,7 @@ async def _set(client: Client, owner: configs.ConfigOwner, values: dict[str, str
 
 
 async def _create_topic(client: Client, name: str, partitions: int, config: dict[str, str]) -> bool:
-    """False if it exists."""
+    """Create a topic, and return False if it already exists."""
     with doing(f"creating topic {name!r}"):
         made = await topics.create_all(client, [name], partitions, -1, config, idempotent=True)
         error = made[name]
@@ -221,8 +225,9 @@ def send(
 ) -> None:
     """Send messages: the arguments, or each line of standard input or of a file.
 
-    Exits with 0 only if all of them are on the disks of a majority. `quorate produce` has more
-    options, and works as well. --delay and --at create the queue's delay topic if it has none.
+    Exits with 0 only if all messages are on the disks of a majority of replicas. `quorate produce`
+    also works for queues, and has more options. --delay and --at create the queue's delay topic if
+    it has none.
     """
     name = name.partition(":")[0]
     run(target, require_queue, name)
@@ -243,15 +248,18 @@ def send(
 def list_queues(names: tuple[str, ...], output: str, target: Target) -> None:
     """List queues, with their open, done and dead messages, and their workers.
 
-    Of the open ones, workers have locked some now, and some are in backoff after a failed delivery:
-    the brokers' admin.listener tells how many, `-` if it does not. Rejected messages are done, too.
-    Expired ones were deleted by retention or a trim before they were done. Delayed messages are in
-    the queue's delay topic, and not open yet; the time of the overdue ones among them has passed.
+    OPEN messages are not done yet. They include those that workers have LOCKED now, and those in
+    BACKOFF after a failed delivery. These two counts come from the brokers' admin.listener, and are
+    `-` if it does not report them. DONE includes rejected messages. EXPIRED messages were deleted
+    by retention or a trim before they were done. DELAYED messages wait in the queue's delay topic
+    and are not open yet; OVERDUE counts those of them that are already due.
 
-    A queue is FULL if a limit keeps its workers from further messages; a note says which.
+    A queue is FULL if a limit keeps its workers from acquiring more messages. A note names the
+    limit.
 
-    Up to 16 MiB of a topic are read to count its messages. Beyond that, and without permission to
-    read, every offset counts, also those of transaction markers and of compacted messages.
+    Up to 16 MiB of a topic are read to count its messages. Beyond that, or without the permission
+    to read, offsets are counted instead, including those of transaction markers and of messages
+    that compaction has removed.
     """
     rows = run(target, _rows, names)
     columns = {

@@ -1,4 +1,4 @@
-"""Sending to a queue."""
+"""Creates the producer with which `quorate queue send` writes to a queue."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ SENT_S = 60.0
 
 
 def sender(name: str, target: Target) -> Any:
-    """A producer for this queue. Client settings cannot make it lose messages."""
+    """Create an idempotent producer for a queue, ignoring client settings that could lose
+    messages."""
     settings = {
         "enable.idempotence": True,
         "enable.sparse.connections": False,

@@ -1,4 +1,4 @@
-"""The options of `queue create` and `queue alter` that are settings of the workers' group."""
+"""These options of `queue create` and `queue alter` become settings of the queue's share group."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ def _settings(given: dict[str, Any]) -> dict[str, str]:
 
 
 def settings_options(command: Command) -> Command:
-    """Add the options; those that are given are passed on as `settings`."""
+    """Add --deliveries, --lock and the backoff options, passed on as a dict of group `settings`.
+
+    Options that the user did not give are left out of the dict.
+    """
     options = [
         click.option(
             "--deliveries",

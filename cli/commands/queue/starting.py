@@ -1,5 +1,8 @@
-"""Why a command cannot start. The system's errors mislead: for a script with CRLF, it says that
-there is no such file."""
+"""Explains why a worker's command cannot start.
+
+The operating system's errors mislead: for a script with CRLF line endings, it reports that there is
+no such file.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,11 @@ _FIRST_LINE_BYTES = 512
 
 
 class CannotStart(Failed):
-    """Through no fault of the message. `temporary`: this machine is short of something."""
+    """A worker's command could not be started, which is not the fault of the message.
+
+    `temporary` is true if this machine is short of a resource such as processes or memory, so that
+    a later attempt may succeed.
+    """
 
     def __init__(self, message: str, *, temporary: bool = False) -> None:
         super().__init__(message)
@@ -22,7 +29,7 @@ class CannotStart(Failed):
 
 
 def cannot_start(program: str, error: OSError) -> CannotStart:
-    """The failure for an error of the system."""
+    """Convert the OSError from starting `program` into a CannotStart that names the real cause."""
     if error.errno in _SHORTAGES:
         reason = "too many processes" if error.errno == errno.EAGAIN else error.strerror
         return CannotStart(f"cannot run {program}: {reason}", temporary=True)
@@ -35,7 +42,8 @@ def cannot_start(program: str, error: OSError) -> CannotStart:
 
 
 def obstacle(program: str) -> str | None:
-    """What is certain to keep it from starting, as far as its file shows."""
+    """Inspect the program's file, and return why it certainly cannot start, or None if it may
+    start."""
     path = shutil.which(program)
     if path is None:
         if os.sep in program and os.path.isfile(program):

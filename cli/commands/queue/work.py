@@ -1,4 +1,4 @@
-"""`quorate queue work`: a shell command as a worker."""
+"""`quorate queue work` runs a shell command for each message of a queue."""
 
 from __future__ import annotations
 
@@ -29,7 +29,8 @@ from partitions.tools.admin.queues.stats import settings_of
 from partitions.tools.errors import Failed, Invalid, Terminated
 
 EMPTY_S = 1.0
-"""Without a message for so long, the queue may be empty."""
+"""With --until-end, a worker that has been idle for this many seconds asks the brokers whether the
+queue is empty, and repeats that at the same interval."""
 
 
 @click.command(
@@ -110,8 +111,11 @@ def work(
 
 
 async def require_settings(client: Client, name: str) -> ShareQueue:
-    """Fails if the workers' group has no settings of its own: a new one would begin at the
-    topic's end, and have no dead letters."""
+    """Find the queue, and raise Failed if its share group has no settings of its own.
+
+    Such a topic is not a queue: a new group would start at the topic's end, and have no dead-letter
+    topic.
+    """
     queue = await find_queue(client, name)
     if all(row["source"] != "group" for row in (await settings_of(client, queue.group)).values()):
         raise Failed(
@@ -131,7 +135,10 @@ def run_worker(
     interrupts: Signals,
     target: Target,
 ) -> Counter[int]:
-    """Until a signal or the end; returns the number of messages by type of acknowledgement."""
+    """Process messages until a signal arrives, or with `until_end` until the queue is empty.
+
+    Returns the number of messages for each type of acknowledgement.
+    """
     with ThreadPoolExecutor(parallel) as pool:
         worker = QueueWorker(member, runner.run, pool, parallel, locks)
         is_over = AllDone(queue, worker, target).look if until_end else lambda: False
@@ -144,8 +151,12 @@ def run_worker(
 
 
 class Signals:
-    """The first SIGINT or SIGTERM is only noted. Another signal raises, but only once, so that
-    nothing interrupts the ending of the commands."""
+    """Turns a worker's signals into a graceful or an urgent stop.
+
+    The first SIGINT or SIGTERM is only recorded, so that running commands can finish. Any other
+    signal raises an exception, but only once, so that nothing interrupts the termination of the
+    commands.
+    """
 
     def __init__(self) -> None:
         self.seen = 0
@@ -159,13 +170,13 @@ class Signals:
             raise KeyboardInterrupt if number == signal.SIGINT else SystemExit(128 + number)
 
     def check(self) -> None:
-        """Raises KeyboardInterrupt or Terminated if a signal was noted."""
+        """Raise KeyboardInterrupt or Terminated if a signal has been received."""
         if self.seen:
             raise KeyboardInterrupt if self.seen == signal.SIGINT else Terminated
 
 
 class Failures:
-    """Says why there are no messages, but not each time."""
+    """Prints the share consumer's errors, at most once every QUIET_S seconds."""
 
     def __init__(self) -> None:
         self._next_s = 0.0
@@ -177,7 +188,7 @@ class Failures:
 
 
 class DeliveriesMax:
-    """How often a message of the group is delivered. It may change while a worker runs."""
+    """Reads the group's share.delivery.count.limit, which may change while a worker runs."""
 
     def __init__(self, group: str, target: Target) -> None:
         self._group = group
@@ -191,7 +202,7 @@ class DeliveriesMax:
         return int(limit)
 
     def ask(self) -> int:
-        """The last known number if no broker answers."""
+        """Read the delivery limit from a broker, or return the last known limit if that fails."""
         try:
             self._last = self._read()
         except Failed as error:
@@ -200,7 +211,8 @@ class DeliveriesMax:
 
 
 class AllDone:
-    """Asks the brokers, at most once a second, when the worker has nothing to do."""
+    """Checks for --until-end whether a queue is empty, at most once a second while the worker is
+    idle."""
 
     def __init__(self, queue: ShareQueue, worker: QueueWorker, target: Target) -> None:
         self._queue = queue
@@ -209,7 +221,8 @@ class AllDone:
         self._next_s = 0.0
 
     def look(self) -> bool:
-        """Is every message of the queue done?"""
+        """Return True if the worker is idle and the brokers report no lag in any partition of the
+        queue."""
         if self._worker.idle_s < EMPTY_S or time.monotonic() < self._next_s:
             return False
         self._next_s = time.monotonic() + EMPTY_S

@@ -1,4 +1,4 @@
-"""Works on the messages of a queue, several at a time, and keeps their locks."""
+"""A queue's worker acquires messages, runs several commands at once, and renews their locks."""
 
 from __future__ import annotations
 
@@ -21,18 +21,22 @@ from partitions.tools.admin.connecting import complete, told
 from partitions.tools.errors import Failed
 
 WAIT_S = 0.1
-"""Longest time until the end of a command is noticed."""
+"""The worker notices within this many seconds that a command has exited."""
 SHORTAGE_S = 1.0
-"""Without new messages, after this machine was short of processes or memory."""
+"""After this machine was short of processes or memory, the worker fetches no messages for this many
+seconds."""
 QUIET_S = 10.0
-"""Between notes about failures."""
+"""At least this many seconds pass between two notes about repeated failures."""
 RENEWALS = 3
-"""In the time of a lock."""
+"""The worker renews a message's lock this many times within the lock's duration."""
 
 
 class QueueWorker:
-    """`work` locks a message only when a command can run for it at once: what waits here would be
-    missing elsewhere."""
+    """Fetches messages from a share group, runs their commands in a pool, and acknowledges them.
+
+    It acquires a message only when a command can start for it at once, because a message that
+    waited here would be withheld from idle workers.
+    """
 
     def __init__(
         self,
@@ -49,20 +53,25 @@ class QueueWorker:
         self._parallel = parallel
         self._running: dict[Future[int], AcquiredRecord] = {}
         self._takes_no_more = False
-        """An isolated message runs, or waits until all commands have ended."""
+        """This is true while an isolated message runs, or while the running commands must finish
+        before one can. A broker isolates a message that it suspects of crashing workers."""
         self._idle_since_s: float | None = None
         self._short_s = self._noted_s = -QUIET_S
         self._failure: Failed | None = None
         self.finished: Counter[int] = Counter()
-        """Messages by type of acknowledgement."""
+        """This counts the acknowledged messages for each type of acknowledgement."""
 
     @property
     def idle_s(self) -> float:
-        """For how long there have been no messages."""
+        """Return for how many seconds the worker has had no message, or 0 if it is busy."""
         return 0.0 if self._idle_since_s is None else time.monotonic() - self._idle_since_s
 
     def work(self, goes_on: Callable[[], bool]) -> None:
-        """Until `goes_on` says no, or a message cannot be handled; then what runs is finished."""
+        """Process messages until `goes_on()` is false, and then wait for the running commands.
+
+        If a command cannot be started for a lasting reason, the worker stops in the same way and
+        raises CannotStart.
+        """
         while self._failure is None and goes_on():
             self._step()
         while self._running:
@@ -75,6 +84,8 @@ class QueueWorker:
         self._takes_no_more &= bool(self._running)
         if self._takes_no_more or time.monotonic() - self._short_s < SHORTAGE_S:
             free_slots = 0
+        # Read the clock before the fetch: the broker's lock timer starts later, so the worker never
+        # overestimates how long a lock lasts.
         asked_s = time.monotonic()
         found = complete(self._member.fetch(free_slots, WAIT_S)) if free_slots else []
         for message in self._runnable(found):
@@ -91,8 +102,12 @@ class QueueWorker:
             self._idle_since_s = time.monotonic()
 
     def _runnable(self, found: list[AcquiredRecord]) -> list[AcquiredRecord]:
-        """An isolated message runs alone. What cannot run now is given back at once: it would lose
-        a delivery if another message killed this worker."""
+        """Return the fetched messages that may start now, and give the others back unused.
+
+        An isolated message is suspected of crashing workers, so it must run alone. The others are
+        given back at once, because each would use up a delivery if this worker crashed while
+        holding them.
+        """
         isolated = [each for each in found if each.is_isolated]
         if not isolated:
             return found
@@ -104,7 +119,13 @@ class QueueWorker:
         return kept
 
     def _start(self, message: AcquiredRecord) -> Future[int]:
-        """A pool that cannot start a thread raises, but may still run the work later."""
+        """Submit the message's command to the pool, and return a future for its acknowledgement
+        type.
+
+        A pool that cannot start a thread raises RuntimeError, but may still run the queued work
+        later. So the worker uses a future of its own, and gives the message back only if it can
+        cancel that future before the command starts.
+        """
         result: Future[int] = Future()
 
         def run() -> None:
@@ -124,7 +145,8 @@ class QueueWorker:
         return result
 
     def _wait(self, limit_s: float = WAIT_S) -> None:
-        """For the end of a command."""
+        """Wait up to `limit_s` for a command to exit, acknowledge finished messages, and renew
+        locks."""
         for each in wait(self._running, limit_s, FIRST_COMPLETED).done:
             self._finish(each, self._running.pop(each))
         for message in self._running.values():
@@ -133,7 +155,7 @@ class QueueWorker:
         complete(self._member.keep())
 
     def _keep_lock(self, message: AcquiredRecord) -> bool:
-        """Renew it if that is due. Returns False if it is lost."""
+        """Renew the message's lock if that is due, and return False if the lock is lost."""
         if self._locks.left(message) > 1 - 1 / RENEWALS:
             return True
         asked_s = time.monotonic()
@@ -162,6 +184,9 @@ class QueueWorker:
         return None if error is None else told(error)
 
     def _give_back(self, message: AcquiredRecord, error: CannotStart) -> None:
+        # UNUSED returns the message without counting a delivery. If the broker refuses that,
+        # RELEASE counts one. The worker then stops, so that it does not use up the deliveries of
+        # messages that it never ran.
         refused = self._acknowledge(message, UNUSED)
         if refused is not None:
             note(f"quorate: the delivery of message {message.record.offset} may count: {refused}")

@@ -1,4 +1,4 @@
-"""`quorate topic compact`: how far a topic is compacted, and compaction at once."""
+"""`quorate topic compact` shows how far a topic is compacted, or compacts it at once."""
 
 from __future__ import annotations
 
@@ -37,13 +37,13 @@ def compact(
 ) -> None:
     """Show how far each replica of a topic is compacted, or compact it now.
 
-    Brokers compact by themselves when enough is new (min.cleanable.dirty.ratio). With --now they
-    compact everything, except records that are younger than min.compaction.lag.ms or in open
-    transactions. DIRTY is the share of bytes that were never compacted, without the segment that is
-    being written, and COMPACTED the end of the last compaction since the broker's start.
+    Brokers compact automatically when enough data is new (min.cleanable.dirty.ratio). With --now
+    they compact everything, except records that are younger than min.compaction.lag.ms or in open
+    transactions. DIRTY is the share of bytes that were never compacted, not counting the active
+    segment. COMPACTED is when the last compaction since the broker's start finished.
 
-    With --now, exits with 0 when all replicas are compacted, with 1 when one cannot be compacted,
-    and with 4 when they are not ready after --wait. They continue then.
+    With --now, it exits with 0 when all replicas are compacted, with 1 if one cannot be compacted,
+    and with 4 if they have not finished after --wait. In that case the brokers continue.
     """
     from partitions.tools.admin.compaction import CompactionWatch, request
     from partitions.tools.admin.connecting import run, security

@@ -1,4 +1,4 @@
-"""The group `quorate topic`, and the commands that create, show, change and delete topics."""
+"""This module defines `quorate topic`, with its commands to create, show, change and delete."""
 
 from __future__ import annotations
 
@@ -92,10 +92,10 @@ def create(
     output: str,
     target: Target,
 ) -> None:
-    """Create topics; returns when the cluster has accepted them.
+    """Create topics, and return once the cluster has accepted them.
 
-    Each topic's outcome is reported, also when others fail. Use one replica or at least three: a
-    write needs a majority, so two tolerate no failure.
+    Each topic's outcome is reported, even when others fail. Use one replica, or at least three. A
+    write needs a majority of the replicas, so a topic with two tolerates no failure.
     """
     from partitions.errors import ErrorCode
     from partitions.tools.admin import topics, two_replicas
@@ -159,19 +159,19 @@ def list_topics(
 @output_option
 @target_options
 def describe(names: tuple[str, ...], offsets: bool, output: str, target: Target) -> None:
-    """Show the leader, replicas, in-sync replicas and size of every partition, and the topic's own
-    settings.
+    """Show each partition's leader, replicas and size, and the topic's own settings.
 
-    The size is that on the leader's disk, and takes the permission DESCRIBE on the cluster.
-    `quorate config list --topic` also shows the settings that the topic takes from the brokers.
+    IN SYNC lists the in-sync replicas. SIZE is measured on the leader's disk, and needs the
+    permission DESCRIBE on the cluster. `quorate config list --topic` also shows the settings that
+    the topic inherits from the brokers.
 
-    Of a tiered topic it also shows the first offset and the size on the leader's disk, the end and
-    the size in the object store, and the size of the closed segments that wait for their upload.
-    NOT UPLOADED also counts the open segment, and SINCE is the age of the oldest data in NOT
-    UPLOADED.
+    For a tiered topic, LOCAL FROM and LOCAL are the first offset and the size on the leader's disk.
+    REMOTE UNTIL and REMOTE are the end offset and the size in the object store. UPLOAD LAG is the
+    size of the closed segments that wait to be uploaded. NOT UPLOADED also counts the active
+    segment, and SINCE is the age of the oldest data in NOT UPLOADED.
 
-    With --offsets, exits with 1 when a leader does not respond with its offsets, which are `-`
-    then.
+    With --offsets, it exits with 1 if a leader does not report its offsets, which are then shown as
+    `-`.
     """
     from partitions.tools.admin.connecting import run
     from partitions.tools.admin.tiering.states import rows_with_tiers
@@ -233,7 +233,8 @@ def _emit_tables(rows: list[PartitionRow], columns: dict[str, str]) -> None:
 
 
 def _delays_of_uploads(rows: list[PartitionRow]) -> list[str]:
-    """A sentence for each cause, about its first partition."""
+    """Explain why tiered uploads are held up, with one sentence per cause for its first
+    partition."""
     found: dict[str, str] = {}
     for row in rows:
         if not (tiers := row.get("tiers")):
@@ -299,8 +300,11 @@ def _report(
     harmless: Mapping[ErrorCode, str],
     advice: Mapping[str, str] | None = None,
 ) -> None:
-    """Print the outcome of each topic, and fail if one has failed. `harmless`: the outcomes for
-    codes that mean that there was nothing to do. `advice` is by topic."""
+    """Print the outcome of each topic, and raise if any topic failed.
+
+    `harmless` maps the error codes that mean there was nothing to do to the outcome to print.
+    `advice` maps topic names to the advice for their errors.
+    """
     from partitions.tools.admin.connecting import failed_of, failure
 
     rows, failures = [], []
@@ -350,7 +354,10 @@ def alter(
     output: str,
     target: Target,
 ) -> None:
-    """Change a topic's settings, all of them or none. `quorate config list --topic` shows them."""
+    """Change a topic's settings. Either all changes are applied, or none.
+
+    `quorate config list --topic` shows the settings.
+    """
     from cli.commands.config import alter_and_report
     from partitions.tools.admin.configs import TOPIC, ConfigOwner, SettingChange
 

@@ -1,4 +1,4 @@
-"""`quorate topic restore`: a topic from the object store alone."""
+"""`quorate topic restore` recreates a tiered topic from the object store alone."""
 
 from __future__ import annotations
 
@@ -75,19 +75,22 @@ def restore(
     output: str,
     target: Target,
 ) -> None:
-    """Bring a tiered topic back from the object store, with its offsets and settings.
+    """Restore a tiered topic from the object store, with its offsets and settings.
 
-    SOURCE is the topic's name, or its folder if the store has several of that name. It may be
-    another cluster's, below the same remote.log.storage.url. Its objects are copied inside the
-    store, and never changed. Records that were not uploaded are not there: NEXT says where each
-    partition ends, and where producers go on. It takes the permission ALTER on the cluster.
+    SOURCE is the topic's name, or its folder if the object store has several topics of that name.
+    It may be another cluster's topic, below the same remote.log.storage.url. Its objects are copied
+    inside the object store, and are never changed. Records that were not uploaded cannot be
+    restored: NEXT is the offset at which each partition ends, and producers continue. You need the
+    permission ALTER on the cluster.
 
-    The topic keeps the retention that it had. Schemas are not restored, but the ids in another
-    cluster's records are reserved in _schemas; it exits with 1 if other schemas have them already.
+    The topic keeps the retention that it had. Schemas are not restored. If the topic comes from
+    another cluster, the schema ids in its records are reserved in _schemas, and the command exits
+    with 1 if other schemas already use those ids.
 
-    Exits with 0 when all partitions are restored, with 1 when one cannot be, or begins empty for
-    lack of its manifest, and with 4 when they are still being copied after --wait. The brokers
-    continue then, and the same command waits again.
+    Exits with 0 when all partitions are restored. Exits with 1 if a partition cannot be restored,
+    or starts empty because its manifest (the list of its objects) is missing. Exits with 4 if
+    partitions are still being copied after --wait. The brokers then continue, and the same command
+    waits again.
     """
     from partitions.tools.admin.configs import TOPIC, plain_value
     from partitions.tools.admin.connecting import run
@@ -103,7 +106,7 @@ def restore(
 
 
 async def show_list(client: Client, name: str | None, output: str) -> None:
-    """Print the topics in the store."""
+    """Print the tiered topics in the object store, or only those called `name`."""
     from partitions.storage.remote.folders import cluster_prefix
     from partitions.tools.admin.tiering.stored import listed
 
@@ -134,11 +137,16 @@ async def bring_back(
     wait_s: float | None,
     output: str,
 ) -> None:
-    """Restore, or go on waiting for that. Without `wait_s`, nothing is changed."""
+    """Restore a topic from the object store, or resume waiting for a restore that has begun.
+
+    If `wait_s` is None, this is a dry run that changes nothing.
+    """
     from partitions.storage.remote.folders import cluster_prefix
     from partitions.tools.admin.tiering import restoring, schema_ids, stored
 
-    # Once it has begun, the store has a second topic of this name.
+    # Once a restore has begun, the object store has a second topic of this name, so the name alone
+    # is ambiguous. A repeated command therefore takes the source's folder from the restore in
+    # progress.
     begun = None if "/" in source and not name else await restoring.begun(client, name or source)
     is_by_name = begun is not None and name in (None, source)
     topic = await stored.chosen(client, begun[0] if begun and is_by_name else source)

@@ -1,4 +1,4 @@
-"""`quorate topic resume`: ends the stop of uploads and removals."""
+"""`quorate topic resume` restarts a tiered topic's uploads and removals after a safety stop."""
 
 from __future__ import annotations
 
@@ -49,17 +49,18 @@ def resume(
     output: str,
     target: Target,
 ) -> None:
-    """Let a tiered topic whose uploads are stopped go on, and delete the objects that stop it.
+    """Resume a tiered topic's stopped uploads, by deleting the objects that block them.
 
-    A leader stops if the object store has records of its partition that its log does not name:
-    after a forced recovery, on a stale copy of the brokers' directories, and in a clone. They may
-    be the last copy, so first save them with `quorate topic restore`. Never use this while another
-    cluster still uses these objects. A cluster that does not own them refuses it: see
-    `quorate cluster take-over`. It takes the permission DELETE on the topic.
+    A leader stops uploading if the object store has records of its partition that its own log does
+    not know. That happens after a forced recovery, on a stale copy of the brokers' directories, and
+    in a clone. Those objects may be the last copy of the records, so first save them with
+    `quorate topic restore`. Never use this while another cluster still uses the objects. A cluster
+    that does not own them refuses the command: see `quorate cluster take-over`. You need the
+    permission DELETE on the topic.
 
-    Exits with 0 when no partition is stopped any more, or --dry-run has listed those that are; with
-    1 when a partition has no leader that responds or the cluster is not the owner, also in a dry
-    run; with 4 when one is still stopped after --wait.
+    Exits with 0 when no partition is stopped any more, or --dry-run has listed the stopped ones.
+    Exits with 1, even in a dry run, if a partition has no leader that responds, or the cluster is
+    not the owner. Exits with 4 if a partition is still stopped after --wait.
     """
     from partitions.tools.admin.connecting import run
 
@@ -71,7 +72,7 @@ def resume(
 async def end_stops(
     client: Client, name: str, partitions: tuple[int, ...], wait_s: float | None, output: str
 ) -> None:
-    """Without `wait_s`, nothing is changed."""
+    """Resume the stopped partitions and print them. If `wait_s` is None, only print them."""
     from metadata.input.text import hint
     from partitions.tools.admin.tiering import stops
 
