@@ -14,7 +14,8 @@ if TYPE_CHECKING:
 
 
 def may_stay_open(directory: str) -> bool:
-    """For `load_settings`, which seldom asks."""
+    """Return whether a data directory's broker may keep its peer port unauthenticated. The check is
+    imported late, because `load_settings` seldom needs it."""
     from partitions.recover import open_peers
 
     return open_peers.may_stay_open(directory)

@@ -1,4 +1,4 @@
-"""The exit codes of commands, and which failure has which."""
+"""Defines the exit codes of commands, and maps each kind of failure to one."""
 
 from __future__ import annotations
 
@@ -17,9 +17,10 @@ class ExitCode(IntEnum):
     USAGE = 2
     """The arguments are invalid; nothing was done."""
     UNREACHABLE = 3
-    """No address of the cluster could be connected to."""
+    """The command could not connect to any address of the cluster."""
     TIMED_OUT = 4
-    """Connected, but no answer in time: the request may or may not have been applied."""
+    """The command has connected, but got no response in time. The request may or may not have been
+    applied."""
     PRECONDITION = 5
     """A precondition on this machine is not met: a port is taken, or a directory is lost, damaged
     or formatted differently.
@@ -27,13 +28,16 @@ class ExitCode(IntEnum):
     A restart does not help: an operator has to fix it.
     """
     UNAVAILABLE = 6
-    """`cluster health` only: brokers answer, but a part of the cluster is unavailable."""
+    """The brokers respond, but a part of the cluster is unavailable. Only `cluster health` exits
+    with this."""
     DIFFERS = 7
-    """A copy is complete or up to date, but something that it names is not as in its source."""
+    """A restore or a mirror is complete or up to date, but differs from its source as reported."""
     INTERRUPTED = 130
-    """Ctrl-C. `dev` and `broker start` run until then: for them it is OK."""
+    """Ctrl-C has interrupted the command. `dev` and `broker start` run until then, and exit with
+    OK."""
     TERMINATED = 143
-    """SIGTERM, likewise. `consume --group` commits and leaves its group before it exits."""
+    """SIGTERM has stopped the command; `dev` and `broker start` exit with OK instead.
+    `consume --group` first commits and leaves its group."""
 
 
 _CODES: Final = (
@@ -48,5 +52,5 @@ _CODES: Final = (
 
 
 def exit_code(failure: errors.Failed) -> ExitCode:
-    """The exit code of a command that ends with this failure."""
+    """Return the exit code of a command that has raised this failure."""
     return next((code for kind, code in _CODES if isinstance(failure, kind)), ExitCode.FAILED)

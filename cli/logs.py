@@ -20,10 +20,10 @@ FORMATS = ("text", "json")
 
 
 def configure(form: str, stream: str = "stdout") -> None:
-    """Write log lines in the format `form`, one of FORMATS, to standard output or to `stderr`.
+    """Write log lines in the format `form`, one of FORMATS, to `stream`: stdout or stderr.
 
-    Every server begins here, and the log's writer is its first thread. So this is the last moment
-    at which all threads can be kept to one arena of the allocator.
+    Every server calls this first, and the log's writer is its first thread. So this is also the
+    last chance to limit all threads to one malloc arena.
     """
     structlog = _import_structlog()
     from partitions.loggers import LOGGERS
@@ -65,7 +65,8 @@ def _output(stream: str) -> Any:
 
 
 class _ReadOutput:
-    """A stream that another process reads. Each write is a whole line."""
+    """Writes log lines to a stream that another process reads, through a thread, so that a stalled
+    reader cannot block the caller. Each write must be a whole line."""
 
     def __init__(self, file: TextIO) -> None:
         self._encoding = file.encoding
@@ -75,7 +76,7 @@ class _ReadOutput:
         self._writer.write(text.encode(self._encoding, "backslashreplace"))
 
     def flush(self) -> None:
-        """The writer's thread does that."""
+        """Do nothing, because the writer's thread flushes."""
 
 
 def _tell_dropped(lines: int) -> None:
@@ -85,7 +86,7 @@ def _tell_dropped(lines: int) -> None:
 
 
 class _Output:
-    """A stream of `sys` that ignores write errors."""
+    """Writes to `sys.stdout` or `sys.stderr`, and ignores write errors."""
 
     def __init__(self, stream: str) -> None:
         self._stream = stream
@@ -100,7 +101,7 @@ class _Output:
 
 
 def _json() -> list[Callable[..., Any]]:
-    """JSON lines, with tracebacks as a field."""
+    """Return the processors that render JSON lines, with any traceback as a field."""
     import structlog
 
     return [
@@ -110,8 +111,8 @@ def _json() -> list[Callable[..., Any]]:
 
 
 def _text(colors: bool) -> list[Callable[..., Any]]:
-    """Text lines, followed by tracebacks. These omit the values of variables, which may be clients'
-    data."""
+    """Return the processors that render text lines. Tracebacks omit the values of variables, which
+    may be clients' data."""
     import structlog
 
     return [_escape, structlog.dev.ConsoleRenderer(colors=colors, exception_formatter=_traceback)]
@@ -128,7 +129,8 @@ class _Literal:
 
 
 def _escape(_: Any, method: str, event: dict[str, Any]) -> dict[str, Any]:
-    """The renderer only escapes strings that have spaces or quotes, and clients choose many."""
+    """Escape control characters in a log event. Clients choose many of its strings, and the
+    renderer escapes only those that have spaces or quotes."""
     for name, value in event.items():
         if name == "event":
             event[name] = printable(value)
@@ -138,7 +140,8 @@ def _escape(_: Any, method: str, event: dict[str, Any]) -> dict[str, Any]:
 
 
 def _traceback(out: TextIO, raised: Any) -> None:
-    """The messages of exceptions may have clients' names, too."""
+    """Write a traceback with control characters escaped, since exception messages may contain names
+    that clients chose."""
     for part in traceback.format_exception(*raised):
         is_code = part.startswith(" ")
         out.write("\n" + printable(part.strip("\n"), "\n" if is_code else ""))

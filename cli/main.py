@@ -1,4 +1,4 @@
-"""Entry point: `quorate`, or `python -m cli.main`."""
+"""The entry point of `quorate`: finds the command, runs it, and turns failures into exit codes."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 VARIABLE = "_QUORATE_COMPLETE"
-"""The variable with which the scripts of `quorate completion` request completions."""
+"""The scripts of `quorate completion` set this environment variable to request completions."""
 
 
 class Entry(NamedTuple):
-    """The module of a command, and its line in the overview."""
+    """Where to import a command from, and its one-line summary for `quorate --help`."""
 
     module: str
     attribute: str
@@ -113,13 +113,14 @@ TASKS = {
     "Measure and test": ("bench", "jepsen"),
     "Set up this shell": ("profile", "completion"),
 }
-"""The sections of `quorate --help`. Each command is in one of them."""
+"""This groups the commands into the sections of `quorate --help`. Each command is in one."""
 COMPILED = {("broker", "start"), ("meta", "serve"), ("jepsen", "simulate")}
-"""The commands that use the compiled modules. Others would only pay for loading them."""
+"""Only these commands use the compiled modules. Others would only pay for loading them."""
 
 
 def version(ctx: click.Context, parameter: click.Parameter, wanted: bool) -> None:
-    """Print the version, the feature levels that it supports, and what its brokers run."""
+    """Print the version, the supported feature levels, and whether brokers run compiled; then
+    exit."""
     if not wanted:
         return
     build = "compiled" if _use_compiled() else "plain Python"
@@ -140,20 +141,22 @@ def _use_compiled() -> bool:
 
 
 def _runs_compiled(arguments: Sequence[str]) -> bool:
-    """Mutants replace methods, which only plain Python allows."""
+    """Return whether this command line uses the compiled modules. Runs with mutants do not, because
+    mutants replace methods, which only plain Python allows."""
     has_mutants = any(argument.startswith("--mutant") for argument in arguments)
     return tuple(arguments[:2]) in COMPILED and not has_mutants
 
 
 class LazyGroup(click.Group):
-    """A group that imports commands when they are used, not to list them."""
+    """A click group that imports a command's module only to run it, so that `--help` stays fast."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Names in the order of the table, which starts with those for newcomers."""
+        """Return the commands' names in the order of COMMANDS, which starts with those for
+        newcomers."""
         return list(COMMANDS)
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import the command's module."""
+        """Import and return the command, or return None if there is none of that name."""
         entry = COMMANDS.get(cmd_name)
         if entry is None:
             return None
@@ -164,8 +167,8 @@ class LazyGroup(click.Group):
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        """Refuse what is not text, point from other tools' commands to ours, and suggest a similar
-        name. click cannot, because no command is imported yet."""
+        """Find the command to run. Reject arguments that are not UTF-8, and for a wrong command
+        suggest the right one, which click cannot do because no command is imported yet."""
         wanted = args[0]
         if not ctx.resilient_parsing:
             require_text(ctx, args)
@@ -182,7 +185,7 @@ class LazyGroup(click.Group):
         return super().resolve_command(ctx, args)
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        """Complete names from the table alone, then the options that every command has."""
+        """Complete command names without importing any command, and then the top-level options."""
         from click.shell_completion import CompletionItem
 
         names = [name for name in COMMANDS if name.startswith(incomplete)]
@@ -190,7 +193,7 @@ class LazyGroup(click.Group):
         return items + click.Command.shell_complete(self, ctx, incomplete)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """List the commands by task, from the tables alone."""
+        """List the commands by task in the help, without importing any of them."""
         width = max(map(len, COMMANDS))
         for task, names in TASKS.items():
             with formatter.section(task):
@@ -223,7 +226,7 @@ def cli() -> None:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run one command; returns the exit code (see ExitCode)."""
+    """Run one command, and return its exit code (see ExitCode)."""
     tolerate_any_text()
     notices.send_to(note)
     code = _run(arguments)
@@ -236,6 +239,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def _run(arguments: Sequence[str] | None) -> int:
     if VARIABLE in os.environ:
+        # Importing the module registers our completion classes with click.
         importlib.import_module("cli.input.shells")  # click finds them there
     given: dict[str, str] = {}  # `output_option` puts its value here
     try:
@@ -260,7 +264,7 @@ def _run(arguments: Sequence[str] | None) -> int:
 
 
 def _of_input(error: ValueError) -> Failed:
-    """The failure for invalid input. Any other error is raised again."""
+    """Convert a ValueError that invalid input has caused into a failure, and re-raise any other."""
     from metadata.input.files import InvalidFile
 
     if isinstance(error, InvalidFile):

@@ -1,4 +1,4 @@
-"""The options with which a client of a store proves who it is. They have the names of etcdctl's."""
+"""Defines the TLS and user options of a key-value store's client, which are named as in etcdctl."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _FILES = {
 
 @dataclass(frozen=True)
 class Credentials:
-    """The values of `credential_options`."""
+    """The TLS files, user and password with which a command authenticates to a key-value store."""
 
     cacert: str = ""
     cert: str = ""
@@ -32,11 +32,13 @@ class Credentials:
     user: str = ""
     password: str = field(default="", repr=False)
     kept: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False, kw_only=True)
-    """The profile's values of the variables."""
+    """These are the profile's values for the QUORATE_META variables; the environment overrides
+    them."""
 
     @classmethod
     def take(cls, given: dict[str, Any], kept: Mapping[str, str]) -> Credentials:
-        """Remove the options from a command's arguments."""
+        """Build the credentials from a command's arguments, and remove those options from `given`.
+        Prompt for a missing password."""
         files = [given.pop(f"tls_{x}") or kept.get(f"QUORATE_META_{x.upper()}", "") for x in _FILES]
         made = cls(*map(str, files), kept=kept)
         user, _, password = (given.pop("user") or made.variable(USER_VARIABLE)).partition(":")
@@ -48,16 +50,17 @@ class Credentials:
 
     @classmethod
     def of_environment(cls) -> Credentials:
-        """For a command without these options."""
+        """Build the credentials from environment variables, for a command without credential
+        options."""
         files = {f"tls_{x}": os.environ.get(f"QUORATE_META_{x.upper()}") for x in _FILES}
         return cls.take({"user": None, **files}, {})
 
     def variable(self, name: str) -> str:
-        """The value in the environment, or else in the profile."""
+        """Return a variable's value from the environment, or else from the profile, or else ""."""
         return os.environ.get(name) or self.kept.get(name, "")
 
     def arguments(self) -> dict[str, Any]:
-        """The arguments of `metadata.connect`."""
+        """Return these credentials as keyword arguments for `metadata.connect`."""
         from metadata.store.tls import Tls
 
         tls = Tls(
@@ -82,7 +85,8 @@ def _ask_password(user: str) -> str:
 
 
 def credential_options() -> list[Callable[[Any], Any]]:
-    """The options that `Credentials.take` reads."""
+    """Return the click options `--user`, `--cacert`, `--cert` and `--key`, for
+    `Credentials.take`."""
     user = click.option(
         "--user",
         "user",

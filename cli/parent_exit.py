@@ -1,4 +1,4 @@
-"""Stops a process when its parent exits, which holds the other end of a pipe."""
+"""Stops a child process when its parent exits, which closes the pipe on the child's stdin."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ import threading
 
 
 def stop_with_stdin() -> None:
-    """Act as on SIGTERM at the end of standard input, which a parent's exit closes."""
+    """Send SIGTERM to this process once its standard input reaches EOF, as when the parent
+    exits."""
     threading.Thread(target=_terminate_at_end, daemon=True).start()
 
 

@@ -37,19 +37,19 @@ from partitions.tools.target import (
 from raftlog.addresses import Address
 
 __all__ = ["DEFAULT_BOOTSTRAP", "DEFAULT_META", "Address", "AddressList", "AddressText", "Target"]
-"""What commands import from here, besides what is defined here."""
+"""Commands import these names from this module, in addition to those that it defines."""
 
 
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class Number(click.FloatRange):
-    """click takes NaN in any range: it is neither below the least value nor above the greatest."""
+    """A float range that also rejects NaN, which click would accept in any range."""
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> float:
-        """Refuse what is not a number."""
+        """Parse the number and check its range, rejecting NaN."""
         number: float = super().convert(value, param, ctx)
         if isnan(number):
             self.fail(f"{value!r} is not a number", param, ctx)
@@ -57,14 +57,14 @@ class Number(click.FloatRange):
 
 
 class Setting(ParamType[tuple[str, str]]):
-    """`key=value`."""
+    """click's type for a setting that is given as `key=value`."""
 
     name = "key=value"
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[str, str]:
-        """Split at the first '='."""
+        """Split the text at its first `=`, and strip both parts."""
         if isinstance(value, tuple):
             return value
         key, equals, text = str(value).partition("=")
@@ -74,14 +74,14 @@ class Setting(ParamType[tuple[str, str]]):
 
 
 class Header(Setting):
-    """`name=value`, whose value may be any bytes."""
+    """click's type for a record header, `name=value`, whose value may be any bytes."""
 
     takes_bytes = True
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[str, str]:
-        """Refuse a name that is not text."""
+        """Split the header at its first `=`, and reject a name that is not UTF-8."""
         header = super().convert(value, param, ctx)
         if not is_utf8(header[0]):
             raise not_text("the name in --header")
@@ -89,7 +89,7 @@ class Header(Setting):
 
 
 def is_given(parameter: str) -> bool:
-    """Whether this parameter of the running command is on the command line."""
+    """Return whether the user has typed this parameter on the running command's command line."""
     source = click.get_current_context().get_parameter_source(parameter)
     return source is ParameterSource.COMMANDLINE
 
@@ -185,7 +185,8 @@ def partitions_option(text: str) -> Callable[[Command], Command]:
 
 @dataclass(frozen=True, slots=True)
 class StoreTarget:
-    """Members of a key-value store, and the time limit of requests."""
+    """The addresses, request timeout and credentials with which a command uses a key-value
+    store."""
 
     addresses: tuple[Address, ...]
     timeout_s: float
@@ -225,8 +226,8 @@ def registry_option(command: Command) -> Command:
 
 
 def registry_target_options(command: Command) -> Command:
-    """As `target_options`, for a command that only asks a schema registry. The cluster is not
-    asked: its address only says whether the default registry is its own."""
+    """Add the options of `target_options` and `--schema-registry`, for a command that only uses a
+    schema registry. The cluster's address only decides whether the default registry applies."""
 
     def target(given: dict[str, Any]) -> Target:
         for name in ("schema_registry", "bootstrap", "profile", "client_config", "client_settings"):
@@ -257,7 +258,7 @@ def members_options(command: Command) -> Command:
 
 
 def complete_profiles(ctx: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
-    """Profiles that begin with `incomplete`."""
+    """Return the profile names that begin with `incomplete`, for shell completion."""
     return [name for name in profiles.names() if name.startswith(incomplete)]
 
 

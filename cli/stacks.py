@@ -8,5 +8,6 @@ import signal
 
 
 def write_on_request() -> None:
-    """Install the handler. It works without the event loop, so also while that is blocked."""
+    """Install a SIGQUIT handler that dumps all threads' stacks, even while the event loop is
+    blocked."""
     faulthandler.register(signal.SIGQUIT, all_threads=True)

@@ -1,4 +1,4 @@
-"""The variables of the environment that commands read, and that are not settings of a broker."""
+"""Names the environment variables that commands read, other than a broker's settings."""
 
 from __future__ import annotations
 
@@ -45,4 +45,4 @@ COMMAND_LINE_VARIABLES: Final = (
     BACKUP_PASSPHRASE_VARIABLE,
     *(APPLY, CONFIG, FIRST_USER, FIRST_PASSWORD, FOUND_IF_EMPTY, HOSTS),
 )
-"""A broker ignores these, although they have the prefix of its settings."""
+"""A broker ignores these environment variables, although they have the prefix of its settings."""

@@ -1,8 +1,12 @@
-"""What people give to commands: files, values, and the cluster to use.
+"""Parses and validates what users give to commands: files, values, and the cluster to use.
 
-The modules of `metadata.input` parse; those here are click's types for them, so that every option
-of one kind accepts the same forms, and refuses wrong ones before a command has changed anything.
-`connection_options` has those that say where a command connects. `completion` finds names for the
-shell, and `shells` passes them to bash, zsh and fish. `pointers` leads from the words of other
-tools to ours.
+`metadata.input` does the parsing. `addresses`, `partitions`, `paths` and `values` wrap it in click
+types (`param_type`), so that every option of one kind accepts the same forms, and rejects wrong
+ones before a command has changed anything.
+
+- `connection_options` reads the options that say where a command connects.
+- `encoding` rejects arguments that are not UTF-8, and `passwords` prompts for a new password.
+- `names` and `former_spellings` accept the spellings of Kafka's tools and of earlier releases.
+- `pointers` suggests our command or option when a user types that of another tool.
+- `completion` finds names for shell completion, and `shells` passes them to bash, zsh and fish.
 """

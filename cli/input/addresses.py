@@ -1,4 +1,4 @@
-"""click's types for addresses."""
+"""Defines click's types for options that take one address or a list of addresses."""
 
 from __future__ import annotations
 
@@ -12,18 +12,18 @@ from raftlog.addresses import Address, InvalidAddress
 
 
 class AddressText(ParamType[Address]):
-    """`host:port`, an IPv6 host in brackets."""
+    """click's type for one address, `host:port`. An IPv6 host goes in brackets."""
 
     name = "host:port"
 
     def __init__(self, port: int = META_PORT) -> None:
-        """`port` is that of a host without one."""
+        """`port` is the default for a host that is given without a port."""
         self._port = port
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> Address:
-        """Parse, or fail with what is wrong."""
+        """Parse the address, or fail with a usage error that gives an example."""
         if isinstance(value, Address):
             return value
         try:
@@ -33,14 +33,14 @@ class AddressText(ParamType[Address]):
 
 
 class AddressList(ParamType[tuple[Address, ...]]):
-    """`host:port[,host:port...]` of a store's members."""
+    """click's type for the addresses of a key-value store's members, `host:port[,host:port...]`."""
 
     name = "host:port,..."
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> tuple[Address, ...]:
-        """Parse, or fail with the part that is wrong."""
+        """Parse the addresses, or fail with a usage error that names the invalid one."""
         if isinstance(value, tuple):
             return value
         try:

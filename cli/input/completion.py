@@ -1,4 +1,4 @@
-"""Names that the shell completes: from the table of settings, or from the cluster.
+"""Finds the names that the shell completes, in the table of settings or by querying the cluster.
 
 A user waits for the result, so queries to the cluster take less than a second, and errors silently
 complete nothing.
@@ -25,31 +25,32 @@ NAMES_MAX = 500
 
 
 def complete_topics(ctx: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
-    """Topics that begin with `incomplete`; internal ones only when it begins with `__`."""
+    """Return the topics that begin with `incomplete`. Internal topics are left out while it is
+    empty."""
     return _matching(ctx, incomplete, _topics)
 
 
 def complete_groups(ctx: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
-    """Groups that begin with `incomplete`."""
+    """Return the cluster's group ids that begin with `incomplete`."""
     return _matching(ctx, incomplete, _groups)
 
 
 def complete_transactional_ids(
     ctx: click.Context, parameter: click.Parameter, incomplete: str
 ) -> list[str]:
-    """Transactional ids that begin with `incomplete`."""
+    """Return the cluster's transactional ids that begin with `incomplete`."""
     return _matching(ctx, incomplete, _transactional_ids)
 
 
 def complete_brokers(ctx: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
-    """Ids of running brokers."""
+    """Return the ids of the running brokers that begin with `incomplete`."""
     return _matching(ctx, incomplete, _brokers)
 
 
 def complete_settings(ctx: click.Context, parameter: click.Parameter, incomplete: str) -> list[str]:
-    """Settings of the owner given by --topic, --group, --broker or --cluster; else of topics.
+    """Complete the name of a setting of the --topic, --group, --broker or --cluster that is given.
 
-    For `broker start`: all settings of a broker's file.
+    Topic settings are the default. For `broker start`, all broker settings are offered.
     """
     return [name for name in _settings(ctx) if name.startswith(incomplete)]
 
@@ -57,7 +58,7 @@ def complete_settings(ctx: click.Context, parameter: click.Parameter, incomplete
 def complete_assignments(
     ctx: click.Context, parameter: click.Parameter, incomplete: str
 ) -> list[str]:
-    """The same, as `name=`; values are not completed."""
+    """Complete a setting's name as `name=`. Its value is not completed."""
     return [f"{name}=" for name in complete_settings(ctx, parameter, incomplete)]
 
 
@@ -115,7 +116,8 @@ async def _transactional_ids(client: Client, address: Address) -> list[str]:
 
 
 async def _of_all(client: Client, request: wire.Request[R]) -> list[R]:
-    """The responses of all brokers that answer. Each lists what it coordinates."""
+    """Send the request to all brokers, since each lists only what it coordinates. Return the
+    responses that arrive in time."""
     brokers = (await client.brokers()).items()
     found = await client.gather(
         {node: client.send(at, request, timeout_s=PATIENCE_S / 2) for node, at in brokers}

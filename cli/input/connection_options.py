@@ -1,4 +1,4 @@
-"""Takes from a command line where to connect; `partitions.tools.destination` decides it."""
+"""Reads the connection options of a command line, for `partitions.tools.destination` to resolve."""
 
 from __future__ import annotations
 
@@ -21,11 +21,12 @@ DESTRUCTIVE: Final = frozenset(
         *("re-replicate", "refill"),
     )
 )
-"""The last words of commands that destroy something, or that cannot be undone."""
+"""Commands with these names destroy something or cannot be undone, so they first print which
+cluster they use."""
 
 
 def cluster_choice(ctx: click.Context) -> ClusterChoice:
-    """What the command line of a command with `target_options` says about the cluster."""
+    """Collect the cluster options that the user has typed, for a command with `target_options`."""
     return ClusterChoice(
         bootstrap=on_command_line(ctx, "bootstrap"),
         registry=on_command_line(ctx, "schema_registry"),
@@ -36,15 +37,16 @@ def cluster_choice(ctx: click.Context) -> ClusterChoice:
 
 
 def on_command_line(ctx: click.Context, name: str) -> Any:
-    """The value of an option, or None if it comes from the environment or is the default."""
+    """Return an option's value if the user has typed it, or None if it comes from the environment
+    or is the default."""
     is_typed = ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE
     return ctx.params[name] if is_typed else None
 
 
 @contextmanager
 def announced(ctx: click.Context, destination: CommandDestination, kind: str) -> Iterator[None]:
-    """Tell the user where the command goes: before it destroys something, and when it gets no
-    response. `kind` is "cluster" or "store"."""
+    """Print the command's destination before a destructive command runs, and add it to the error if
+    the command gets no response. `kind` is "cluster" or "store"."""
     for warning in destination.warnings:
         note(f"quorate: warning: {printable(warning)}")
     if ctx.command.name in DESTRUCTIVE:

@@ -19,22 +19,25 @@ _SECRETS = (
     *("SECRET", "PEER_SECRET", "ALTERNATE_SECRET", "ALTERNATE_PEER_SECRET"),
     *("PASSWORD", "KEY_PASSWORD"),
 )
-"""Of `quorate meta`, which has no options for them."""
+"""`quorate meta` reads these secrets from QUORATE_META_ variables that belong to no option, so they
+are checked separately."""
 
 
 def takes_bytes(parameter: click.Parameter) -> bool:
-    """Whether its value need not be text."""
+    """Return whether a parameter accepts arbitrary bytes, so that it need not be UTF-8."""
     kind = parameter.type
     return kind is click.UNPROCESSED or isinstance(kind, click.Path) or hasattr(kind, "takes_bytes")
 
 
 def not_text(name: str) -> Failed:
-    """The failure for an argument or variable. It does not show the value, which may be secret."""
+    """Build the error for an argument or variable that is not UTF-8. It omits the value, which may
+    be secret."""
     return Invalid(f"{name} is not UTF-8; check the encoding of the terminal or script")
 
 
 def require_text(ctx: click.Context, arguments: Sequence[str]) -> None:
-    """The error names what is not UTF-8. `arguments` follow the group of `ctx`."""
+    """Raise Invalid, naming the option or variable, if a value that must be text is not UTF-8.
+    `arguments` are those that follow the click group of `ctx`."""
     variables = [
         name
         for name, value in os.environ.items()

@@ -1,6 +1,6 @@
-"""Spellings that the help leaves out: those of earlier releases, and of Kafka's tools.
+"""Accepts the option and command names of earlier releases and of Kafka's tools, as hidden aliases.
 
-They are hidden options and commands, so whatever walks the commands still finds them.
+They are real but hidden options and commands, so code that walks the command tree still finds them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ Command = TypeVar("Command", bound=Callable[..., Any])
 
 
 class Spelling(click.Option):
-    """Passes its value to the option of the same name, which checks it."""
+    """A hidden alias of an option. The visible option with the same name validates the value."""
 
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]
@@ -31,15 +31,15 @@ def also_spelled(name: str, *flags: str, **form: Any) -> Callable[[Command], Com
 
 
 def required(ctx: click.Context, parameter: click.Parameter, value: Any) -> Any:
-    """The callback of a renamed option that has to be given. With `required=True`, a comparison
-    of releases would see a new flag that old command lines lack."""
+    """Fail if a renamed option is missing; use this as its callback. With `required=True`, the
+    comparison of releases would report a new required flag that old command lines lack."""
     if value is None and not ctx.resilient_parsing:
         raise click.MissingParameter(ctx=ctx, param=parameter)
     return value
 
 
 def former_name(group: click.Group, name: str, now: str) -> None:
-    """Let the group's command `now` also be called `name`."""
+    """Add `name` as a hidden alias of the group's command `now`."""
     former = copy(group.commands[now])
     former.name, former.hidden = name, True
     group.add_command(former)

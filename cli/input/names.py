@@ -1,4 +1,4 @@
-"""Names of topics and groups: arguments here, `--topic` and `--group` in Kafka's tools."""
+"""Accepts a topic's or group's name as an argument, or with `--topic` or `--group` as in Kafka."""
 
 from __future__ import annotations
 
@@ -11,12 +11,13 @@ import click
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 _TYPESET_OPTION = re.compile("[\u2010-\u2015\u2212]+-?[A-Za-z][A-Za-z.-]*(=.*)?")
-"""What Word and wikis make of `--partitions`. Taken for a name, it would be without effect, and its
-value would be another name."""
+"""This matches an option such as `--partitions` whose dashes Word or a wiki has made typographic.
+It would otherwise be taken for a name, and its value for another name."""
 
 
 class _Names(click.Argument):
-    """An argument that also gets the values of its option."""
+    """A positional argument that also receives the values of its equivalent option, such as
+    `--topic`."""
 
     def handle_parse_result(
         self, ctx: click.Context, opts: Mapping[str, Any], args: list[str]

@@ -1,4 +1,4 @@
-"""click's `ParamType`, which takes a type argument only from click 8.4 on."""
+"""Provides a `ParamType` that accepts a type argument, which click's own does only since 8.4."""
 
 from __future__ import annotations
 

@@ -11,14 +11,15 @@ from partitions.tools.admin.topic_partitions import PartitionSelection
 
 
 class PartitionSelectionType(ParamType[PartitionSelection]):
-    """`topic` or `topic:0,1,2`."""
+    """click's type for a topic with optional partitions: `topic` or `topic:0,1,2`."""
 
     name = "topic[:partition,...]"
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> PartitionSelection:
-        """Parse, or fail with the part that is wrong. Names of topics hold no colon."""
+        """Parse the selection, or fail with a usage error. A topic's name cannot contain a
+        colon."""
         if isinstance(value, PartitionSelection):
             return value
         topic, colon, numbers = str(value).partition(":")

@@ -16,7 +16,8 @@ CHARACTERS_MAX: Final = 1_000
 
 
 def read_password(prompt: str) -> str:
-    """Ask for it twice on a terminal; otherwise it is the next line of standard input."""
+    """Read a new password: with a prompt and a confirmation on a terminal, or else as the next line
+    of standard input."""
     if sys.stdin is not None and sys.stdin.isatty():
         given = str(
             click.prompt(printable(prompt), hide_input=True, confirmation_prompt=True, err=True)

@@ -14,11 +14,11 @@ class UserPath(click.Path):
     """A `Path`, with `~` expanded: shells leave it in `--file=~/x` and in quoted variables."""
 
     def __init__(self, **checks: Any) -> None:
-        """`checks` are those of `click.Path`."""
+        """The keyword arguments in `checks`, such as `exists`, are passed to `click.Path`."""
         super().__init__(path_type=Path, **checks)
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """Expand, then check."""
+        """Expand `~` in the path, and then apply click's checks."""
         return super().convert(str(expanded(value)) if value else value, param, ctx)
 
 

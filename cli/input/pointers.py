@@ -1,6 +1,6 @@
-"""Tells those who type a command or an option of Redpanda's rpk, or of other tools, what ours is.
+"""Suggests our equivalent when a user types a command or option of Redpanda's rpk or another tool.
 
-These are no aliases: the command fails as before, and its message names the next step.
+These are not aliases: the command still fails, and its message says what to type instead.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ COMMANDS: Final = {
     "redpanda": "quorate broker --help",
     "generate": "quorate monitoring --help",
 }
-"""Ours for their words."""
+"""This maps other tools' commands to our equivalent command lines."""
 _CREDENTIALS: Final = "--client-config FILE, or a profile (`quorate profile create --help`)"
 OPTIONS: Final = {
     ("", "--brokers"): "--bootstrap",
@@ -78,11 +78,13 @@ OPTIONS: Final = {
     ("group reset-offsets", "--to"): "--to-earliest, --to-latest or --to-datetime",
     ("group reset-offsets", "--topics"): "--topic",
 }
-"""Ours for their options, by command. Those without a command apply wherever ours exists."""
+"""This maps a command and another tool's option to our equivalent. An entry with an empty command
+applies to every command that has our option."""
 
 
 def for_command(words: Sequence[str]) -> str | None:
-    """Return the message for a command line that begins with words that we do not have."""
+    """Return a message that suggests our command, if `words` begin with another tool's; else
+    None."""
     for count in (2, 1):
         if len(words) >= count and (ours := COMMANDS.get(theirs := " ".join(words[:count]))):
             return f"No such command '{theirs}'. Use `{ours}`."
@@ -90,8 +92,8 @@ def for_command(words: Sequence[str]) -> str | None:
 
 
 def explain(error: click.UsageError) -> None:
-    """Improve the message about a wrong option. click would also suggest options that the help
-    does not show."""
+    """Rewrite a usage error in place: suggest our equivalent of another tool's option, and keep
+    click from suggesting hidden options."""
     if error.ctx is None:
         return
     command = error.ctx.command_path.partition(" ")[2]

@@ -93,13 +93,14 @@ class _OfLine(ShellComplete):
     """Completes the last word of a line that ends at the cursor."""
 
     def get_completion_args(self) -> tuple[list[str], str]:
-        """The words before, and as much as there is of the last."""
+        """Return the complete words of the line, and the partial word at the cursor."""
         # The letter preserves an empty last word, an open quote and a trailing backslash.
         *words, last = split_arg_string(os.environ["COMP_WORDS"] + "x")
         return words[1:], last[:-1]
 
     def get_completions(self, args: list[str], incomplete: str) -> list[CompletionItem[str]]:
-        """click completes the part after `--option=`, but the shells replace the whole word."""
+        """Return the completions with any `--option=` prefix restored. click completes only the
+        part after it, but the shells replace the whole word."""
         # A name with control characters could only be offered as another name.
         items = [x for x in super().get_completions(args, incomplete) if x.value.isprintable()]
         option, equals, _ = incomplete.partition("=")
@@ -112,20 +113,21 @@ class _OfLine(ShellComplete):
 
 @add_completion_class
 class Bash(_OfLine, BashComplete):
-    """Replaces only the part after the last character at which bash splits words."""
+    """Completion for bash, which replaces only the text after the word's last `:` or `=`."""
 
     source_template = _BASH
     _kept = 0
 
     def get_completion_args(self) -> tuple[list[str], str]:
-        """Get the characters at which bash splits words."""
+        """Split the line, and remember how much of the last word bash will keep."""
         args, incomplete = super().get_completion_args()
         cuts = [each for each in os.environ.get("COMP_BREAKS", "") if each in ":="]
         self._kept = 1 + max((incomplete.rfind(each) for each in cuts), default=-1)
         return args, incomplete
 
     def format_completion(self, item: CompletionItem[Any]) -> str:
-        """The text that bash inserts."""
+        """Format one completion for the bash script, quoted and without the prefix that bash
+        keeps."""
         value = item.value
         if item.type == "plain":
             value = _quoted(value[self._kept :], os.environ["COMP_WORDS"])
@@ -133,7 +135,8 @@ class Bash(_OfLine, BashComplete):
 
 
 def _quoted(text: str, line: str) -> str:
-    """The text for the end of this line, in which a quote may be open: bash quotes nothing."""
+    """Quote a completion for the end of `line`, where a quote may be open. bash inserts it
+    verbatim."""
     quote = re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|[^'"]""", "", line)[:1]
     if quote == "'":
         return text.replace("'", r"'\''")
@@ -144,13 +147,13 @@ def _quoted(text: str, line: str) -> str:
 
 @add_completion_class
 class Zsh(_OfLine, ZshComplete):
-    """Uses click's format of answers."""
+    """Completion for zsh, with our own script and click's output format."""
 
     source_template = _ZSH
 
 
 @add_completion_class
 class Fish(_OfLine, FishComplete):
-    """Uses click's format of answers."""
+    """Completion for fish, with our own script and click's output format."""
 
     source_template = _FISH

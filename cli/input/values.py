@@ -1,6 +1,6 @@
-"""click's types for durations, sizes, times and separators, as `metadata.input` reads them.
+"""Defines click's types for durations, sizes, times and separators, which `metadata.input` parses.
 
-A type's name, which the help shows, is the unit of a number that has none.
+The help shows a type's name, which is the unit assumed for a bare number.
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ def _is_number(value: Any) -> bool:
 
 
 class Seconds(click.FloatRange):
-    """A duration, as seconds."""
+    """click's type for a duration such as `90` or `1h30m`, converted to seconds."""
 
     name = "seconds"
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> float:
-        """Apply the unit, then check the range."""
+        """Convert the duration to seconds, and check its range."""
         if not _is_number(value):
             value = float(_read(self, units.SECONDS.amount, value, param, ctx))
         seconds: float = super().convert(value, param, ctx)
@@ -57,15 +57,15 @@ class Seconds(click.FloatRange):
 
 
 class Amount(click.IntRange):
-    """A duration or a size, as a whole number of `unit`."""
+    """click's type for a duration or a size, converted to a whole number of `unit`."""
 
     def __init__(self, unit: units.Unit, min: int, max: int | None = None) -> None:
-        """The bounds are in `unit`, and included."""
+        """`min` and `max` are inclusive, and are counted in `unit`."""
         super().__init__(min, max)
         self.unit, self.name = unit, unit.name
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """Apply the unit, then check the range."""
+        """Convert the value to a whole number of this type's unit, and check its range."""
         if not _is_number(value):
             value = _read(self, self.unit.plain, value, param, ctx)
         number: int = super().convert(value, param, ctx)
@@ -73,14 +73,14 @@ class Amount(click.IntRange):
 
 
 class Mebibytes(click.FloatRange):
-    """A size, as MiB. It has a fraction for sizes such as `1GB`, and is exact to the byte."""
+    """click's type for a size, converted to MiB. The float is exact to the byte, even for `1GB`."""
 
     name = "MiB"
 
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> float:
-        """Apply the unit, then check the range."""
+        """Convert the size to MiB, and check its range."""
         amount = _read(self, units.MEBIBYTES.amount, value, param, ctx)
         if abs(amount) >= 2**43:
             self.fail(f"{value!r} is too large", param, ctx)
@@ -89,24 +89,24 @@ class Mebibytes(click.FloatRange):
 
 
 class Duration(ParamType[int]):
-    """A duration that must have a unit, as milliseconds."""
+    """click's type for a duration that must have a unit, converted to milliseconds."""
 
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """Parse, or fail with what is wrong."""
+        """Convert the duration to milliseconds, or fail with a usage error."""
         if isinstance(value, int):
             return value
         return int(_read(self, units.duration_ms, value, param, ctx))
 
 
 class MomentType(ParamType[int]):
-    """A point in time, as milliseconds since 1970."""
+    """click's type for a point in time, converted to milliseconds since 1970."""
 
     name = "time"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """Parse, or fail with what is wrong."""
+        """Convert an absolute or relative time to Unix milliseconds, or fail with a usage error."""
         from metadata.input.dates import moment_ms
 
         if isinstance(value, int):
@@ -116,12 +116,13 @@ class MomentType(ParamType[int]):
 
 
 def as_given(argument: str) -> str:
-    """The text whose UTF-8, with `surrogateescape`, is the argument's bytes in any locale."""
+    """Re-decode an argument as UTF-8 with `surrogateescape`, so that encoding it again yields the
+    original bytes in any locale."""
     return os.fsencode(argument).decode(errors="surrogateescape")
 
 
 class Separator(ParamType[bytes]):
-    """Text with escapes such as `\\t`, as bytes."""
+    """click's type for a separator with escapes such as `\\t`, converted to bytes."""
 
     name = "separator"
     takes_bytes = True
@@ -129,7 +130,7 @@ class Separator(ParamType[bytes]):
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> bytes:
-        """Replace the escapes."""
+        """Convert the argument to bytes, replacing its backslash escapes."""
         if isinstance(value, bytes):
             return value
         return _read(self, units.unescape, as_given(value), param, ctx)

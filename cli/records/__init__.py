@@ -1,6 +1,9 @@
-"""Records as text: `parsing` reads lines for `quorate produce`, `rendering` writes lines.
-`ranges` finds the offsets that `quorate consume` reads, and `group_reader` reads in a group.
+"""Converts records from and to text, for `quorate produce` and `quorate consume`.
 
-Both support two formats: plain text with options or a template, and one JSON object per line with
-all fields of a record.
+`parsing` reads lines, and `rendering` writes them. Both support plain text, and one JSON object per
+line with all fields of a record. `decoding` decodes keys and values by their schemas.
+
+`ranges` finds the offsets that `quorate consume` reads, and `group_reader` reads in a consumer
+group. `filters` selects records, for the console too, with the help of `conditions` and `readable`;
+`selecting` applies a filter to librdkafka's messages.
 """

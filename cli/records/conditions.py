@@ -21,11 +21,14 @@ _SIDES: Final = ("key", "value")
 
 
 class Condition:
-    """A path begins with `key` or `value`, which is the default. In a list, a number chooses an
-    item, and otherwise any item will do."""
+    """A test on one field of a record's key or value, such as `customer.country=DE`.
+
+    The path may begin with `key` or with `value`, which is the default. In a list, a number selects
+    one item; without a number, any item may match.
+    """
 
     def __init__(self, text: str) -> None:
-        """Raises ValueError, with a sentence."""
+        """Parse a condition. Raises ValueError with a message for the user."""
         found = _FORM.fullmatch(text)
         path = found[1].strip().split(".") if found else []
         if found is None or not all(path):
@@ -40,14 +43,16 @@ class Condition:
         self._number = _number(self._text)
 
     def holds(self, document: object) -> bool:
-        """For JSON's types. No condition holds for a field that is missing, not even `!=`."""
+        """Evaluate the condition on parsed JSON. No condition holds for a missing field, not even
+        `!=`."""
         values = list(self._values(document))
         if self._operator == "!=":
             return bool(values) and not any(map(self._equals, values))
         return any(map(self._matches, values))
 
     def _values(self, document: object) -> Iterator[object]:
-        """Without recursion: producers choose how deep their documents are."""
+        """Yield the scalar values at the condition's path. This avoids recursion, because producers
+        choose how deeply their documents nest."""
         waiting = [(document, 0)]
         while waiting:
             node, depth = waiting.pop()

@@ -1,4 +1,4 @@
-"""`quorate consume --decode`: keys and values by their schema, and what could not be decoded."""
+"""Decodes keys and values by their registered schemas, for `quorate consume --decode`."""
 
 from __future__ import annotations
 
@@ -31,7 +31,11 @@ WARNINGS_MAX: Final = 10
 
 
 class Decoding:
-    """What names no schema is left as it is. So is what does not fit its own, with a warning."""
+    """Decodes keys and values with a schema registry, and counts the failures.
+
+    Data without a schema id is left as it is. So is data that does not fit its schema, with a
+    warning.
+    """
 
     def __init__(self, target: Target, headers: HeaderReader) -> None:
         self._decoder = RegistryDecoder(RegistryClient(registry_of(target)))
@@ -41,7 +45,8 @@ class Decoding:
         self._failed = 0
 
     def __call__(self, message: Message, field: str) -> tuple[object, dict[str, Any]] | None:
-        """The key or value as JSON's types, and a description of its schema."""
+        """Decode a message's "key" or "value". Return it as JSON types with a description of its
+        schema, or None if it has no schema or cannot be decoded."""
         data = message.key() if field == "key" else message.value()
         if not isinstance(data, bytes):
             return None
@@ -53,12 +58,15 @@ class Decoding:
     def of_record(
         self, topic: str, partition: int, record: Record, field: str
     ) -> tuple[object, dict[str, Any]] | None:
-        """The same for a record that our own client has read."""
+        """Decode the "key" or "value" of a `Record` from our own client, with the result of
+        `__call__`."""
         if (frame := _frame(record, field)) is None:
             return None
         try:
             found = self._decoder.decode(self._owner(topic, record), field, frame)
         except InvalidData as error:
+            # A key that is a serialized integer begins with a zero byte, like a schema id. So an
+            # unknown schema in a key is not counted as a failure.
             is_number = field == "key" and isinstance(error, UnknownSchema)  # Those start with 0.
             self._failed += not is_number
             kind = (topic, field, is_number or frame.schema)
@@ -72,7 +80,8 @@ class Decoding:
         return found.value, found.description
 
     def for_filter(self, topic: str, record: Record, field: str) -> tuple[object] | None:
-        """Implements `cli.records.filters.Decode`. Only what is printed gets a warning."""
+        """Decode a key or value for a filter (`cli.records.filters.Decode`). Failures are silent,
+        because only printed records get a warning."""
         if (frame := _frame(record, field)) is None:
             return None
         try:
@@ -84,7 +93,7 @@ class Decoding:
         return topic_of(record.headers) or self._final_topic(topic)
 
     def finish(self) -> None:
-        """Fails if something could not be decoded."""
+        """Raise Failed if any key or value could not be decoded."""
         if self._failed:
             what = "key or value" if self._failed == 1 else "keys or values"
             raise Failed(f"{self._failed} {what} could not be decoded")

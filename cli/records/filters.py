@@ -1,8 +1,8 @@
-"""Which records a search of the console, or `quorate consume`, wants.
+"""Filters records by text, regular expressions and field conditions, for the console's search and
+`quorate consume`.
 
 A key or value is searched as it is stored, and as people read it: decoded by its schema, as JSON
-without escapes, or as a number. Regular expressions are RE2's, whose time grows no faster than the
-text.
+without escapes, or as a number. Regular expressions are RE2's, whose time is linear in the text.
 """
 
 from __future__ import annotations
@@ -23,40 +23,43 @@ from partitions.wire.varints import read_uvarint
 CHARACTERS_MAX: Final = 1000
 CONDITIONS_MAX: Final = 20
 PROGRAM_MAX: Final = 2000
-"""Instructions of a compiled regular expression. In the worst case, each sees every byte."""
+"""A compiled regular expression may have this many instructions. In the worst case, each runs for
+every byte."""
 READ_BYTES_MAX: Final = 2 * 1024 * 1024
-"""A larger key or value is only searched as it is stored."""
+"""A key or value above this size is searched only as it is stored, without decoding."""
 _MEMORY_BYTES: Final = 1024 * 1024
 _LATIN1: Final = 2
-"""In RE2's enum of encodings, which its stubs do not have."""
+"""This is Latin-1 in RE2's enum of encodings, which its type stubs lack."""
 _PUNCTUATION: Final = re.compile(r"([{}\[\]:,])")
 _JSON_STARTS: Final = (b"{", b"[", b'"')
 _RECORD_HEAD: Final = re.compile(rb"(?:[\x80-\xff]{0,9}[\x00-\x7f]){4}")
-"""A record's attributes, and the varints of its timestamp, its offset and its key's length."""
+"""This matches the start of an encoded record: its attributes, and the varints of its timestamp,
+its offset and its key's length."""
 _MISSING: Final = object()
 
 Test = Callable[[bytes], object]
 Decode = Callable[[Record, str], tuple[object] | None]
-"""A record's "key" or "value" by its schema, as JSON's types. None if it has no schema."""
+"""A function of this type decodes a record's "key" or "value" by its schema. It returns the JSON
+value in a tuple, or None if there is no schema."""
 
 
 class InvalidPattern(ValueError):
-    """`str` gives a sentence."""
+    """A filter is invalid or too large. The message is a sentence for the user."""
 
 
 class Selector(Protocol):
-    """What a search asks about the records that it reads."""
+    """The interface through which a search decides which records match."""
 
     @property
     def is_empty(self) -> bool:
-        """Whether it wants all records."""
+        """Return whether the selector has no criteria, and so matches every record."""
 
     def may_be_in(self, records: bytes) -> bool:
-        """False if none of these encoded records is wanted. That is much faster than to decode
-        them."""
+        """Return False if none of these encoded records can match. This check is much faster than
+        decoding them."""
 
     def wants(self, record: Record) -> bool:
-        """Whether this record is wanted."""
+        """Return whether the record matches."""
 
 
 class RecordFilter:
@@ -74,7 +77,7 @@ class RecordFilter:
         regex: bool = False,
         decode: Decode | None = None,
     ) -> None:
-        """Raises InvalidPattern."""
+        """Compile the filter. Raises InvalidPattern if a part of it is invalid or too large."""
         texts = (anywhere, key, value, header)
         if max(map(len, (*texts, *fields))) > CHARACTERS_MAX:
             raise InvalidPattern(f"A filter may have at most {CHARACTERS_MAX:,} characters.")
@@ -91,14 +94,15 @@ class RecordFilter:
         self.is_empty = not any(texts) and not fields
 
     def may_be_in(self, records: bytes) -> bool:
-        """The words of a text are stored as they are, unless a record has a schema or a number."""
+        """Return False if these encoded records lack the longest word of a search text. The word
+        must appear verbatim in a match, unless a record has a schema or is a serialized number."""
         if not any(self._words):
             return True
         lowered = records.lower()
         return all(word in lowered for word in self._words) or _may_need_decoding(records)
 
     def wants(self, record: Record) -> bool:
-        """Whether the record has all the texts and fields."""
+        """Return whether the record contains all the texts, and meets all the conditions."""
         if self._header and not _in_headers(self._header, record):
             return False
         if self._key and not self._has(self._key, record, "key"):
@@ -155,8 +159,11 @@ class RecordFilter:
 
 
 def _may_need_decoding(records: bytes) -> bool:
-    """Whether a key, value or header has the bytes that numbers and schemas' ids begin with. Any
-    record may have zeros in its head, and in its last byte, which counts no headers."""
+    """Return whether a key, value or header may be a serialized number or have a schema id.
+
+    Both begin with a zero byte, and a negative number with 0xffff. Zeros in a record's head are
+    ignored, and so is its last byte, which is zero if it has no headers.
+    """
     if b"\xff\xff" in records or b"_schema_id" in records:
         return True
     end = 0
@@ -182,13 +189,14 @@ def _in_headers(test: Test, record: Record) -> bool:
 
 
 def _longest_word(text: str) -> bytes:
-    """Writers of JSON escape no letters and digits of ASCII."""
+    """Return the text's longest run of ASCII letters and digits, which no JSON writer escapes."""
     words: list[str] = re.findall("[A-Za-z0-9]+", text)
     return max(words, key=len, default="").lower().encode()
 
 
 def _text(text: str) -> Test:
-    """Pages lay JSON out, so spaces around its punctuation make no difference there."""
+    """Build a case-insensitive substring test. In JSON it ignores spaces around punctuation,
+    because users copy text from the console's pretty-printed form."""
     wanted, compact = text.lower(), _compact(text.lower())
     has_punctuation = bool(_PUNCTUATION.search(text))
     word = _longest_word(text)

@@ -20,11 +20,16 @@ COMMIT_S = 1.0
 RECORDS_PER_POLL = 1000
 
 Wants = Callable[["Message"], bool]
-"""Whether a record is to be printed."""
+"""A function of this type returns whether a record is to be printed."""
 
 
 class GroupReader:
-    """A member of a group. `batches` yields records, `settled` marks them as printed."""
+    """Consumes in a group, and commits a record only after it was printed.
+
+    Each partition's offset moves through three stages: `_yielded` when `batches` hands a record
+    out, `_printed` when `settled` sees that the caller has finished the batch, and `_committed`
+    when the coordinator confirms the commit. So a crash may print records twice, but skips none.
+    """
 
     def __init__(
         self,
@@ -36,7 +41,8 @@ class GroupReader:
         commit: bool,
         wants: Wants | None = None,
     ) -> None:
-        """`start`: earliest or latest, for partitions without a committed offset."""
+        """`start` is `earliest` or `latest`, and applies to partitions without a committed
+        offset."""
         self.group = group
         self.topics = topics
         self.ends = until_end or count is not None
@@ -49,14 +55,14 @@ class GroupReader:
         self._at_end: set[TopicAndPartition] = set()
         self._yielded: dict[TopicAndPartition, int] = {}
         self._printed: dict[TopicAndPartition, int] = {}
-        """Partition -> next offset."""
+        """This has the offset after the last printed record of each partition."""
         self._sent: dict[TopicAndPartition, int] = {}
-        """Offsets of the last asynchronous commit, whose result is unknown."""
+        """These offsets were sent in the last asynchronous commit, whose result is unknown."""
         self._committed: dict[TopicAndPartition, int] = {}
         self._when = time.monotonic()
 
     def settings(self) -> dict[str, Any]:
-        """librdkafka settings of the consumer."""
+        """Return the librdkafka settings of the consumer, which turn automatic commits off."""
         return {
             "group.id": self.group,
             "auto.offset.reset": self._start,
@@ -67,13 +73,14 @@ class GroupReader:
         }
 
     def has_joined(self) -> bool:
-        """Whether the group has told this member its partitions."""
+        """Return whether the group has given this member an assignment, even an empty one."""
         return self._assigned is not None
 
     def batches(
         self, client: Consumer, is_record: Callable[[Message], bool]
     ) -> Iterator[list[Message]]:
-        """Batches of records as they arrive, never more records than still wanted."""
+        """Subscribe, and yield batches of records as they arrive, never more than `count` still
+        needs."""
         client.subscribe([*self.topics], on_assign=self._assign, on_revoke=self._revoke)
         began, told = time.monotonic(), False
         while not self._done():
@@ -99,7 +106,8 @@ class GroupReader:
                 self._commit_some(client)
 
     def matching(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
-        """Only the wanted records. The others do not count, and are committed like printed ones."""
+        """Filter the batches with `wants`. Dropped records do not count towards `count`, but their
+        offsets are committed like those of printed records."""
         for batch in source:
             wanted = batch if self._wants is None else list(filter(self._wants, batch))
             if self._left is not None:
@@ -107,7 +115,7 @@ class GroupReader:
             yield wanted
 
     def settled(self, source: Iterator[list[Message]]) -> Iterator[list[Message]]:
-        """Pass batches on. When the next one is requested, the previous one was printed."""
+        """Pass the batches on, and mark each as printed when the caller requests the next."""
         for batch in source:
             yield batch
             self.printed_all()
@@ -117,7 +125,7 @@ class GroupReader:
         self._printed = dict(self._yielded)
 
     def commit_printed(self, client: Consumer, target: Target) -> None:
-        """Commit the remaining offsets, and wait for the result; fails if it fails."""
+        """Commit the offsets of all printed records, and wait for the result. Raises Failed."""
         from confluent_kafka import KafkaException
 
         partitions = self._topic_partitions()
@@ -148,8 +156,7 @@ class GroupReader:
                 self._committed[each.topic, each.partition] = each.offset
 
     def _topic_partitions(self) -> list[TopicPartition]:
-        """Offsets of printed records that are not known to be committed, for assigned
-        partitions."""
+        """Return the offsets of printed records that are not known to be committed."""
         from confluent_kafka import TopicPartition
 
         return [

@@ -15,12 +15,13 @@ from metadata.input.dates import moment_ms
 from metadata.input.files import RECORDS, InvalidFile, Source, decoded, lines, parse_json
 
 NOW = 0
-"""librdkafka's value for a missing timestamp."""
+"""With this timestamp, librdkafka gives a record the current time."""
 _KNOWN = frozenset(("key", "value", "headers", "timestamp_ms", "partition"))
 _OF_KCAT = {"payload": "value", "ts": "timestamp_ms"}
 _OF_SCHEMAS = ("key_schema", "value_schema")
 _ACCEPTED = frozenset((*_KNOWN, *_OF_KCAT, "topic", "offset", "tstype", "broker", *_OF_SCHEMAS))
-"""With the fields of `quorate consume --output json` and `kcat -J` that are ignored."""
+"""These JSON fields are accepted. They include those that `quorate consume --output json` and
+`kcat -J` print and that are ignored here."""
 _BETWEEN = re.compile(r"[\s{:,]*")
 _DECODER = json.JSONDecoder()
 _INDENTED = (
@@ -30,7 +31,8 @@ _INDENTED = (
 
 Headers = list[tuple[str, bytes | None]]
 Schemas = Mapping[str, Callable[[bytes], bytes]]
-"""For "key" and "value", what encodes their JSON; it raises ValueError with a sentence."""
+"""This maps "key" and "value" to functions that encode JSON with a schema. They raise ValueError
+with a message for the user."""
 _NO_SCHEMAS: Schemas = MappingProxyType({})
 
 
@@ -42,24 +44,25 @@ class Outgoing(NamedTuple):
     headers: Headers | None = None
     timestamp_ms: int = NOW
     partition: int = -1
-    """-1: chosen by the key."""
+    """With -1, the producer's partitioner chooses the partition from the key."""
 
 
 class TextOptions(NamedTuple):
-    """Options for lines of text."""
+    """The options that say how a line of text becomes a record's key and value."""
 
     separator: bytes | None = None
-    """Between key and value; a line without it has no key."""
+    """This separates the key from the value. A line without it is all value."""
     key_encoding: str = "text"
     value_encoding: str = "text"
     null: bytes | None = None
-    """Text that stands for a null key or value."""
+    """This text stands for a null key or value."""
     key: bytes | None = None
-    """The key of a line that has none."""
+    """A line without a key of its own gets this key."""
 
 
 def text_records(source: Source, how: TextOptions) -> Iterator[Outgoing]:
-    """A record per line, without its line end. InvalidFile for a line that is not one."""
+    """Yield a record for each line, without its line end. Raises InvalidFile for an invalid
+    line."""
     separator, key_encoding, value_encoding, null, usual_key = how
     decode_key, decode_value = _DECODERS[key_encoding], _DECODERS[value_encoding]
     for number, line in enumerate(lines(source, RECORDS, binary=True), 1):
@@ -78,7 +81,8 @@ def text_records(source: Source, how: TextOptions) -> Iterator[Outgoing]:
 
 
 def schema_records(source: Source, how: TextOptions, schemas: Schemas) -> Iterator[Outgoing]:
-    """As `text_records`, with JSON for what has a schema. Blank lines are no values of one."""
+    """Yield a record for each line, and encode its JSON key or value with the given schemas. Blank
+    lines are skipped if values have a schema."""
     for number, (key, value, *_) in enumerate(text_records(source, how), 1):
         is_blank = (key is None or how.key is not None) and value is not None and not value.strip()
         if is_blank and "value" in schemas:
@@ -94,7 +98,7 @@ def schema_records(source: Source, how: TextOptions, schemas: Schemas) -> Iterat
 
 
 def json_records(source: Source, schemas: Schemas = _NO_SCHEMAS) -> Iterator[Outgoing]:
-    """A record per line, each a JSON object; InvalidFile for a line that is not one."""
+    """Yield a record for each line, which must be a JSON object. Raises InvalidFile otherwise."""
     for number, line in enumerate(lines(source, RECORDS), 1):
         try:
             text, errors = line.decode(), "strict"
@@ -120,7 +124,7 @@ def json_records(source: Source, schemas: Schemas = _NO_SCHEMAS) -> Iterator[Out
 
 
 def _record(found: Any, text: str, errors: str, schemas: Schemas = _NO_SCHEMAS) -> Outgoing:
-    """A record from its JSON description, whose source is `text`; ValueError if it is invalid."""
+    """Build a record from the JSON object `found`, parsed from `text`. Raises ValueError."""
     if not isinstance(found, dict):
         raise ValueError("a JSON object is expected")
     if not found.keys() <= _ACCEPTED:
@@ -145,7 +149,8 @@ def _record(found: Any, text: str, errors: str, schemas: Schemas = _NO_SCHEMAS) 
 def _field(
     found: dict[str, Any], name: str, text: str, errors: str, schemas: Schemas
 ) -> bytes | None:
-    """An object, a list or a number is sent as it was written: parsing loses digits."""
+    """Return the bytes of a record's key or value. A JSON object, list or number is copied from the
+    source text, because parsing would lose digits."""
     value, field = found.get(name), _OF_KCAT.get(name, name)
     if value is not None and field in schemas:
         return schemas[field](_sources(text)[name].encode("utf-8", errors))
@@ -159,7 +164,7 @@ def _field(
 
 
 def _sources(text: str) -> dict[str, str]:
-    """The text of each member of a valid JSON object."""
+    """Return the source text of each member's value in a valid JSON object, by name."""
     found: dict[str, str] = {}
     end = 0
     while True:
@@ -175,7 +180,7 @@ def _sources(text: str) -> dict[str, str]:
 
 
 def _is_encoded(found: Any) -> bool:
-    """{"hex": text} or {"base64": text}."""
+    """Return whether a JSON value stands for bytes: {"hex": text} or {"base64": text}."""
     if not isinstance(found, dict) or len(found) != 1:
         return False
     return isinstance(found.get("hex", found.get("base64")), str)
@@ -195,7 +200,8 @@ def _bytes(found: Any, errors: str) -> bytes | None:
 
 
 def _headers(found: Any, errors: str) -> Headers | None:
-    """A list of [name, value], an object, or kcat's list of names and values in turn.
+    """Parse headers from a list of [name, value], an object, or kcat's flat list of names and
+    values.
 
     Names may repeat in a list. In an object, a list has the values of one name.
     """
@@ -220,7 +226,8 @@ def _headers(found: Any, errors: str) -> Headers | None:
 
 
 def _timestamp(found: dict[str, Any], name: str) -> int:
-    """Milliseconds, or a time as text. -1 is what is printed for a record without one."""
+    """Parse a timestamp in milliseconds or as text. -1, which `consume` prints for a record without
+    a timestamp, means the current time."""
     given = found.get(name)
     if not isinstance(given, str):
         return NOW if given == -1 else _number(found, name, NOW, 2**63 - 1)

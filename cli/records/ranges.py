@@ -1,4 +1,4 @@
-"""Which offsets `quorate consume` reads: from an offset, between two times, or the last records."""
+"""Finds the offsets that `quorate consume` reads: from an offset, between times, or the last N."""
 
 from __future__ import annotations
 
@@ -25,21 +25,23 @@ POLL_S = 0.2
 REFRESH_S = 2.0
 LAST_MAX = 1_000_000
 CANDIDATES_MAX = 100_000
-"""Records whose offsets are collected at a time, unless one partition has more."""
+"""`--last` collects at most this many records' offsets at a time, unless it needs more of one
+partition."""
 
 Ranges = dict[TopicAndPartition, range]
 Reader = Callable[[Ranges], Iterable["Message"]]
 Candidate = tuple[int, int, TopicAndPartition]
-"""Timestamp, offset and partition of a record."""
+"""A candidate for the newest records is a record's timestamp, offset and partition."""
 
 
 class RecordSelection(NamedTuple):
-    """The records that the options ask for."""
+    """The topics, partitions and range of records that the options of `quorate consume` select."""
 
     topics: tuple[str, ...]
     partitions: tuple[int, ...] = ()
     offset: str | int = "earliest"
-    """`earliest`, `latest`, an offset, or if negative the distance from the end."""
+    """Reading starts at `earliest`, at `latest`, at this offset, or if it is negative that far
+    before the end."""
     since_ms: int | None = None
     until_ms: int | None = None
     last: int | None = None
@@ -48,29 +50,32 @@ class RecordSelection(NamedTuple):
 
     @property
     def stop_ms(self) -> int | None:
-        """Reading a partition stops at its first record from this time on."""
+        """Return the timestamp at which reading a partition stops, or None to search to its end."""
         if self.until_ms is None or self.lateness_ms is None:
             return None
         return min(self.until_ms + self.lateness_ms, 2**63 - 1)
 
     @property
     def ends(self) -> bool:
-        """Whether reading stops at the present end, or before."""
+        """Return whether reading stops at or before the present end, instead of following new
+        records."""
         return self.until_end or self.until_ms is not None or self.last is not None
 
 
 def partition_of(message: Message) -> TopicAndPartition:
-    """Topic and partition of a record or an event."""
+    """Return the topic and partition of a librdkafka record or event."""
     return message.topic() or "", message.partition() or 0
 
 
 def ranges_of(
     client: Consumer, partitions: list[TopicAndPartition], wanted: RecordSelection, target: Target
 ) -> Ranges:
-    """The offsets to read that the partitions have now. An empty range starts where to wait."""
+    """Return each partition's range of existing offsets to read. An empty range starts at the
+    offset where to wait for new records."""
     from confluent_kafka import TopicPartition
 
-    # Before the times: a record that comes in between must not be missed.
+    # Get the end offsets before looking up the times. In the other order, a record that arrives in
+    # between would be found by neither, and be skipped.
     logs = {
         partition: watermarks(client, TopicPartition(*partition), target)
         for partition in partitions
@@ -96,7 +101,7 @@ def ranges_of(
 
 
 def named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:
-    """Partitions in a message."""
+    """Format partitions for a message, as `topic:0, topic:1` or as numbers alone."""
     names = (f"{topic}:{n}" if with_topics else str(n) for topic, n in sorted(partitions))
     return ", ".join(names)
 
@@ -104,7 +109,7 @@ def named(partitions: Iterable[TopicAndPartition], with_topics: bool) -> str:
 def _at(
     time_ms: int | None, partitions: list[TopicAndPartition], target: Target
 ) -> dict[TopicAndPartition, int]:
-    """The first offset at or after the time, for partitions that have one."""
+    """Return the first offset at or after `time_ms`, for each partition that has one."""
     if time_ms is None:
         return {}
     times = {own.TopicPartition(*partition): time_ms for partition in partitions}
@@ -113,9 +118,10 @@ def _at(
 
 
 def last_records(ranges: Ranges, count: int, read: Reader) -> Ranges:
-    """The parts of `ranges` that hold the `count` newest records, by their timestamps.
+    """Narrow `ranges` to the `count` records with the newest timestamps.
 
-    Offsets do not count records, because of compaction and transactions. So they are read.
+    The records must be read to find them, because compaction and transactions leave gaps in
+    offsets.
     """
     partitions = [partition for partition, offsets in ranges.items() if offsets]
     step = max(1, CANDIDATES_MAX // count)
@@ -130,7 +136,7 @@ def last_records(ranges: Ranges, count: int, read: Reader) -> Ranges:
 
 
 def _tails(ranges: Ranges, count: int, read: Reader) -> Iterator[list[Candidate]]:
-    """The last `count` records of each partition, backwards."""
+    """Return the last `count` records of each partition, the last one first."""
     tails: dict[TopicAndPartition, list[Candidate]] = {partition: [] for partition in ranges}
     width = count
     while ranges:
@@ -153,7 +159,7 @@ def _tails(ranges: Ranges, count: int, read: Reader) -> Iterator[list[Candidate]
 
 
 def by_time(messages: Iterable[Message]) -> list[Message]:
-    """The partitions merged by timestamps; each keeps its own order."""
+    """Merge the partitions' messages by timestamp, keeping the order within each partition."""
     partitions: dict[TopicAndPartition, list[Message]] = {}
     for message in messages:
         partitions.setdefault(partition_of(message), []).append(message)
@@ -163,7 +169,8 @@ def by_time(messages: Iterable[Message]) -> list[Message]:
 def watermarks(
     client: Consumer, topic_partition: TopicPartition, target: Target
 ) -> tuple[int, int]:
-    """First and next offset. Waits for a leader, which librdkafka does not do here by itself."""
+    """Return a partition's first and next offset. Wait for a leader, which librdkafka would not
+    do."""
     from confluent_kafka import KafkaError as Codes
     from confluent_kafka import KafkaException
 

@@ -1,4 +1,4 @@
-"""Keys and values as people read them. Pages show these forms, and filters search them."""
+"""Converts keys and values to readable forms, which the console shows and filters search."""
 
 from __future__ import annotations
 
@@ -12,19 +12,22 @@ _ESCAPE: Final = re.compile(
 
 
 def integer(data: bytes) -> int | None:
-    """What Java's serializers of Integer and Long would mean by it, if it looks like theirs."""
+    """Decode bytes that look like the output of Java's Integer or Long serializer, or return
+    None."""
     if len(data) not in (4, 8) or not data.startswith((b"\0", b"\xff\xff")):
         return None
     return int.from_bytes(data, signed=True)
 
 
 def without_needless_escapes(text: str) -> str:
-    """The same JSON with `ü` for `\\u00fc`. Quotes and invisible characters stay escaped."""
+    """Replace JSON's escapes of visible characters, such as `ü`, with the characters themselves.
+    Quotes, backslashes and invisible characters stay escaped."""
     return _ESCAPE.sub(_if_visible, text)
 
 
 def unescaped(text: str) -> str:
-    """JSON with the very characters that its strings hold. It may be no JSON any more."""
+    """Replace all of JSON's escapes with their characters. The result may no longer be valid
+    JSON."""
     return _ESCAPE.sub(_character, text)
 
 

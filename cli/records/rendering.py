@@ -1,4 +1,4 @@
-"""Records as bytes for stdout: by a template, or as lines of JSON."""
+"""Formats consumed records for stdout, with a template or as lines of JSON."""
 
 from __future__ import annotations
 
@@ -24,7 +24,8 @@ Printer = Callable[["Message"], bytes]
 Encoder = Callable[[bytes], bytes]
 HeaderReader = Callable[["Message"], Any]
 Decode = Callable[["Message", str], tuple[object, dict[str, Any]] | None]
-"""The "key" or "value" as JSON's types, and a description of its schema; None without one."""
+"""A function of this type decodes a message's "key" or "value". It returns the JSON value and a
+description of its schema, or None if there is no schema."""
 
 DEFAULT_FORMAT = r"%s\n"
 ENCODINGS = ("text", "hex", "base64")
@@ -42,9 +43,11 @@ _TOKEN = re.compile(rf"%.?|{ESCAPE.pattern}", re.DOTALL)
 
 
 def headers_of(message: Message) -> Any:
-    """Fails if a name is not UTF-8, which Kafka stores and confluent-kafka cannot read.
+    """Return a message's headers. Fail if a name is not UTF-8, which Kafka stores but
+    confluent-kafka cannot read.
 
-    Do not ask such a message again: it then returns a list that crashes Python.
+    After a failure, do not request that message's headers again: it then returns a list that
+    crashes Python.
     """
     try:
         return ask_headers(message) or ()
@@ -56,7 +59,8 @@ def headers_of(message: Message) -> Any:
 
 
 def exact_headers(target: Target) -> HeaderReader:
-    """Like `headers_of`, but fetches a record again if a name is not UTF-8."""
+    """Return a function that reads a message's headers, and fetches the record again with our own
+    client if a name is not UTF-8."""
     stored: Any = None
     failed: Message | None = None
 
@@ -84,10 +88,10 @@ def formatter(
     headers: HeaderReader = headers_of,
     decode: Decode | None = None,
 ) -> Printer:
-    """Compile a --format template (kcat's letters) into a function of a record.
+    """Compile a --format template, with kcat's letters, into a function that renders a record.
 
-    `terminal`: escape what it would obey. Fails for unknown letters, and for the words with
-    which other tools are asked for JSON.
+    With `terminal`, control characters in records are escaped. Raises Invalid for an unknown
+    letter, and for a template such as `json`, with which other tools select JSON output.
     """
     if template.lower() in ("json", "jsonl", "ndjson"):
         raise Invalid("--format takes a template, and would print this word", "use --output json")
@@ -150,7 +154,7 @@ def _fields(key: Encoder, value: Encoder, headers: HeaderReader) -> dict[str, Pr
 
 
 def _headers(headers: Any) -> bytes:
-    """`name=value`, separated by commas."""
+    """Format headers as `name=value`, separated by commas."""
     return b",".join(b"%b=%b" % (_bytes(name), _bytes(value)) for name, value in headers)
 
 
@@ -166,11 +170,11 @@ def json_lines(
     headers: HeaderReader = headers_of,
     decode: Decode | None = None,
 ) -> Printer:
-    """Records as lines of JSON, which `quorate produce --input json` accepts.
+    """Return a function that renders a record as a line of JSON for `quorate produce --input json`.
 
     With the encoding `text`, bytes that are not UTF-8 become {"base64": ...}; with another, all
-    bytes become {"hex": ...} or {"base64": ...}. What is decoded has `key_schema` or
-    `value_schema` beside it.
+    bytes become {"hex": ...} or {"base64": ...}. A decoded key or value is accompanied by
+    `key_schema` or `value_schema`.
     """
 
     def render(message: Message) -> bytes:
@@ -195,7 +199,8 @@ def json_lines(
 
 
 def json_value(data: bytes | str | None, encoding: str = "text") -> str | dict[str, str] | None:
-    """Bytes in a JSON document; see `json_lines`."""
+    """Represent bytes in JSON: as a string if `encoding` is `text` and they are UTF-8, and
+    otherwise as {"hex": ...} or {"base64": ...}."""
     if data is None:
         return None
     raw = _bytes(data)

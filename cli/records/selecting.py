@@ -1,4 +1,4 @@
-"""The filter of `quorate consume`, which is that of the console, for librdkafka's records."""
+"""Applies the console's record filter to librdkafka's messages, for `quorate consume`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class MessageFilter:
-    """Says whether a record is to be printed."""
+    """Decides whether `quorate consume` prints a message, by its text and its fields."""
 
     def __init__(
         self,
@@ -30,7 +30,7 @@ class MessageFilter:
         headers: HeaderReader,
         decoding: Decoding | None,
     ) -> None:
-        """Raises Invalid."""
+        """Compile the filter. Raises Invalid if the text or a condition is invalid."""
         self._headers, self._decoding = headers, decoding
         self._topic, self._has_warned = "", False
         try:

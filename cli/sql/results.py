@@ -1,4 +1,5 @@
-"""Writes the result of a query while it arrives. DuckDB turns values into text, with all digits."""
+"""Streams a query's result as a table, JSON, CSV or Parquet. DuckDB formats the values, so that no
+digits are lost."""
 
 from __future__ import annotations
 
@@ -58,7 +59,8 @@ def write(
 
 @contextmanager
 def when_whole(path: Path) -> Iterator[Path]:
-    """A file to write, which takes the place of `path` if the block succeeds."""
+    """Yield a temporary path to write to. If the block succeeds, that file is synced and atomically
+    replaces `path`; otherwise `path` is untouched."""
     try:
         if path.exists() and not path.is_file():
             raise Invalid(f"{path} is not a regular file; without --file, results go to stdout")
@@ -76,7 +78,7 @@ def when_whole(path: Path) -> Iterator[Path]:
 
 
 def _pages(result: Relation) -> Iterator[list[Any]]:
-    """Only the first page can be empty."""
+    """Yield the result's rows in pages. An empty result yields one empty page."""
     try:
         with result.to_arrow_reader(PAGE_ROWS) as batches:
             pages = (
@@ -91,7 +93,7 @@ def _pages(result: Relation) -> Iterator[list[Any]]:
 
 
 def _filled(pages: Iterable[list[Any]]) -> Iterator[list[Any]]:
-    """Join short pages, because each page of a table has a header."""
+    """Regroup rows into full pages, because each page is printed as a table with its own header."""
     rows = chain.from_iterable(pages)
     yield list(islice(rows, PAGE_ROWS))
     while page := list(islice(rows, PAGE_ROWS)):
@@ -103,7 +105,12 @@ def _as_text(result: Relation) -> Relation:
 
 
 def _for_parquet(value: str, kind: Any, column: str) -> str:
-    """DuckDB would write a sum of integers as a double, cut an interval, and move a time to UTC."""
+    """Return an SQL expression that writes `value` to Parquet without loss, or else fails the
+    query.
+
+    DuckDB would silently write a sum of integers as a double, cut an interval, and move a time to
+    UTC.
+    """
     if kind.id in ("hugeint", "uhugeint"):
         is_lost = f"try_cast({value} as decimal(38, 0)) is null and {value} is not null"
         what, value = (
@@ -125,9 +132,10 @@ def _for_parquet(value: str, kind: Any, column: str) -> str:
 
 
 def _json(result: Relation) -> Iterator[str]:
-    """One array of objects. JSON has no numbers that are not finite, so these become strings.
+    """Yield the result as one JSON array of objects. NaN and infinities become strings.
 
-    DuckDB would round long numbers within values of the type JSON. So these pass it as marked text.
+    DuckDB would round long numbers within values of the type JSON. So such a value passes through
+    it as a hex string with a random marker, and is decoded here.
     """
     marker = uuid4().hex
     marked = re.compile(f'"{marker}([0-9A-F]*)"')
@@ -162,7 +170,8 @@ def _csv(result: Relation, for_spreadsheet: bool) -> Iterator[str]:
 
 
 def _spreadsheet_line(cells: Iterable[str | None], are_texts: list[bool]) -> str:
-    """All but numbers is quoted, because some spreadsheets also split at `;` and at tabs."""
+    """Format a CSV line for spreadsheets. Everything but numbers is quoted, because some also split
+    at `;` and at tabs, and text that looks like a formula gets a leading apostrophe."""
 
     def shown(cell: str | None, is_text: bool) -> str:
         if cell is None or (not is_text and _NUMBER.fullmatch(cell)):
@@ -173,7 +182,8 @@ def _spreadsheet_line(cells: Iterable[str | None], are_texts: list[bool]) -> str
 
 
 def _csv_line(cells: Iterable[str | None]) -> str:
-    """Empty text is quoted and null is not, which the module `csv` of Python 3.11 cannot do."""
+    """Format a CSV line in which an empty string is quoted and null is not. The `csv` module of
+    Python 3.11 cannot do that."""
     return ",".join("" if cell is None else _quoted(cell) for cell in cells) + "\n"
 
 

@@ -1,4 +1,4 @@
-"""Spares the process of `quorate sql` work of its libraries that a query never needs."""
+"""Speeds up the start of `quorate sql` by skipping library work that a query never needs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ import sys
 from typing import Final
 
 _NEW_OBJECTS_MAX: Final = 100_000
-"""Imports and batches make many objects and few cycles, so garbage is collected less often."""
+"""Garbage is collected only after this many allocations, because imports and batches create many
+objects and few cycles."""
 
 
 class _WithoutPandas:
@@ -19,10 +20,12 @@ class _WithoutPandas:
 
 
 def import_libraries() -> None:
-    """The effects last, so this is not for a process that goes on with other work.
+    """Import pyarrow without pandas and with a single OpenBLAS thread, and collect garbage less
+    often.
 
-    numpy starts a thread for each core, and pyarrow imports pandas for its first array if it can.
-    That takes longer than a small query.
+    Otherwise numpy starts a thread for each core, and pyarrow imports pandas for its first array,
+    which takes longer than a small query. The effects are permanent, so do not call this in a
+    process that goes on with other work.
     """
     gc.set_threshold(_NEW_OBJECTS_MAX)
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")

@@ -21,11 +21,13 @@ _SECOND: dict[int, Any] = {
     signal.SIGINT: signal.default_int_handler,
     signal.SIGTERM: signal.SIG_DFL,
 }
-"""The original handlers, which a second signal runs."""
+"""After the first signal, these default handlers are restored, so that a second one acts at
+once."""
 
 
 class Interrupts:
-    """Signals as a flag, inside the block; main thread only, elsewhere it does nothing."""
+    """A context manager that turns the first SIGINT or SIGTERM into a flag, which `check` raises.
+    Outside the main thread it does nothing."""
 
     def __init__(self) -> None:
         self._seen: int | None = None
@@ -42,11 +44,11 @@ class Interrupts:
 
     @property
     def seen(self) -> bool:
-        """Was there a signal?"""
+        """Return whether SIGINT or SIGTERM has arrived."""
         return self._seen is not None
 
     def check(self) -> None:
-        """KeyboardInterrupt when there was a Ctrl-C, Terminated at a SIGTERM."""
+        """Raise KeyboardInterrupt if SIGINT has arrived, or Terminated if SIGTERM has."""
         if self._seen == signal.SIGINT:
             raise KeyboardInterrupt
         if self._seen is not None:

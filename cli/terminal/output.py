@@ -1,9 +1,10 @@
 """Prints results on stdout, in the same way for all commands.
 
-JSON: one document, keys in snake_case, sorted as given. Table: coloured by rich when stdout is a
-terminal, otherwise plain aligned columns that are never cut to a width.
+JSON output is one document, with keys in snake_case and in the given order. A table is drawn by
+rich when stdout is a terminal, and otherwise as plain aligned columns that are never truncated.
 
-All that commands print passes through here, and is escaped here: clients choose many names.
+Everything that commands print passes through here, and control characters are escaped here, because
+clients choose many of the names.
 """
 
 from __future__ import annotations
@@ -45,14 +46,15 @@ def note_json(document: object) -> None:
 
 
 def _write_line(stream: TextIO | None, text: str) -> None:
-    """The stream is None if the process was started without it."""
+    """Write and flush one line. `stream` is None if the process was started without it."""
     if stream is not None:
         stream.write(text + "\n")
         stream.flush()
 
 
 def emit_bytes(data: bytes) -> None:
-    """Write to stdout byte for byte; to a terminal, as whole lines that it does not obey."""
+    """Write bytes to stdout unchanged. On a terminal, escape control characters and end the
+    line."""
     if sys.stdout.isatty():
         _write_line(sys.stdout, printable(data, LAYOUT).removesuffix("\n"))
     else:
@@ -61,12 +63,12 @@ def emit_bytes(data: bytes) -> None:
 
 
 def for_terminal(text: str) -> bytes:
-    """The text in the encoding of stdout."""
+    """Encode text in stdout's encoding, escaping the characters that it lacks."""
     return text.encode(sys.stdout.encoding or "utf-8", "backslashreplace")
 
 
 def tolerate_any_text() -> None:
-    """Let stdout escape what the locale's encoding lacks, as stderr does."""
+    """Make stdout escape the characters that the locale's encoding lacks, as stderr does."""
     if isinstance(sys.stdout, io.TextIOWrapper):
         sys.stdout.reconfigure(errors="backslashreplace")
 
@@ -85,17 +87,18 @@ def flush_stdout() -> OSError | None:
 
 
 def is_of_output(error: OSError) -> bool:
-    """Did writing to stdout fail? Errors of other files carry a name, or come as DiskFailed."""
+    """Guess whether `error` comes from writing to stdout. Errors of other files carry a file name,
+    or are raised as DiskFailed."""
     return error.filename is None and error.errno in _WRITE_ERRORS
 
 
 def output_failed(error: OSError) -> Failed:
-    """The failure for results that could not be written (the disk full, say)."""
+    """Build the failure for results that could not be written, for example to a full disk."""
     return Failed(f"cannot write the output: {error.strerror or error}")
 
 
 def emit_json(document: object) -> None:
-    """Print one JSON document on one line per top-level call."""
+    """Print one JSON document on one line of stdout."""
     _write_json(sys.stdout, document)
 
 

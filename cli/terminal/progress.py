@@ -13,7 +13,7 @@ CONNECT_S = 0.5
 
 
 def accepts(address: Address, timeout_s: float = CONNECT_S) -> bool:
-    """Whether the address accepts connections."""
+    """Return whether a TCP connection to the address succeeds within `timeout_s`."""
     from partitions.client.dialing import dial
 
     try:
@@ -35,15 +35,16 @@ class ReachabilityReporter:
         self._looked_s = 0.0
 
     def also(self, addresses: Iterable[Address]) -> None:
-        """Add addresses of brokers."""
+        """Add further broker addresses to those that are probed."""
         self._addresses += [each for each in addresses if each not in self._addresses]
 
     def suspect(self) -> None:
-        """The client reports that it is connected to no broker."""
+        """Start probing, because the client reports that it is connected to no broker."""
         self._suspected = True
 
     def look(self) -> None:
-        """Call it often: after `suspect` it tries the addresses, once a second."""
+        """After `suspect`, probe the addresses at most once a second, and report any change. Call
+        this as often as you like."""
         if not self._suspected or time.monotonic() - self._looked_s < LOOK_S:
             return
         self._suspected = not any(map(self._listens, self._addresses))

@@ -1,4 +1,4 @@
-"""The users who authenticate with SCRAM. Mechanisms are given by their names in SASL."""
+"""Lists, sets and deletes users' SCRAM credentials. Mechanisms have their SASL names."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from partitions.tools.admin.connecting import doing
 
 
 async def credentials(client: Client) -> dict[str, dict[str, int]]:
-    """Iterations by user and mechanism."""
+    """Return each user's SCRAM mechanisms, with the iteration count of each."""
     request = wire.describe_user_scram_credentials.DescribeUserScramCredentialsRequest(users=None)
     with doing("listing the users", takes="a broker that serves clients"):
         response = await client.request(ANY, request)
@@ -28,7 +28,7 @@ async def credentials(client: Client) -> dict[str, dict[str, int]]:
 async def set_password(
     client: Client, user: str, iterations: Mapping[str, int], password: str
 ) -> None:
-    """Set the password for these mechanisms, with their iterations."""
+    """Set a user's password for each SCRAM mechanism in `iterations`, with that iteration count."""
     upsertions = [
         wire.alter_user_scram_credentials.ScramCredentialUpsertion(
             name=user,
@@ -44,7 +44,7 @@ async def set_password(
 
 
 async def remove(client: Client, user: str, mechanisms: Iterable[str]) -> None:
-    """Delete these credentials of a user."""
+    """Delete a user's SCRAM credentials for the given mechanisms."""
     deletions = [
         wire.alter_user_scram_credentials.ScramCredentialDeletion(name=user, mechanism=BY_TITLE[x])
         for x in mechanisms
@@ -58,7 +58,8 @@ async def _alter(
     upsertions: Sequence[wire.alter_user_scram_credentials.ScramCredentialUpsertion],
     deletions: Sequence[wire.alter_user_scram_credentials.ScramCredentialDeletion],
 ) -> None:
-    """All at once, or else one by one: Apache Kafka takes one change of a user in a request."""
+    """Send all changes in one request. If that is refused as a duplicate, send them one by one,
+    because Apache Kafka accepts only one change per user in a request."""
     request = wire.alter_user_scram_credentials.AlterUserScramCredentialsRequest(
         upsertions=upsertions, deletions=deletions
     )

@@ -21,6 +21,9 @@ batch. Example: the dead letters 0-49 and 50-99 make the batches A and B.
     after B's intent           0-49 sent, intent B       repeats B only
     after the final commit     0-99 sent                 only trims
 
+Brokers forget a producer after `producer.id.expiration.ms`. A replay that is repeated later than
+that may duplicate the intent's batch.
+
 A transaction would not do: share groups get aborted records too, unless configured otherwise.
 
 A user without the permission for the journal can record progress only by trimming. Such a replay
