@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def may_stay_open(directory: str) -> bool:
-    """Return whether a data directory's broker may keep its peer port unauthenticated. The check is
+    """Return whether a data directory's broker may keep its peer port unprotected. The check is
     imported late, because `load_settings` seldom needs it."""
     from partitions.recover import open_peers
 

@@ -62,7 +62,7 @@ COMMANDS = {
         "cli.commands.group.main", "group", "Consumer groups: members, lag, moving their offsets."
     ),
     "registry": Entry("cli.commands.registry", "registry", "Run a schema registry."),
-    "txn": Entry("cli.commands.txn", "txn", "Transactions: state, and the end of those that hang."),
+    "txn": Entry("cli.commands.txn", "txn", "Inspect transactions, and abort hanging ones."),
     "config": Entry("cli.commands.config", "config", "Show and change settings, check files."),
     "quota": Entry("cli.commands.quota", "quota", "Limit what clients may send and receive."),
     "acl": Entry("cli.commands.acl", "acl", "ACLs: who may do what."),
@@ -78,7 +78,7 @@ COMMANDS = {
         "cli.commands.mirror", "mirror", "Follow a Kafka or quorate; take over from it."
     ),
     "profile": Entry(
-        "cli.commands.profile", "profile", "Keep addresses and credentials under names."
+        "cli.commands.profile", "profile", "Save addresses and credentials as profiles."
     ),
     "log": Entry("cli.commands.log", "log", "Inspect the brokers' files on disk."),
     "broker": Entry("cli.commands.broker", "broker", "List, run, drain and remove brokers."),

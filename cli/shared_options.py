@@ -126,7 +126,7 @@ def output_option(command: Command, further: Sequence[str] = ()) -> Command:
         show_default=True,
         envvar=variables.OUTPUT_VARIABLE,
         callback=remember,
-        help="Format of the result: for people, or for programs.",
+        help="Format of the result: table is for people, json for programs.",
     )(command)
 
 
@@ -316,7 +316,7 @@ def _profile_option() -> Callable[[Any], Any]:
         metavar="NAME",
         envvar=PROFILE_VARIABLE,
         shell_complete=complete_profiles,
-        help="Address and credentials of `quorate profile`. [env: QUORATE_PROFILE]",
+        help="Use this saved profile's address and credentials. [env: QUORATE_PROFILE]",
     )
 
 

@@ -33,7 +33,7 @@ class _Names(click.Argument):
             own = (own,) if isinstance(own, str) else own
             names = (*own, *more) if isinstance(own, tuple) else tuple(more)
             if self.nargs == 1 and len(names) > 1 and not ctx.resilient_parsing:
-                raise click.BadParameter("only one name is possible", ctx, self)
+                raise click.BadParameter("give only one name", ctx, self)
             opts = {**opts, self.name or "": names[0] if self.nargs == 1 else names}
         return super().handle_parse_result(ctx, opts, args)
 

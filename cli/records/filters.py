@@ -235,7 +235,7 @@ def _pattern(text: str) -> Test:
         compiled = re2.compile(pattern, options())
     except re2.error as error:
         reason = error.args[0].decode(errors="replace")
-        raise InvalidPattern(f"This is no regular expression in RE2's syntax: {reason}") from None
+        raise InvalidPattern(f"This is not a valid RE2 regular expression: {reason}") from None
     if compiled.programsize > PROGRAM_MAX:
         raise InvalidPattern("This regular expression is too large: use fewer repetitions.")
     # In UTF-8, no part of a pattern matches the other bytes of binary data, not even a dot.

@@ -129,8 +129,8 @@ def _record(found: Any, text: str, errors: str, schemas: Schemas = _NO_SCHEMAS) 
         raise ValueError("a JSON object is expected")
     if not found.keys() <= _ACCEPTED:
         raise ValueError(
-            f"{min(found.keys() - _ACCEPTED)[:80]!r} is not known; {', '.join(sorted(_KNOWN))} "
-            "are. Without --input json, each line is sent as it is"
+            f"{min(found.keys() - _ACCEPTED)[:80]!r} is not known; the valid fields are "
+            f"{', '.join(sorted(_KNOWN))}. Without --input json, each line is sent as it is"
         )
     value = "payload" if "payload" in found else "value"
     timestamp = "ts" if "ts" in found else "timestamp_ms"

@@ -94,7 +94,7 @@ def formatter(
     letter, and for a template such as `json`, with which other tools select JSON output.
     """
     if template.lower() in ("json", "jsonl", "ndjson"):
-        raise Invalid("--format takes a template, and would print this word", "use --output json")
+        raise Invalid(f"--format takes a template, not the word {template}", "use --output json")
     fields = _fields(_ENCODERS[key], _ENCODERS[value], headers)
     if decode is not None:
         fields["%k"] = _decoding(decode, "key", fields["%k"])
@@ -112,7 +112,7 @@ def formatter(
         if token == "%v":
             raise Invalid("--format: %v is not known", "the value is %s")
         if part is None:
-            raise Invalid(f"--format: {match.group()} is not known; {_KNOWN} and %% for a % are")
+            raise Invalid(f"--format: {token} is not known; {_KNOWN} and %% are the valid fields")
         parts.append(part)
         position = match.end()
     parts.append(template[position:].encode(errors="surrogateescape"))

@@ -50,7 +50,7 @@ class ReachabilityReporter:
         self._suspected = not any(map(self._listens, self._addresses))
         if self._suspected and not self._said:
             where = ", ".join(map(str, self._addresses))
-            note(f"quorate: no broker is reachable ({where}); waiting for one. stop with Ctrl-C")
+            note(f"quorate: no broker is reachable ({where}); waiting for one. Stop with Ctrl-C")
         elif self._said and not self._suspected:
             note("quorate: a broker is reachable again")
         self._said = self._suspected

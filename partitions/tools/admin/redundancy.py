@@ -88,8 +88,8 @@ async def _risks(client: Client, broker: int) -> list[Risk]:
         found = await _ask(client, ANY, NEEDING_TOPIC, broker)
     if found is None:
         raise Failed(
-            "this broker cannot tell: it is Apache Kafka, or an earlier release of quorate. Stop a "
-            "broker only while `quorate cluster status` exits with 0"
+            "this broker cannot tell whether a stop is safe: it is Apache Kafka, or an earlier "
+            "release of quorate. Stop a broker only while `quorate cluster status` exits with 0"
         )
     return [
         Risk(

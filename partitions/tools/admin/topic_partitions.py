@@ -107,7 +107,8 @@ def what_was_meant(name: str, listed: Iterable[str]) -> str:
     """Suggest a topic with a similar name, or explain that a name is not a pattern. Return "" if
     neither applies."""
     if _is_pattern(name):
-        return f"a name is no pattern: {hint('quorate topic list', name)} shows those that match"
+        listing = hint("quorate topic list", name)
+        return f"wildcards are not expanded here: {listing} shows the topics that match"
     by_folded = {each.casefold(): each for each in listed}
     near = get_close_matches(name.casefold(), by_folded, n=1, cutoff=SIMILAR)
     return f"did you mean {by_folded[near[0]]}?" if near else ""

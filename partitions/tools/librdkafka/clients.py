@@ -203,7 +203,7 @@ def fail(error: KafkaError, target: Target, doing: str) -> NoReturn:
     if error.code() in (Codes._TRANSPORT, Codes._ALL_BROKERS_DOWN, Codes._TIMED_OUT):
         check_security(target, target.bootstrap[0], SUSPICIOUS_S)
     if error.code() in (Codes._TRANSPORT, Codes._ALL_BROKERS_DOWN, Codes._RESOLVE):
-        kind, advice = Unreachable, f"connected, then lost: {ADVERTISED}"
+        kind, advice = Unreachable, f"the connection was lost: {ADVERTISED}"
     elif error.code() in (Codes._TIMED_OUT, Codes._MSG_TIMED_OUT, Codes.REQUEST_TIMED_OUT):
         kind, advice = TimedOut, timeout_advice(unknown=False)
     raise kind(f"{doing}: {told(error)} ({target.servers})", advice)

@@ -81,7 +81,7 @@ async def _chain(
             break
     if exact:
         raise Failed(
-            f"the offsets of the groups {group}* are not as a replay has left them",
+            f"the replay's journal, in the offsets of the groups {group}*, was changed or damaged",
             "delete these groups; then all dead letters count as not sent",
         )
     return entries
@@ -187,5 +187,5 @@ class ReplayJournal:
                 text = (
                     "another replay of these dead letters has taken over, or this one has stalled"
                 )
-                raise Failed(text, "a repetition sends no dead letter twice") from None
+                raise Failed(text, "it is safe to run the replay again") from None
             raise

@@ -105,9 +105,9 @@ class ReplayOutcome:
         for partition, offset, reason in self.reasons[:named]:
             yield f"the dead letter at offset {offset} of partition {partition} stays: {reason}"
         if self.stayed > named:
-            yield f"{self.stayed:,} dead letters stay in all"
+            yield f"{self.stayed:,} dead letters stay in total"
         if self.not_deleted:
-            yield f"dead letters that were sent are marked so, but not deleted: {self.not_deleted}"
+            yield f"dead letters are marked as sent, but were not deleted: {self.not_deleted}"
         if self.missing_permission:
             yield (
                 f"without {self.missing_permission}, a dead letter that stays holds up the later "
@@ -198,7 +198,7 @@ class Replay:
                     raise Failed(
                         f"the dead letter at offset {intent.dead_letters[0]} of partition "
                         f"{source.partition} holds up the others: {reason}",
-                        "remove that reason, or give the dead letter up with `quorate topic trim`",
+                        "fix that cause, or discard the dead letter with `quorate topic trim`",
                     ) from None
                 postponed.append(intent)
                 for offset in intent.dead_letters:

@@ -71,7 +71,7 @@ async def create(
     settings = {key: value for key, value in source.settings.items() if follows_source(key)}
     settings |= {ENABLE: "true", **given, RESTORE_FROM: source.folder}
     if RETENTION not in settings:  # earlier releases have not stored the cluster's default
-        note(f"quorate: the source's {RETENTION} is unknown, so the topic gets -1, and keeps all")
+        note(f"quorate: the source's {RETENTION} is unknown, so the topic gets -1 (unlimited)")
     # Without a stored retention, keep everything: the cluster's default could delete the old
     # records as soon as they are restored.
     settings = {RETENTION: "-1", "retention.bytes": "-1"} | settings
